@@ -5,7 +5,7 @@
 import { mustExec } from "../test/support/exec.ts";
 import { postJson } from "../test/support/http.ts";
 import type { ServerProcess } from "../test/support/server-process.ts";
-import { goProgram } from "../test/support/tools.ts";
+import { buildGoBinary } from "../test/support/tools.ts";
 import { type Context, mebibytes, orderForRound, type Subject, sleep, withServer } from "./context.ts";
 import type { Percentiles } from "./million.ts";
 import { requestsPerSecond } from "./throughput.ts";
@@ -98,7 +98,7 @@ async function flood(context: Context, subject: Subject, server: ServerProcess):
   await sleep(1_000);
   const before = server.residentBytes();
   const { stdout } = await mustExec(
-    await goProgram("bench/load"),
+    await buildGoBinary("bench/load"),
     [
       ["logins", "-endpoint", `127.0.0.1:${server.clientPort}`, "-token", token, "-victim", "root"],
       ["-user", credentials.name, "-password", credentials.password, "-during", `${floodSeconds}s`],

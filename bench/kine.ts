@@ -7,7 +7,7 @@ import { closeSync, mkdirSync, openSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { killOnExit, mustExec } from "../test/support/exec.ts";
 import { freePort } from "../test/support/ports.ts";
-import { goProgram, tool } from "../test/support/tools.ts";
+import { buildGoBinary, tool } from "../test/support/tools.ts";
 import { type Context, withServer } from "./context.ts";
 import { Postgres, waitForPort } from "./postgres.ts";
 import { kineSubjects, type SubjectName } from "./results.ts";
@@ -52,7 +52,7 @@ export async function compareWithKine(context: Context): Promise<void> {
 }
 
 async function measure(context: Context, name: SubjectName, clientPort: number): Promise<void> {
-  const load = await goProgram("bench/load");
+  const load = await buildGoBinary("bench/load");
   const seconds = Math.max(1, 5 * context.scale);
   const run = async <T>(command: string): Promise<T> => {
     const args = [command, "-endpoint", `127.0.0.1:${clientPort}`, "-for", `${seconds}s`];

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "../test/support/exec.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
-import { goProgram } from "../test/support/tools.ts";
+import { buildGoBinary } from "../test/support/tools.ts";
 import { type Context, mebibytes, type Subject, sleep, withServer } from "./context.ts";
 import { reads } from "./reads.ts";
 import type { Metric } from "./results.ts";
@@ -34,7 +34,7 @@ interface LatencyResult {
 }
 
 export async function million(context: Context, selected: ReadonlySet<string>): Promise<void> {
-  const load = await goProgram("bench/load");
+  const load = await buildGoBinary("bench/load");
   for (const subject of context.subjects) {
     await withServer(context, subject, async (first, dir) => {
       await fill(context, subject, first, load);

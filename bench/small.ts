@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { mustExec } from "../test/support/exec.ts";
 import { freePort } from "../test/support/ports.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
-import { goProgram } from "../test/support/tools.ts";
+import { buildGoBinary } from "../test/support/tools.ts";
 import { type Context, compileHelper, mebibytes, orderForRound, sleep, withServer } from "./context.ts";
 
 const keys = 5_000;
@@ -28,7 +28,7 @@ const aboveRuntime = {
 const quiesceMs = 25_000;
 
 export async function smallStore(context: Context): Promise<void> {
-  const load = await goProgram("bench/load");
+  const load = await buildGoBinary("bench/load");
   const runtimeMiB = await listenerMiB(context.dir);
   for (let round = 0; round < context.rounds; round++) {
     for (const subject of orderForRound(context, round)) {

@@ -3,7 +3,7 @@
  * several minutes, while all keys are watched and the history is compacted every ten seconds.
  */
 import { mustExec } from "../test/support/exec.ts";
-import { goProgram } from "../test/support/tools.ts";
+import { buildGoBinary } from "../test/support/tools.ts";
 import { quantile } from "./cluster/paced-puts.ts";
 import { type Context, type Subject, withServer } from "./context.ts";
 import type { Percentiles } from "./million.ts";
@@ -60,9 +60,13 @@ function load(
 ): Promise<SteadyResult> {
   return withServer(context, subject, async ({ clientPort }) => {
     const args = ["steady", "-endpoint", `127.0.0.1:${clientPort}`, "-keys", String(keys), ...extra];
-    const { stdout } = await mustExec(await goProgram("bench/load"), [...args, "-during", `${seconds}s`], {
-      timeoutMs: (seconds + 600) * 1000,
-    });
+    const { stdout } = await mustExec(
+      await buildGoBinary("bench/load"),
+      [...args, "-during", `${seconds}s`],
+      {
+        timeoutMs: (seconds + 600) * 1000,
+      },
+    );
     return JSON.parse(stdout) as SteadyResult;
   });
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { sqliteDriver } from "../src/runtime/sqlite.ts";
 import { mustExec } from "../test/support/exec.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
-import { goProgram } from "../test/support/tools.ts";
+import { buildGoBinary } from "../test/support/tools.ts";
 import { type Context, compileHelper } from "./context.ts";
 
 /**
@@ -14,8 +14,8 @@ import { type Context, compileHelper } from "./context.ts";
  * a log.
  */
 export async function createsUpperBound({ dir, rounds, results }: Context): Promise<void> {
-  const binary = await compileHelper("bare", dir);
-  const load = await goProgram("bench/load");
+  const binary = await compileHelper("stub-server", dir);
+  const load = await buildGoBinary("bench/load");
   for (const [kind, flags] of [
     ["only responds", []],
     ["only logs and responds", ["--log"]],

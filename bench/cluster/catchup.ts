@@ -4,7 +4,7 @@ import { hashKv, status } from "../../test/support/cluster/calls.ts";
 import type { ClusterMember, ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
 import { mustExec } from "../../test/support/exec.ts";
 import { eventually } from "../../test/support/report.ts";
-import { goProgram } from "../../test/support/tools.ts";
+import { buildGoBinary } from "../../test/support/tools.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
 import { PacedPuts, quantile } from "./paced-puts.ts";
 import { withCluster } from "./with-cluster.ts";
@@ -14,7 +14,7 @@ const baselineMs = 6_000;
 const catchUpTimeoutMs = 180_000;
 
 export async function catchup(context: Context): Promise<void> {
-  const load = await goProgram("bench/load");
+  const load = await buildGoBinary("bench/load");
   const keys = Math.round(500_000 * context.scale);
   for (const subject of context.subjects) {
     await withCluster(context, subject, 3, async (cluster) => {

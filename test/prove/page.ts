@@ -1,5 +1,5 @@
 /** Generates the table of guarantees in docs/reliability.md, and replaces tables in that page. */
-import type { Guarantee } from "./promises.ts";
+import type { Guarantee } from "./guarantees.ts";
 
 /** A successful run of a command. */
 export interface Run {
@@ -9,13 +9,13 @@ export interface Run {
   readonly output: string;
 }
 
-const promisesHeading = "## How each guarantee is tested\n";
+const guaranteesHeading = "## How each guarantee is tested\n";
 export const notVerified = "not verified";
 /** Prefix for a result obtained with sources that have since changed. */
 const earlier = `${notVerified}; earlier: `;
 
 /** Replaces the table below `heading`. Throws if the heading or the table is missing. */
-export function withTable(document: string, table: string, heading = promisesHeading): string {
+export function withTable(document: string, table: string, heading = guaranteesHeading): string {
   const start = document.indexOf(heading);
   if (start < 0) throw new Error(`docs/reliability.md has no heading "${heading.trim()}"`);
   const from = document.indexOf("\n|", start) + 1;
@@ -25,27 +25,31 @@ export function withTable(document: string, table: string, heading = promisesHea
 }
 
 /**
- * `proofs` holds the last result of each guarantee, from `proofOf` or `proofIn`. `isCurrent` reports whether
+ * `results` holds the last result of each guarantee, from `formatResult` or `recordedResult`. `isCurrent` reports whether
  * the sources are unchanged since that result.
  */
 export function tableOf(
-  promises: readonly Guarantee[],
-  proofs: ReadonlyMap<Guarantee, string>,
-  isCurrent: (proof: string) => boolean,
+  guarantees: readonly Guarantee[],
+  results: ReadonlyMap<Guarantee, string>,
+  isCurrent: (result: string) => boolean,
 ): string {
-  const cellOf = (proof: string) => (proof === notVerified || isCurrent(proof) ? proof : earlier + proof);
-  const rows = promises.map((guarantee) => {
-    const { promise, how, command } = guarantee;
-    return `| ${promise} | ${how} | \`${command}\` | ${cellOf(proofs.get(guarantee) ?? notVerified)} |\n`;
+  const cellOf = (result: string) =>
+    result === notVerified || isCurrent(result) ? result : earlier + result;
+  const rows = guarantees.map((guarantee) => {
+    const { statement, method, command } = guarantee;
+    return `| ${statement} | ${method} | \`${command}\` | ${cellOf(results.get(guarantee) ?? notVerified)} |\n`;
   });
   return `| guarantee | how it is tested | command | last run |\n| --- | --- | --- | --- |\n${rows.join("")}`;
 }
 
 /** Formats a run's figures, date and commit. Throws if the command no longer prints the figures. */
-export function proofOf({ command, pattern, words }: Guarantee, { commit, date, output }: Run): string {
+export function formatResult(
+  { command, pattern, summary }: Guarantee,
+  { commit, date, output }: Run,
+): string {
   const found = pattern.exec(output);
   if (!found) throw new Error(`${command} no longer prints ${pattern}`);
-  const figures = words.replaceAll(/\$(\d)/g, (_, group) =>
+  const figures = summary.replaceAll(/\$(\d)/g, (_, group) =>
     Number(found[Number(group)]).toLocaleString("en"),
   );
   return `${figures}; ${date}, ${commit}`;
@@ -54,11 +58,11 @@ export function proofOf({ command, pattern, words }: Guarantee, { commit, date, 
 /**
  * Reads the recorded result of a guarantee and command from the page, which is the only record of past runs.
  */
-export function proofIn(document: string, { promise, command }: Guarantee): string {
-  const rows = document.split("\n").filter((line) => line.startsWith(`| ${promise} |`));
-  const [, proof = notVerified] = rows.join("").split(` | \`${command}\` | `);
-  return proof.replace(/ \|$/, "").replace(earlier, "");
+export function recordedResult(document: string, { statement, command }: Guarantee): string {
+  const rows = document.split("\n").filter((line) => line.startsWith(`| ${statement} |`));
+  const [, result = notVerified] = rows.join("").split(` | \`${command}\` | `);
+  return result.replace(/ \|$/, "").replace(earlier, "");
 }
 
 /** The commit that a result refers to. */
-export const commitOf = (proof: string): string | undefined => /, ([\da-f]+)$/.exec(proof)?.[1];
+export const commitOf = (result: string): string | undefined => /, ([\da-f]+)$/.exec(result)?.[1];

@@ -9,8 +9,8 @@ import { parseArgs } from "node:util";
 import { haveChanges, lastCommit, unchangedSince } from "../support/commits.ts";
 import { exec, mustExec } from "../support/exec.ts";
 import { repository } from "../support/paths.ts";
-import { commitOf, proofIn, proofOf, tableOf, withTable } from "./page.ts";
-import { promises } from "./promises.ts";
+import { guarantees } from "./guarantees.ts";
+import { commitOf, formatResult, recordedResult, tableOf, withTable } from "./page.ts";
 
 const { values } = parseArgs({
   options: {
@@ -38,16 +38,16 @@ if (haveChanges(withoutTests)) {
 
 const page = join(repository, "docs", "reliability.md");
 const commit = lastCommit();
-const proofs = new Map(
-  promises.map((guarantee) => [guarantee, proofIn(readFileSync(page, "utf8"), guarantee)]),
+const results = new Map(
+  guarantees.map((guarantee) => [guarantee, recordedResult(readFileSync(page, "utf8"), guarantee)]),
 );
-const isCurrent = (proof: string): boolean => {
-  const tested = commitOf(proof);
+const isCurrent = (result: string): boolean => {
+  const tested = commitOf(result);
   return tested !== undefined && unchangedSince(tested, withoutTests);
 };
 
 const writePage = (): void =>
-  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(promises, proofs, isCurrent)));
+  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(guarantees, results, isCurrent)));
 
 async function prove(command: string): Promise<boolean> {
   console.log(`== ${command}`);
@@ -61,15 +61,15 @@ async function prove(command: string): Promise<boolean> {
   // A run with skipped parts verifies nothing.
   const isVerified = status === 0 && !/^\d+ skipped$/m.test(stdout);
   const run = { commit, date: new Date().toISOString().slice(0, 10), output: stdout + stderr };
-  for (const guarantee of promises.filter((other) => other.command === command)) {
-    if (isVerified) proofs.set(guarantee, proofOf(guarantee, run));
-    else proofs.delete(guarantee);
+  for (const guarantee of guarantees.filter((other) => other.command === command)) {
+    if (isVerified) results.set(guarantee, formatResult(guarantee, run));
+    else results.delete(guarantee);
   }
   writePage();
   return isVerified;
 }
 
-const due = promises.filter((guarantee) => values.again || !isCurrent(proofs.get(guarantee)!));
+const due = guarantees.filter((guarantee) => values.again || !isCurrent(results.get(guarantee)!));
 const commands = [...new Set(due.map(({ command }) => command))].filter(
   (command) => !values.page && command.includes(values.only),
 );

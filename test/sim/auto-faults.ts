@@ -106,9 +106,9 @@ export class AutoFaults {
   }
 
   #loseDisk(): boolean {
-    const whole = this.#healthyVoters;
-    if (this.#isMissed || whole.length - 1 <= this.#members.length / 2) return false;
-    const victim = this.#random.pick(whole);
+    const healthy = this.#healthyVoters;
+    if (this.#isMissed || healthy.length - 1 <= this.#members.length / 2) return false;
+    const victim = this.#random.pick(healthy);
     victim.crash("power");
     victim.loseDisk();
     this.#startLater([victim]);

@@ -48,7 +48,7 @@ if (![firstSeed, minutes].every(Number.isFinite) || Number.isNaN(seedsMax)) {
 }
 
 const endMs = performance.now() + minutes * 60_000;
-const totals = { seeds: 0, failed: 0, simulatedMs: 0, events: 0, answered: 0, unknown: 0, entries: 0 };
+const totals = { seeds: 0, failed: 0, simulatedMs: 0, events: 0, completed: 0, unknown: 0, entries: 0 };
 const more = {
   elections: 0,
   snapshots: 0,
@@ -84,7 +84,7 @@ console.log(
   `seeds from ${firstSeed}: ${totals.seeds}, failed ${totals.failed}; simulated hours ${hours}, events ${totals.events}`,
 );
 console.log(
-  `operations checked ${totals.answered}, with unknown outcome ${totals.unknown}, log entries ${totals.entries}`,
+  `operations checked ${totals.completed}, with unknown outcome ${totals.unknown}, log entries ${totals.entries}`,
 );
 console.log(
   Object.entries(more)

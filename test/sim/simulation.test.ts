@@ -34,7 +34,7 @@ describe("simulated clusters uphold their guarantees", () => {
   it("under enough activity to be meaningful", () => {
     const sum = (of: (report: SimulationReport) => number) =>
       reports.reduce((total, one) => total + of(one), 0);
-    assert.ok(sum(({ answered }) => answered) > 5_000);
+    assert.ok(sum(({ completed }) => completed) > 5_000);
     assert.ok(sum(({ elections }) => elections) > reports.length);
     assert.ok(sum(({ snapshots }) => snapshots) > 0);
     assert.ok(sum(({ memberChanges }) => memberChanges) > 0);

@@ -89,7 +89,7 @@ export class Simulation {
   readonly #autoFaults: AutoFaults | undefined;
   readonly #watches: WatchClient[] = [];
   #operator: Operator | undefined;
-  readonly #counts: WorkloadCounts = { answered: 0, failed: 0, unknown: 0 };
+  readonly #counts: WorkloadCounts = { completed: 0, failed: 0, unknown: 0 };
   #failure: unknown;
   #isOver = false;
   #calmMs = Number.POSITIVE_INFINITY;
@@ -260,9 +260,9 @@ export class Simulation {
     });
   }
 
-  #check(look: () => void): void {
+  #check(check: () => void): void {
     try {
-      look();
+      check();
     } catch (error) {
       this.#fail(error);
       throw error;

@@ -9,9 +9,11 @@ import { repository } from "./paths.ts";
  * @throws Error if a block is neither, so that no block goes untested.
  */
 export function sessionOf(path: string, section?: string): string {
-  const whole = readFileSync(join(repository, path), "utf8");
+  const document = readFileSync(join(repository, path), "utf8");
   const text =
-    section === undefined ? whole : whole.split(/^## /m).find((part) => part.startsWith(`${section}\n`));
+    section === undefined
+      ? document
+      : document.split(/^## /m).find((part) => part.startsWith(`${section}\n`));
   if (text === undefined) throw new Error(`${path} has no section "${section}"`);
   const blocks = [...text.matchAll(/^```(.*)\n([\s\S]*?)^```$/gm)];
   const fences = text.match(/^ *(```|~~~)/gm)?.length ?? 0;

@@ -46,12 +46,12 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
 
 /** Runs a command and collects its output. Rejects only if the command cannot be started. */
 export function exec(
-  program: string,
+  command: string,
   args: readonly string[],
   options: ExecOptions = {},
 ): Promise<ExecResult> {
   return new Promise((resolve, reject) => {
-    const child = spawn(program, args, {
+    const child = spawn(command, args, {
       stdio: [options.input === undefined ? "ignore" : "pipe", "pipe", "pipe"],
       ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
       ...(options.env === undefined ? {} : { env: options.env }),
@@ -96,14 +96,14 @@ export function exec(
 
 /** Like `exec`, but rejects with the command's output on a non-zero exit status. */
 export async function mustExec(
-  program: string,
+  command: string,
   args: readonly string[],
   options: ExecOptions = {},
 ): Promise<ExecResult> {
-  const result = await exec(program, args, options);
+  const result = await exec(command, args, options);
   if (result.status === 0) return result;
   const why = result.timedOut ? "timed out" : `exited with status ${result.status}`;
-  throw new Error(`${program} ${args.join(" ")} ${why}\n${result.stderr}${result.stdout}`);
+  throw new Error(`${command} ${args.join(" ")} ${why}\n${result.stderr}${result.stdout}`);
 }
 
 /** Splits a stream of chunks into lines. */

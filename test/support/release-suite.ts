@@ -17,7 +17,7 @@ export interface ReleaseSuiteRequirements {
   /** File name suffixes to look for in dist/release. The first match is used. */
   readonly suffixes: readonly string[];
   /** Required commands. Each has the same name as its Debian package. */
-  readonly programs: readonly string[];
+  readonly commands: readonly string[];
 }
 
 /** The host's architecture as it appears in release file names. */
@@ -26,7 +26,7 @@ export const architecture = process.arch === "x64" ? "amd64" : process.arch;
 /** Parses the command line. Prints a message and exits on `--help` or if a prerequisite is missing. */
 export function setUpReleaseSuite(
   name: string,
-  { suffixes, programs }: ReleaseSuiteRequirements,
+  { suffixes, commands }: ReleaseSuiteRequirements,
 ): ReleaseSuite {
   const { values } = parseArgs({
     options: {
@@ -44,7 +44,7 @@ export function setUpReleaseSuite(
   const file = values.file ?? fileOfRelease(suffixes);
   if (file === undefined || !existsSync(file))
     end(`${file ?? `dist/release/*${suffixes[0]}`} not found: run npm run release, or pass --file`, 2);
-  const missing = programs.filter((program) => spawnSync("sh", ["-c", `command -v ${program}`]).status !== 0);
+  const missing = commands.filter((command) => spawnSync("sh", ["-c", `command -v ${command}`]).status !== 0);
   if (missing.length > 0)
     end(`not installed: ${missing.join(", ")} (install the Debian packages with these names)`, 2);
   if (process.getuid?.() !== 0) end(`suite ${name} must run as root`, 2);

@@ -7,18 +7,18 @@ import { join } from "node:path";
 import { mustExec } from "./exec.ts";
 import { toolsDir } from "./paths.ts";
 
-export interface NpmProgram {
+export interface NpmBinary {
   /** The name of both the package and its executable. */
   readonly name: "deno" | "node" | "verdaccio";
   readonly version: string;
 }
 
-export const deno: NpmProgram = { name: "deno", version: "2.9.6" };
-export const node: NpmProgram = { name: "node", version: "24.21.0" };
-export const verdaccio: NpmProgram = { name: "verdaccio", version: "6.8.0" };
+export const deno: NpmBinary = { name: "deno", version: "2.9.6" };
+export const node: NpmBinary = { name: "node", version: "24.21.0" };
+export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.8.0" };
 
 /** Returns the path of the executable, installing it if necessary. */
-export async function fetchProgram({ name, version }: NpmProgram): Promise<string> {
+export async function fetchBinary({ name, version }: NpmBinary): Promise<string> {
   const dir = join(toolsDir, `${name}-${version}`);
   const program = join(dir, "node_modules", ".bin", name);
   if (existsSync(program)) return program;

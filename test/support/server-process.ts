@@ -12,7 +12,7 @@ import { freePort } from "./ports.ts";
 export interface ServerOptions {
   readonly program: string;
   /** Arguments that precede the flags, such as the script for a JavaScript runtime. */
-  readonly words?: readonly string[];
+  readonly leadingArgs?: readonly string[];
   /** Directory for `data` and `log`. Created if missing. */
   readonly dir: string;
   /** Allocated if omitted. Pass the same ports on restart so that clients can reconnect. */
@@ -79,7 +79,7 @@ export class ServerProcess {
     return server;
   }
 
-  #arguments({ configFile, words: args = [], flags = [] }: ServerOptions): string[] {
+  #arguments({ configFile, leadingArgs: args = [], flags = [] }: ServerOptions): string[] {
     if (configFile !== undefined) return [...args, `--config-file=${configFile}`, ...flags];
     return [...args, ...this.#ownFlags(), ...flags];
   }

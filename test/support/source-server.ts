@@ -10,12 +10,12 @@ const denoArgs = process.versions["deno"] === undefined ? [] : ["run", "-A", "--
 const program = process.env["ETCLITE_PROGRAM"];
 
 /** Returns the command that starts the server. */
-export function sourceProgram(): Pick<ServerOptions, "program" | "words"> {
+export function sourceCommand(): Pick<ServerOptions, "program" | "words"> {
   if (program !== undefined) return { program };
-  return { program: process.execPath, words: [...denoArgs, join(repository, "src/cmd/main.ts")] };
+  return { program: process.execPath, leadingArgs: [...denoArgs, join(repository, "src/cmd/main.ts")] };
 }
 
 /** Starts a server and waits until it is healthy. */
 export function startFromSource(options: Omit<ServerOptions, "program" | "words">): Promise<ServerProcess> {
-  return ServerProcess.ready({ ...options, ...sourceProgram() });
+  return ServerProcess.ready({ ...options, ...sourceCommand() });
 }

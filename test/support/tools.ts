@@ -163,7 +163,7 @@ export async function etcdDir(): Promise<string> {
 }
 
 /** Builds the Go program whose main package and go.mod are in `dir` (relative to the repository). */
-export async function goProgram(dir: string): Promise<string> {
+export async function buildGoBinary(dir: string): Promise<string> {
   const source = join(repository, dir);
   const target = join(toolsDir, `${dir.replaceAll(/[\\/]/g, "-")}-${hashOf(source)}`);
   await build(source, ".", target);

@@ -144,7 +144,7 @@ describe("a server with one flag", () => {
       const args = Object.entries(own)
         .filter(([name]) => name !== flag)
         .map(([name, value]) => `--${name}=${value}`);
-      const all = [...args, ...given].map((word) => word.replaceAll("@", dir));
+      const all = [...args, ...given].map((arg) => arg.replaceAll("@", dir));
       const { config, notices } = await loadGood({ args: all });
       assert.ok(config.explicit.includes(flag));
       const ignored = warnings(notices).some((line) => line.startsWith(`--${flag} has no effect`));

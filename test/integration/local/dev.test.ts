@@ -3,11 +3,13 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { it } from "node:test";
 import { killOnExit } from "../../support/exec.ts";
-import { sourceProgram } from "../../support/source-server.ts";
+import { sourceCommand } from "../../support/source-server.ts";
 
 it("etclite dev prints its endpoints and exits on Ctrl+C", { timeout: 120_000 }, async () => {
-  const { program, words = [] } = sourceProgram();
-  const child = spawn(program, [...words, "dev", "--members=3"], { stdio: ["ignore", "pipe", "inherit"] });
+  const { program, leadingArgs = [] } = sourceCommand();
+  const child = spawn(program, [...leadingArgs, "dev", "--members=3"], {
+    stdio: ["ignore", "pipe", "inherit"],
+  });
   killOnExit(child);
   const ended = new Promise((resolve) => child.once("exit", resolve));
   let output = "";

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { describe, it } from "node:test";
 import { type ExecResult, exec, killOnExit, lineSplitter } from "../../support/exec.ts";
-import { sourceProgram } from "../../support/source-server.ts";
+import { sourceCommand } from "../../support/source-server.ts";
 
-const { program, words = [] } = sourceProgram();
-const main = [program, ...words] as const;
-const run = (...args: string[]): Promise<ExecResult> => exec(program, [...words, "run", ...args]);
+const { program, leadingArgs = [] } = sourceCommand();
+const main = [program, ...leadingArgs] as const;
+const run = (...args: string[]): Promise<ExecResult> => exec(program, [...leadingArgs, "run", ...args]);
 
 describe("etclite run", () => {
   it("provides a server to the command and exits with the command's status", {
@@ -53,7 +53,7 @@ describe("etclite run", () => {
 
   it("forwards signals", { timeout: 120_000 }, async () => {
     const script = "trap 'exit 3' TERM; echo up; while :; do sleep 0.02; done";
-    const child = spawn(program, [...words, "run", "sh", "-c", script], {
+    const child = spawn(program, [...leadingArgs, "run", "sh", "-c", script], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     killOnExit(child);

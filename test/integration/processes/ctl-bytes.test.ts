@@ -6,7 +6,7 @@ import { PutRequestSchema, TxnRequestSchema } from "../../../src/gen/tables/etcd
 import type { GrpcHandler } from "../../../src/transport/grpc.ts";
 import { TestServer } from "../../../src/transport/testing/test-server.ts";
 import { exec } from "../../support/exec.ts";
-import { sourceProgram } from "../../support/source-server.ts";
+import { sourceCommand } from "../../support/source-server.ts";
 
 const slow = { timeout: 120_000 };
 
@@ -36,9 +36,11 @@ describe("invalid UTF-8 bytes", () => {
       ]),
     });
     try {
-      const { program, words = [] } = sourceProgram();
+      const { program, leadingArgs = [] } = sourceCommand();
       const env = { ...process.env, ETCDCTL_ENDPOINTS: `127.0.0.1:${server.port}` };
-      const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...words, "ctl"], { env });
+      const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...leadingArgs, "ctl"], {
+        env,
+      });
       return { status, stderr, put };
     } finally {
       await server.stop();
@@ -76,9 +78,9 @@ describe("invalid UTF-8 bytes", () => {
 it("reports an output write error without a stack trace", slow, async () => {
   // Only Linux has /dev/full.
   if (process.platform !== "linux") return;
-  const { program, words = [] } = sourceProgram();
+  const { program, leadingArgs = [] } = sourceCommand();
   const script = '"$@" ctl help > /dev/full';
-  const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...words]);
+  const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...leadingArgs]);
   assert.equal(status, 1);
   // The text after the colon comes from the runtime.
   assert.match(stderr, /^Error: cannot write output: (ENOSPC: no|No) space left on device[^\n]*\n$/);

@@ -33,7 +33,7 @@ import { type Issued, TestAuthority } from "../../../src/transport/testing/make-
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
-import { sourceProgram } from "../../support/source-server.ts";
+import { sourceCommand } from "../../support/source-server.ts";
 
 const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -71,7 +71,7 @@ describe("a server with TLS and authentication", () => {
     httpPort = http;
     const url = `https://127.0.0.1:${clientPort}`;
     server = await ServerProcess.start({
-      ...sourceProgram(),
+      ...sourceCommand(),
       dir,
       clientPort,
       flags: [

@@ -21,7 +21,7 @@ const marker = "PLANTED";
 const secret = (name: string): string => `${marker}-${name}-0123456789`;
 
 /** A valid value for each secret option. */
-const planted: Readonly<Record<string, string>> = {
+const secrets: Readonly<Record<string, string>> = {
   "auth-token": secret("preshared"),
   "discovery-user": secret("discovery-user"),
   "discovery-password": secret("discovery-password"),
@@ -50,7 +50,7 @@ describe("secret options", () => {
   const secretOptions = entries.map(([, option]) => option).filter((option) => option.secret);
 
   it("all have a planted value", () => {
-    assert.deepEqual(secretOptions.map(({ flag }) => flag).sort(), Object.keys(planted).sort());
+    assert.deepEqual(secretOptions.map(({ flag }) => flag).sort(), Object.keys(secrets).sort());
   });
 
   it("include every text option that is named like a credential", () => {
@@ -63,7 +63,7 @@ describe("secret options", () => {
 
   for (const { flag, yaml } of secretOptions) {
     it(`--${flag} appears in no configuration error or notice`, async () => {
-      const value = planted[flag]!;
+      const value = secrets[flag]!;
       const variable = variableOf(flag);
       const nested = (text: string) =>
         `${yaml!
@@ -93,8 +93,8 @@ describe("secret options", () => {
       for (const { args = [], env = {}, file } of cases) {
         const all = file === undefined ? args : ["--config-file=c.yml"];
         const loaded = await loadConfig({ args: all, env, readFile: () => file ?? "" });
-        const shown = JSON.stringify([redactArgs(all), loaded.kind === "config" ? loaded.notices : loaded]);
-        assertClean(new Map([[JSON.stringify({ args, env, file }), shown]]), [marker, digits]);
+        const output = JSON.stringify([redactArgs(all), loaded.kind === "config" ? loaded.notices : loaded]);
+        assertClean(new Map([[JSON.stringify({ args, env, file }), output]]), [marker, digits]);
       }
     });
   }
@@ -160,7 +160,7 @@ async function exercise(url: string, outputs: Map<string, string>): Promise<stri
   await post("/v3/auth/user/add", { name: "eve", password: secret("denied") });
   await post("/v3/auth/authenticate", { name: "alice", password: secret("wrong") });
   await post("/v3/kv/range", { key: "YQ==" }, secret("forged"));
-  await post("/v3/kv/range", { key: "YQ==" }, `Bearer ${planted["auth-token"]}`);
+  await post("/v3/kv/range", { key: "YQ==" }, `Bearer ${secrets["auth-token"]}`);
   const put = await ctl([
     "put",
     "last-key",
@@ -178,7 +178,7 @@ async function exercise(url: string, outputs: Map<string, string>): Promise<stri
 describe("a running server", () => {
   const keyFile = join(directory, "key");
   const providers = {
-    "a pre-shared token": planted["auth-token"]!,
+    "a pre-shared token": secrets["auth-token"]!,
     JWT: `jwt,sign-method=HS256,priv-key=${keyFile}`,
   };
   for (const [provider, authToken] of Object.entries(providers)) {
@@ -193,7 +193,7 @@ describe("a running server", () => {
         dir,
         env: { ...cleanEnvironment(), GODEBUG: "http2debug=2", AWS_SECRET_ACCESS_KEY: secret("aws") },
         flags: [
-          ...Object.entries({ ...planted, "auth-token": authToken }).flatMap(([flag, value]) =>
+          ...Object.entries({ ...secrets, "auth-token": authToken }).flatMap(([flag, value]) =>
             provider === "JWT" ? [`--${flag}=${value}`] : [`--${flag}`, value],
           ),
           ...["--enable-authorization", `--root-password-file=${passwordFile}`, "--bcrypt-cost=4"],

@@ -69,13 +69,13 @@ export class MembersCheck {
 
   /** Compares the metadata and hashes of all running members, where they are comparable. */
   compare(members: readonly SimMember[]): void {
-    const newest = Math.min(
+    const latest = Math.min(
       ...members.map(({ server }) => server?.store.revision ?? Number.POSITIVE_INFINITY),
     );
     for (const { name, server } of members) {
       if (server === undefined || server.store.writeInProgress) continue;
       this.#compareRows(name, server);
-      if (Number.isFinite(newest)) this.#compareHashes(name, server, newest as Revision);
+      if (Number.isFinite(latest)) this.#compareHashes(name, server, latest as Revision);
     }
   }
 

@@ -11,7 +11,7 @@ import { Violation } from "./violation.ts";
 export class ResponseCheck {
   readonly #truth: Truth;
   /** The highest revision returned to any client. */
-  #newest = 1;
+  #latest = 1;
   checked = 0;
 
   constructor(truth: Truth) {
@@ -20,7 +20,7 @@ export class ResponseCheck {
 
   /** Must be read when a call starts. */
   get floor(): number {
-    return this.#newest;
+    return this.#latest;
   }
 
   /** Checks a completed linearizable call. `floor` was read when it started. */
@@ -30,7 +30,7 @@ export class ResponseCheck {
       throw new Violation("linearizable", `${what} returned revision ${revision} after ${floor} was seen`);
     }
     this.#known(what, revision);
-    this.#newest = Math.max(this.#newest, revision);
+    this.#latest = Math.max(this.#latest, revision);
   }
 
   #known(what: string, revision: number): void {

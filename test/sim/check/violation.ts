@@ -1,11 +1,11 @@
 /** A violated guarantee. */
 export class Violation extends Error {
   /** The name of the guarantee. */
-  readonly promise: string;
+  readonly guarantee: string;
 
-  constructor(promise: string, what: string) {
-    super(`${promise}: ${what}`);
+  constructor(guarantee: string, what: string) {
+    super(`${guarantee}: ${what}`);
     this.name = "Violation";
-    this.promise = promise;
+    this.guarantee = guarantee;
   }
 }

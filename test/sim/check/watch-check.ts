@@ -117,7 +117,7 @@ export class WatchCheck {
     return true;
   }
 
-  #fail(promise: string, what: string): never {
-    throw new Violation(`watches are ${promise}`, `${this.#name} ${what}`);
+  #fail(guarantee: string, what: string): never {
+    throw new Violation(`watches are ${guarantee}`, `${this.#name} ${what}`);
   }
 }

@@ -75,7 +75,7 @@ export class HistoryClient {
     responseCheck.acknowledged(what, Number(header!.revision), [{ key, value }]);
     const found = responses[0]!.response;
     if (found.case === "responseRange") responseCheck.readRange(what, "h/", "h0", revision, found.value.kvs);
-    counts.answered++;
+    counts.completed++;
   }
 
   /** Makes the latest change a delete at the compact revision, which watchers must still receive. */

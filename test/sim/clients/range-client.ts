@@ -77,7 +77,7 @@ export class RangeClient {
     if (response.succeeded !== (modRevisionAt(revision) === modRevisionAt(floor))) {
       throw new Violation("reads", `${what} does not match revision ${revision}`);
     }
-    counts.answered++;
+    counts.completed++;
   }
 
   async #write(): Promise<void> {
@@ -105,7 +105,7 @@ export class RangeClient {
       return "value" in change || (response.case === "responseDeleteRange" && response.value.deleted > 0n);
     });
     responseCheck.acknowledged(what, revision, effective);
-    counts.answered++;
+    counts.completed++;
   }
 
   async #read(serializable: boolean): Promise<void> {
@@ -128,7 +128,7 @@ export class RangeClient {
     const what = `${serializable ? "serializable " : ""}range of client ${this.#number} through ${member.name}`;
     if (!serializable) responseCheck.ended(what, revision, floor);
     responseCheck.readRange(what, from, to, revision, kvs);
-    counts.answered++;
+    counts.completed++;
   }
 
   async #compact(): Promise<void> {

@@ -79,8 +79,8 @@ export class RegisterClient {
     const { random } = this.#workload;
     if (random.chance(0.1)) this.#member = anyMember(this.#workload);
     const key = this.#pool.pick(this.#workload);
-    const answered = await this.#call(key, this.#choose(key));
-    if (!answered) this.#member = anyMember(this.#workload);
+    const completed = await this.#call(key, this.#choose(key));
+    if (!completed) this.#member = anyMember(this.#workload);
   }
 
   #choose(key: string): RegisterOp {
@@ -102,7 +102,7 @@ export class RegisterClient {
     if (result.kind === "response") {
       call.endMs = cluster.events.nowMs;
       this.#recordResponse(key, call, result.bytes, floor);
-      counts.answered++;
+      counts.completed++;
       return true;
     }
     // A failed read has no effect, and neither does a request that was definitely rejected.

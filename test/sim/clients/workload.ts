@@ -28,7 +28,7 @@ export interface Workload {
 }
 
 export interface WorkloadCounts {
-  answered: number;
+  completed: number;
   failed: number;
   unknown: number;
 }

@@ -24,7 +24,7 @@ const appliedBy = ({ server }: SimMember): number => server?.raftStatus().applie
 /** Authentication is enabled while a member is partitioned, and then an unauthorized user writes. */
 export async function authenticateMeanwhile(seed: number, onServer: Plant = () => {}): Promise<void> {
   const { cluster, client, behind } = await withOneBehind({ seed, hooks: { onServer } });
-  const ask = (request: ProposedRequest) => {
+  const submit = (request: ProposedRequest) => {
     const { server } = cluster.leader!;
     return client.wait(
       new Promise<void>((resolve, reject) => {
@@ -35,10 +35,10 @@ export async function authenticateMeanwhile(seed: number, onServer: Plant = () =
   const change = <Desc extends DescMessage>(
     kind: MessageKind<Desc, void>,
     init: MessageInitShape<Desc>,
-  ): Promise<void> => ask(proposalOf(kind, init));
+  ): Promise<void> => submit(proposalOf(kind, init));
   const write = (key: string, caller: Caller | undefined) => {
     const bytes = toBinary(PutRequestSchema, create(PutRequestSchema, { key: bytesOf(key) }));
-    return ask({ kind: put, request: put.decode(bytes), bytes, caller });
+    return submit({ kind: put, request: put.decode(bytes), bytes, caller });
   };
   for (const name of ["root", "guest"]) {
     await change(authUserAdd, { name, options: { noPassword: true } });
@@ -89,10 +89,10 @@ export async function defragmentMeanwhile(seed: number, onServer: Plant = () => 
   const again = () => {
     if (isEqual()) return;
     defragmentations++;
-    const refused = (error: Error) => {
+    const onError = (error: Error) => {
       rejection = error;
     };
-    behind.server!.defragment().then(() => cluster.events.after(1, again), refused);
+    behind.server!.defragment().then(() => cluster.events.after(1, again), onError);
   };
   cluster.network.heal();
   again();
@@ -136,7 +136,7 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
   {
     issue: 14571,
     name: "Enabling auth can lead to inconsistency",
-    here: "A member keeps its old users and permissions after installing a snapshot.",
+    equivalent: "A member keeps its old users and permissions after installing a snapshot.",
     detector: "comparing members after one missed the enabling of authentication",
     unit: "clusters",
     found: /^equal HashKV/,
@@ -145,7 +145,7 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
   {
     issue: 18055,
     name: "Panic when two snapshots are received in a short period",
-    here: "An incoming snapshot deletes the previous one while that is being installed.",
+    equivalent: "An incoming snapshot deletes the previous one while that is being installed.",
     detector: "sending a member the leader's snapshot twice",
     unit: "clusters",
     found: /there is no next store/,
@@ -155,7 +155,8 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
   {
     issue: 20271,
     name: "Panic from db page expected to be 5",
-    here: "Defragmentation closes the current store to swap its file, although a snapshot has replaced the store in the meantime.",
+    equivalent:
+      "Defragmentation closes the current store to swap its file, although a snapshot has replaced the store in the meantime.",
     detector: "defragmenting a member while it receives a snapshot",
     unit: "clusters",
     found: /closed/,

@@ -13,19 +13,19 @@ import { staleHeartbeatResponses } from "./late-responses.ts";
 
 const faultyMs = 6_000;
 
-function inSimulation(planted: InjectedEtcdBug): EtcdBug {
+function inSimulation(injected: InjectedEtcdBug): EtcdBug {
   return {
-    ...planted,
+    ...injected,
     detector: "simulation",
     unit: "clusters",
-    run: (seed) => new Simulation({ seed, bug: planted, faultyMs, plan: planOf(planted.faults) }).run(),
+    run: (seed) => new Simulation({ seed, bug: injected, faultyMs, plan: planOf(injected.faults) }).run(),
   };
 }
 
 const progressOvertakesEvents: EtcdBug = {
   issue: 15220,
   name: "Watch progress notification not synced with stream",
-  here: "A progress notification is sent immediately, ahead of pending events.",
+  equivalent: "A progress notification is sent immediately, ahead of pending events.",
   detector: "comparing random watchers with the full change history",
   unit: "histories",
   found: /no event comes after it was promised to have come/,

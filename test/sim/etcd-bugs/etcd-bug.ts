@@ -5,7 +5,7 @@ export interface EtcdBugText {
   /** The title in etcd's list. */
   readonly name: string;
   /** One sentence describing the injected bug, for docs/reliability.md. */
-  readonly here: string;
+  readonly equivalent: string;
 }
 
 export interface EtcdBug extends EtcdBugText {

@@ -14,7 +14,7 @@ export type InjectedEtcdBug = InjectedBug & EtcdBugText;
 const indexBeforeData: InjectedEtcdBug = {
   issue: 13766,
   name: "Inconsistent revision caused by crash during high load",
-  here: "The applied index is persisted before the corresponding data.",
+  equivalent: "The applied index is persisted before the corresponding data.",
   found: /revision/,
   firstSeed: 21,
   faults: ["kill", "slow disk"],
@@ -33,7 +33,7 @@ const indexBeforeData: InjectedEtcdBug = {
 const singleMemberAcksEarly: InjectedEtcdBug = {
   issue: 14370,
   name: "Single node cluster can lose a write on crash",
-  here: "A single-member cluster treats an entry as durable as soon as its WAL write starts.",
+  equivalent: "A single-member cluster treats an entry as durable as soon as its WAL write starts.",
   found: /state machine safety|durable|linearizable/,
   firstSeed: 4,
   faults: ["kill", "slow disk"],
@@ -57,7 +57,7 @@ const singleMemberAcksEarly: InjectedEtcdBug = {
 const defragmentationLosesIndex: InjectedEtcdBug = {
   issue: 14685,
   name: "Inconsistent revision caused by crash during defrag",
-  here: "After defragmentation, data is persisted before the corresponding applied index.",
+  equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
   firstSeed: 46,
   faults: ["kill", "slow disk"],
@@ -83,7 +83,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
 const watchersBeginAgain: InjectedEtcdBug = {
   issue: 15271,
   name: "Watch traveling back in time after network partition",
-  here: "Installing a snapshot resets watchers to their original start revision.",
+  equivalent: "Installing a snapshot resets watchers to their original start revision.",
   found: /watches are (ordered and unique|complete)/,
   firstSeed: 136,
   faults: ["partition", "kill"],
@@ -113,7 +113,8 @@ const watchersBeginAgain: InjectedEtcdBug = {
 const eventsFromTwoLayers: InjectedEtcdBug = {
   issue: 17247,
   name: "Duplicated watch event due to bug in TXN caching",
-  here: "Changes being flushed are read from both the database and memory, and delivered to watchers twice.",
+  equivalent:
+    "Changes being flushed are read from both the database and memory, and delivered to watchers twice.",
   found: /watches are/,
   faults: ["slow disk"],
   onServer: ({ store }) => {
@@ -139,7 +140,7 @@ const eventsFromTwoLayers: InjectedEtcdBug = {
 const slowWatchersMissEvents: InjectedEtcdBug = {
   issue: 17529,
   name: "Watch events lost during stream starvation",
-  here: "A blocked watcher resumes at the current revision instead of its own position.",
+  equivalent: "A blocked watcher resumes at the current revision instead of its own position.",
   found: /watches are complete|to get everything/,
   faults: [],
   onServer: ({ watchHub }) => {
@@ -154,7 +155,8 @@ const slowWatchersMissEvents: InjectedEtcdBug = {
 const revisionFromRows: InjectedEtcdBug = {
   issue: 17780,
   name: "Revision decreasing caused by crash during compaction",
-  here: "At startup, the revision is derived from the latest stored change, although compaction may have removed later ones.",
+  equivalent:
+    "At startup, the revision is derived from the latest stored change, although compaction may have removed later ones.",
   found: /revision/,
   firstSeed: 10,
   faults: ["kill"],
@@ -163,11 +165,11 @@ const revisionFromRows: InjectedEtcdBug = {
     const position = () => Reflect.get(DurableStore.prototype, "position", store);
     const { compactedRevision, revision: written } = position();
     const isLeft = ({ version, modRevision }: Version) => version > 0 || modRevision > compactedRevision;
-    const newest = historyOf(store).findLast(isLeft)?.modRevision ?? written;
+    const latest = historyOf(store).findLast(isLeft)?.modRevision ?? written;
     Object.defineProperty(store, "position", {
       get() {
         const now = position();
-        return now.revision === written ? { ...now, revision: newest } : now;
+        return now.revision === written ? { ...now, revision: latest } : now;
       },
     });
   },
@@ -176,7 +178,8 @@ const revisionFromRows: InjectedEtcdBug = {
 const compactionTakesDeletion: InjectedEtcdBug = {
   issue: 18089,
   name: "Watch dropping an event when compacting on delete",
-  here: "Compaction also removes tombstones at the compact revision, so watchers starting there miss them.",
+  equivalent:
+    "Compaction also removes tombstones at the compact revision, so watchers starting there miss them.",
   found: /watches are complete/,
   firstSeed: 8,
   faults: [],
@@ -195,7 +198,7 @@ const compactionTakesDeletion: InjectedEtcdBug = {
 const rangesOfOthers: InjectedEtcdBug = {
   issue: 18667,
   name: "Inconsistency when reading compacted revision in TXN",
-  here: "Only the leader rejects a transaction that reads a compacted revision.",
+  equivalent: "Only the leader rejects a transaction that reads a compacted revision.",
   found: /revision/,
   firstSeed: 3,
   faults: [],
@@ -204,14 +207,14 @@ const rangesOfOthers: InjectedEtcdBug = {
     const { store } = server;
     const { applyTxn } = store;
     store.applyTxn = (request, index, term, skipRanges) =>
-      applyTxn.call(store, server.isLeader ? request : withNewestRanges(request), index, term, skipRanges);
+      applyTxn.call(store, server.isLeader ? request : withLatestRanges(request), index, term, skipRanges);
   },
 };
 
 const startForgetsDeletions: InjectedEtcdBug = {
   issue: 19179,
   name: "Missing delete event on watch opened on same revision as compaction",
-  here: "After a restart, watchers miss a delete event if compaction left only the key's tombstone.",
+  equivalent: "After a restart, watchers miss a delete event if compaction left only the key's tombstone.",
   found: /watches are complete/,
   firstSeed: 32,
   faults: ["kill"],
@@ -230,7 +233,7 @@ const startForgetsDeletions: InjectedEtcdBug = {
 const progressBeforeStart: InjectedEtcdBug = {
   issue: 20221,
   name: "Watch on future revision returns notifications",
-  here: "A watcher on a future revision receives progress notifications for earlier revisions.",
+  equivalent: "A watcher on a future revision receives progress notifications for earlier revisions.",
   found: /watches are ordered and unique: .* was notified of revision/,
   firstSeed: 29,
   faults: ["partition", "freeze"],
@@ -247,7 +250,7 @@ const progressBeforeStart: InjectedEtcdBug = {
 const eventsBeforeStart: InjectedEtcdBug = {
   issue: 20221,
   name: "Watch on future revision returns old events",
-  here: "A watcher on a future revision receives the next event, regardless of its revision.",
+  equivalent: "A watcher on a future revision receives the next event, regardless of its revision.",
   found: /watches are ordered and unique: .* got an event of revision/,
   firstSeed: 3,
   faults: ["partition", "freeze"],
@@ -282,8 +285,8 @@ function historyOf(store: DurableStore): Version[] {
 }
 
 /** Rewrites a transaction's ranges to read the current revision. */
-function withNewestRanges(request: TxnRequest): TxnRequest {
-  const newest = (ops: TxnRequest["success"]) =>
+function withLatestRanges(request: TxnRequest): TxnRequest {
+  const latest = (ops: TxnRequest["success"]) =>
     ops.map((op) => (op.kind === "range" ? { ...op, range: { ...op.range, revision: 0 } } : op));
-  return { ...request, success: newest(request.success), failure: newest(request.failure) };
+  return { ...request, success: latest(request.success), failure: latest(request.failure) };
 }

@@ -28,22 +28,22 @@ export async function readAsOldLeader(nodeClass: NodeClass = TestNode): Promise<
   const second = new TextEncoder().encode("second");
   old.node.readIndex(second);
   cluster.work(1);
-  for (const answer of late) old.node.step(answer);
+  for (const response of late) old.node.step(response);
   cluster.work(1);
-  const answered = old.reads.find(({ context }) => Buffer.from(context).equals(second));
-  if (answered === undefined) return;
+  const confirmed = old.reads.find(({ context }) => Buffer.from(context).equals(second));
+  if (confirmed === undefined) return;
   const { commitIndex } = next.node;
   throw new Error(
-    `linearizable: a read was served at entry ${answered.index}, after ${commitIndex} was committed`,
+    `linearizable: a read was served at entry ${confirmed.index}, after ${commitIndex} was committed`,
   );
 }
 
 /** Treats every heartbeat response as a response to the latest heartbeat. */
 class ReusesReadIds extends TestNode {
   override step(message: Message): void {
-    const { newest } = this.raft.readOnly;
-    if (message.type === MessageType.heartbeatResp && newest > 0)
-      super.step({ ...message, context: heartbeatContext(newest) });
+    const { newest: latest } = this.raft.readOnly;
+    if (message.type === MessageType.heartbeatResp && latest > 0)
+      super.step({ ...message, context: heartbeatContext(latest) });
     else super.step(message);
   }
 }
@@ -51,7 +51,8 @@ class ReusesReadIds extends TestNode {
 export const staleHeartbeatResponses: EtcdBug = {
   issue: 20418,
   name: "Stale reads caused by process pausing",
-  here: "Heartbeats for successive reads are indistinguishable, so a delayed response confirms a later read.",
+  equivalent:
+    "Heartbeats for successive reads are indistinguishable, so a delayed response confirms a later read.",
   detector: "delivering stale heartbeat responses to a deposed leader",
   unit: "clusters",
   found: /^linearizable/,

@@ -11,14 +11,14 @@ export function tableOf(results: readonly { readonly bug: EtcdBug; readonly foun
 }
 
 /** The columns that do not depend on a run. */
-export function rowStart({ name, issue, here }: EtcdBug): string {
-  return `| ${name} ([#${issue}](https://github.com/etcd-io/etcd/issues/${issue})) | ${here} |`;
+export function rowStart({ name, issue, equivalent }: EtcdBug): string {
+  return `| ${name} ([#${issue}](https://github.com/etcd-io/etcd/issues/${issue})) | ${equivalent} |`;
 }
 
 /** A simulation's failure message names the violated guarantee. */
 function foundBy({ detector }: EtcdBug, { message }: Found): string {
-  const promise = /^seed \d+, at \d+ ms: ([^:]+):/.exec(message)?.[1];
-  return promise === undefined ? detector : `${detector}: ${promise}`;
+  const guarantee = /^seed \d+, at \d+ ms: ([^:]+):/.exec(message)?.[1];
+  return guarantee === undefined ? detector : `${detector}: ${guarantee}`;
 }
 
 function afterOf({ unit }: EtcdBug, { tries }: Found): string {

@@ -110,9 +110,9 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
 
   it("do not bootstrap again while one has corrupt data", async () => {
     const cluster = await startCluster(4);
-    const [damaged, ...lost] = cluster.members;
+    const [corrupt, ...lost] = cluster.members;
     for (const member of cluster.members) member.crash("kill");
-    damaged!.loseData(new LostDataError("damaged"));
+    corrupt!.loseData(new LostDataError("damaged"));
     for (const member of lost) member.loseDisk();
     cluster.startAll();
     await cluster.run(20_000);

@@ -254,8 +254,8 @@ describe("members", () => {
       const request = toBinary(MemberRemoveRequestSchema, create(MemberRemoveRequestSchema, { ID: id! }));
       return client.network.call(through, "/etcdserverpb.Cluster/MemberRemove", request);
     };
-    const answers = await client.wait(Promise.all([remove(first!, one!), remove(second!, other!)]));
-    for (const { kind } of answers) assert.equal(kind, "response");
+    const results = await client.wait(Promise.all([remove(first!, one!), remove(second!, other!)]));
+    for (const { kind } of results) assert.equal(kind, "response");
     await cluster.until("both to exit", () => one!.isGone && other!.isGone);
     for (const member of cluster.running) assert.equal(member.server!.cluster.members().length, 3);
   });

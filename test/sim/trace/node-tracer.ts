@@ -114,8 +114,8 @@ export class NodeTracer {
   persisted(token: number, work: () => void): void {
     if (this.isOn) {
       const record = this.trace.recordOf(this.raft.id);
-      const newest = record.marks.findLastIndex((mark) => mark.token !== 0 && mark.token <= token);
-      if (newest > 0) record.marks.splice(0, newest);
+      const latest = record.marks.findLastIndex((mark) => mark.token !== 0 && mark.token <= token);
+      if (latest > 0) record.marks.splice(0, latest);
       const isDurable = (response: SelfResponse) => response.token !== 0 && response.token <= token;
       for (const { message } of this.#selfResponses.filter(isDurable)) this.#receiveFromSelf(message);
       this.#selfResponses = this.#selfResponses.filter((response) => !isDurable(response));
@@ -207,7 +207,7 @@ export class NodeTracer {
     } else if (type === MessageType.voteResp && to === this.raft.id) {
       this.write("SendRequestVoteResponse", { msg: message });
       this.#selfResponses.push({ message, token: 0 });
-    } else this.received.answered(fields);
+    } else this.received.onResponse(fields);
   }
 
   #appended(entry: Entry): void {

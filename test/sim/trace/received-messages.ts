@@ -40,12 +40,12 @@ export class ReceivedMessages {
     node.run(work);
     this.#current = undefined;
     if (!this.#counts(message, before)) line.isLeftOut = true;
-    else if (message.type === MessageType.heartbeat) node.trace.heard(line.event);
+    else if (message.type === MessageType.heartbeat) node.trace.onHeartbeat(line.event);
     else if (message.type === MessageType.snap && !this.#sendSnapshot(msg))
       node.trace.stopBefore(line, "a snapshot is newer than its sender's traced commit index");
   }
 
-  answered(response: Partial<Message>): void {
+  onResponse(response: Partial<Message>): void {
     this.#response = response;
   }
 
@@ -110,8 +110,8 @@ export class ReceivedMessages {
         return false;
       }
       case MessageType.heartbeatResp: {
-        const answered = `${trace.nameOf(message.to)}>${trace.nameOf(message.from)} ${message.term}`;
-        const at = trace.heartbeatResponses.indexOf(answered);
+        const responseKey = `${trace.nameOf(message.to)}>${trace.nameOf(message.from)} ${message.term}`;
+        const at = trace.heartbeatResponses.indexOf(responseKey);
         if (at < 0 || before.role !== "StateLeader" || !this.#isCurrentTerm(message, before)) return false;
         trace.heartbeatResponses.splice(at, 1);
         return true;

@@ -59,14 +59,14 @@ describe("the trace of a simulated cluster", () => {
 
   it("never has a heartbeat response received before it is sent", { timeout: limitMs }, async () => {
     // With this seed, the response to an earlier, untraced heartbeat arrives while the next one is handled.
-    const answers = new Map<string, { held: number; sent: number }>();
+    const responses = new Map<string, { held: number; sent: number }>();
     for (const { name, nid, msg } of await traceOf(190_274_910)) {
-      const own = answers.get(nid) ?? { held: 0, sent: 0 };
-      answers.set(nid, own);
+      const own = responses.get(nid) ?? { held: 0, sent: 0 };
+      responses.set(nid, own);
       if (name === "Ready") Object.assign(own, { held: 0, sent: own.sent + own.held });
       else if (name === "ReceiveAppendEntriesRequest" && msg!.type === "MsgHeartbeat") own.held++;
       else if (name === "ReceiveAppendEntriesResponse" && msg!.type === "MsgHeartbeatResp") {
-        assert.ok(answers.get(msg!.from)!.sent-- > 0, `${msg!.to} received from ${msg!.from}`);
+        assert.ok(responses.get(msg!.from)!.sent-- > 0, `${msg!.to} received from ${msg!.from}`);
       }
     }
   });

@@ -159,7 +159,7 @@ export class Trace {
   }
 
   /** Includes the send event of a heartbeat whose receipt is traced. */
-  heard(event: TraceEvent): void {
+  onHeartbeat(event: TraceEvent): void {
     const line = this.#beats.get(beatKey(event))?.shift();
     if (line !== undefined) line.isLeftOut = false;
   }

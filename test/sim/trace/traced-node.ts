@@ -38,8 +38,8 @@ export function makeTracedNode(Base: NodeClass, config: RaftConfig, start: RaftS
     override step(message: Message): void {
       // Neither etcd nor the specification includes the commit index in a vote rejection.
       const zero = { commit: 0 as RaftIndex, logTerm: 0 as Term };
-      const heard = message.type === MessageType.voteResp ? { ...message, ...zero } : message;
-      this.#tracer.received.step(heard, () => super.step(heard));
+      const delivered = message.type === MessageType.voteResp ? { ...message, ...zero } : message;
+      this.#tracer.received.step(delivered, () => super.step(delivered));
     }
 
     override ready(): Ready {

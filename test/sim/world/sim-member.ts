@@ -285,7 +285,7 @@ export class SimMember implements Station {
     clock?.run(() => {
       if (server.isRemoved(message.from)) (from as SimMember).notifyRemoved();
       else {
-        this.#peers?.heardFrom(message.from);
+        this.#peers?.recordContact(message.from);
         server.receive(message);
       }
     });

@@ -88,7 +88,7 @@ export class SimPeers implements Peers {
   /**
    * Requests carry the sender's URLs, so that a joining member can reply to peers that it does not know yet.
    */
-  heardFrom(id: MemberId): void {
+  recordContact(id: MemberId): void {
     if (!this.#known.has(id)) this.#known.set(id, "anywhere");
   }
 
@@ -141,11 +141,11 @@ export class SimPeers implements Peers {
     );
   }
 
-  #request<T>(id: MemberId, answer: (to: LiveMember) => Promise<T>): Promise<T> {
+  #request<T>(id: MemberId, handle: (to: LiveMember) => Promise<T>): Promise<T> {
     if (!this.#reaches(id)) return Promise.reject(new Error("unknown peer"));
     return this.#network.request(this.#local, id, (station) => {
       const to = station as SimMember;
-      return to.server === undefined ? Promise.reject(errors.stopped()) : answer(to as LiveMember);
+      return to.server === undefined ? Promise.reject(errors.stopped()) : handle(to as LiveMember);
     });
   }
 }

@@ -109,7 +109,7 @@ export class Host {
     while (this.#isOn) {
       this.server = await ServerProcess.start({
         program: "ip",
-        words: ["netns", "exec", this.#namespace, this.#options.binary],
+        leadingArgs: ["netns", "exec", this.#namespace, this.#options.binary],
         dir: this.dir,
         clientPort,
         peerPort,

@@ -36,7 +36,7 @@ export async function listBackups(program: string, target: string): Promise<List
 
 export interface RestoresOptions {
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly target: string;
   readonly history: History;
   readonly writers: Writers;
@@ -75,8 +75,8 @@ export class Restores {
 
   /** Restores, compares all keys and returns the restored revision. */
   async #restore(...pointArgs: readonly string[]): Promise<number> {
-    const { program, folder, target, history } = this.#options;
-    const dir = join(folder, `restored-${this.#count++}`);
+    const { program, dir: baseDir, target, history } = this.#options;
+    const dir = join(baseDir, `restored-${this.#count++}`);
     const args = ["utl", "restore", "--from", target, "--keep-revisions", "--data-dir", dir, ...pointArgs];
     const { stdout } = await mustExec(program, args, { timeoutMs: 120_000 });
     const revision = Number(/, revision (\d+) /.exec(stdout)?.[1]);

@@ -110,7 +110,7 @@ async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void
   const nemesis = new Nemesis(cluster, target, random.fork(), log);
   const run = new Restores({
     program,
-    folder: dir,
+    dir,
     target: target.name,
     history,
     writers,

@@ -3,7 +3,7 @@ import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { exec, mustExec } from "../../support/exec.ts";
 import { repository, toolsDir } from "../../support/paths.ts";
-import { goProgram, hashOf, prepareOnce, pythonEnvironment } from "../../support/tools.ts";
+import { buildGoBinary, hashOf, prepareOnce, pythonEnvironment } from "../../support/tools.ts";
 
 export interface ClientProgram {
   readonly program: string;
@@ -12,7 +12,7 @@ export interface ClientProgram {
 }
 
 export async function goClient(): Promise<ClientProgram> {
-  return { program: await goProgram("test/suites/clients/go"), args: [] };
+  return { program: await buildGoBinary("test/suites/clients/go"), args: [] };
 }
 
 /** A virtual environment with the packages that requirements.txt pins. */

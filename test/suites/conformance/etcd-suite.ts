@@ -22,12 +22,12 @@ type Expected = Verdict | "any";
  */
 const testTimeout: Readonly<Record<EtcdSuite, string>> = { common: "20m", e2e: "5m" };
 
-const wordVerdict: Readonly<Record<string, Verdict>> = { PASS: "pass", SKIP: "skip", FAIL: "fail" };
+const verdictByLabel: Readonly<Record<string, Verdict>> = { PASS: "pass", SKIP: "skip", FAIL: "fail" };
 
 interface Options {
   readonly suite: EtcdSuite;
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
   readonly expectedFile: string;
   /** Selects the tests to run; all by default. */
@@ -49,7 +49,7 @@ export async function runEtcdSuite(options: Options): Promise<void> {
   const verdicts = new Map<string, Verdict>();
   const subtests = { pass: 0, skip: 0, fail: 0 };
   const rows: (string | number)[][] = [];
-  const logs = join(options.folder, suite, "logs");
+  const logs = join(options.dir, suite, "logs");
   mkdirSync(logs);
   for (const name of names) {
     const started = performance.now();
@@ -63,8 +63,8 @@ export async function runEtcdSuite(options: Options): Promise<void> {
     writeFileSync(join(logs, `${name}.log`), run.stdout + run.stderr);
     const verdict = verdictOf(name, run.stdout);
     verdicts.set(name, verdict);
-    for (const [, word] of run.stdout.matchAll(/^ +--- (PASS|SKIP|FAIL): /gm))
-      subtests[wordVerdict[word!]!]++;
+    for (const [, label] of run.stdout.matchAll(/^ +--- (PASS|SKIP|FAIL): /gm))
+      subtests[verdictByLabel[label!]!]++;
     const seconds = ((performance.now() - started) / 1000).toFixed(1);
     const want = expected.get(name)?.want ?? "pass";
     rows.push([name, verdict, want, seconds]);
@@ -91,7 +91,7 @@ interface TestLayout {
  * directory of executables.
  */
 async function prepare(options: Options, fixtures: string): Promise<TestLayout> {
-  const root = join(options.folder, options.suite);
+  const root = join(options.dir, options.suite);
   const bin = join(root, "bin");
   const cwd = join(root, "tests", options.suite);
   const temporary = join(root, "tmp");
@@ -109,7 +109,7 @@ async function prepare(options: Options, fixtures: string): Promise<TestLayout> 
 
 function verdictOf(name: string, output: string): Verdict {
   const line = new RegExp(`^--- (PASS|SKIP|FAIL): ${name} `, "m").exec(output);
-  return wordVerdict[line?.[1] ?? "FAIL"]!;
+  return verdictByLabel[line?.[1] ?? "FAIL"]!;
 }
 
 interface Expectation {

@@ -17,7 +17,7 @@ export interface H2specCase {
 
 interface Options {
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
   /** Cases that may fail: lines of `section: title`. */
   readonly allowed: ReadonlySet<string>;
@@ -27,9 +27,9 @@ interface Options {
 export async function runH2spec(options: Options): Promise<void> {
   const server = await ServerProcess.ready({
     program: options.program,
-    dir: join(options.folder, "h2spec"),
+    dir: join(options.dir, "h2spec"),
   });
-  const file = join(options.folder, "h2spec.xml");
+  const file = join(options.dir, "h2spec.xml");
   const args = ["-h", "127.0.0.1", "-p", String(server.clientPort), "-j", file];
   const run = await exec(await tool("h2spec"), options.strict ? [...args, "--strict"] : args, {
     timeoutMs: 600_000,

@@ -42,13 +42,13 @@ const suites = [
 if (options.h2spec || suites.length === 0) {
   const lines = options.allow === undefined ? [] : readFileSync(options.allow, "utf8").split("\n");
   const allowed = new Set(lines.filter((line) => line !== "" && !line.startsWith("#")));
-  await runH2spec({ program, folder: dir, report, allowed, strict: options.strict });
+  await runH2spec({ program, dir, report, allowed, strict: options.strict });
 }
 for (const { suite, expected } of suites) {
   await runEtcdSuite({
     suite,
     program,
-    folder: dir,
+    dir,
     report,
     expectedFile: join(repository, "test", "suites", "conformance", expected),
     run: new RegExp(options.run),

@@ -19,7 +19,7 @@ interface Options extends Omit<KillOptions, "kills"> {
 /** The data directory of a stopped server, with its expected contents. */
 interface Prepared {
   readonly name: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly model: Model;
   /** Revisions up to this one were acknowledged before `quietBytes` was measured. */
   readonly quietRevision: number;
@@ -128,12 +128,12 @@ export async function corruptionTrials(options: Options): Promise<void> {
     const violations: string[] = [];
     for (let i = 0; i < options.trials; i++) {
       if (i > 0 && i % trialsPerDir === 0) {
-        rmSync(prepared.folder, { recursive: true, force: true });
+        rmSync(prepared.dir, { recursive: true, force: true });
         prepared = await kind.prepare(options);
       }
-      const copy = join(options.folder, `${prepared.name}-copy`);
+      const copy = join(options.dir, `${prepared.name}-copy`);
       rmSync(copy, { recursive: true, force: true });
-      cpSync(prepared.folder, copy, { recursive: true });
+      cpSync(prepared.dir, copy, { recursive: true });
       rmSync(join(copy, "log"), { force: true });
       const corruption = kind.corrupt(prepared, copy, options.random);
       const outcome = await runOnCopy(options, prepared, copy);
@@ -157,7 +157,7 @@ export async function corruptionTrials(options: Options): Promise<void> {
         `${violations.length} of ${options.trials} trials failed, starting with:\n${first}`,
       );
     }
-    rmSync(prepared.folder, { recursive: true, force: true });
+    rmSync(prepared.dir, { recursive: true, force: true });
   }
   const head = ["correct", "older state", "rejected", "wrong"];
   printTable(["corruption", ...head], rows);
@@ -282,7 +282,7 @@ async function killAtFirstWrite(server: ServerProcess, segment: string, random: 
  * recovers.
  */
 async function prepareKilled(options: Options, name: string, kill: KillStrategy): Promise<Prepared> {
-  const { trial, folder: dir } = await loaded(options, name);
+  const { trial, dir } = await loaded(options, name);
   const running = trial.server as ServerProcess;
   const quietRevision = trial.model.revision;
   const segment = lastSegment(dir);
@@ -300,16 +300,16 @@ async function prepareKilled(options: Options, name: string, kill: KillStrategy)
   if (kill === killAtFirstWrite && endOfData(lastSegment(pristine)) === quietBytes) {
     return prepareKilled(options, `${name}+`, kill); // killed before any write, so there is no tail to tear
   }
-  return { name, folder: pristine, model: trial.model, quietRevision, quietBytes, lateAcknowledged };
+  return { name, dir: pristine, model: trial.model, quietRevision, quietBytes, lateAcknowledged };
 }
 
 async function prepareStopped(options: Options): Promise<Prepared> {
   const name = "stopped";
-  const { trial, folder: dir } = await loaded(options, name);
+  const { trial, dir } = await loaded(options, name);
   await trial.server?.stop();
   return {
     name,
-    folder: dir,
+    dir,
     model: trial.model,
     quietRevision: trial.model.revision,
     quietBytes: endOfData(lastSegment(dir)),
@@ -318,16 +318,16 @@ async function prepareStopped(options: Options): Promise<Prepared> {
 }
 
 /** Starts a server in its own directory, runs load, restarts it and verifies its data. */
-async function loaded(options: Options, name: string): Promise<{ trial: Trial; folder: string }> {
-  const dir = join(options.folder, name);
-  const trial = new Trial({ ...options, folder: dir, kills: 0 });
+async function loaded(options: Options, name: string): Promise<{ trial: Trial; dir: string }> {
+  const dir = join(options.dir, name);
+  const trial = new Trial({ ...options, dir, kills: 0 });
   await trial.start(false);
   const first = await trial.load(1_500, (server) => server.kill());
   await trial.start(false);
   await trial.check(first);
   const second = await trial.load(1_500);
   await trial.checkWithoutRestart(second);
-  return { trial, folder: dir };
+  return { trial, dir };
 }
 
 /** Lists the files that hold data, which excludes SQLite's WAL index and the etcd guard file. */

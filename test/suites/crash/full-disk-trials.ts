@@ -17,7 +17,7 @@ const timeoutMs = 240_000;
 
 interface TrialOptions {
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
 }
 
 interface MemberOnDisk {
@@ -44,7 +44,7 @@ export async function fullDiskTrials(report: Report, options: TrialOptions): Pro
 }
 
 async function onDisks(
-  { program, folder: dir }: TrialOptions,
+  { program, dir }: TrialOptions,
   names: readonly string[],
   run: (mounted: readonly MemberOnDisk[]) => Promise<void>,
 ): Promise<void> {

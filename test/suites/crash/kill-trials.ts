@@ -9,7 +9,7 @@ import { Journal, runLoad, writeBarrier } from "./workload.ts";
 
 export interface KillOptions {
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly random: Random;
   readonly kills: number;
   readonly workers: number;
@@ -57,7 +57,7 @@ export class Trial {
 
   /** Starts the server. If `mayBeKilled` is set, some attempts are killed before the server is ready. */
   async start(mayBeKilled: boolean): Promise<ServerProcess> {
-    const { program, folder: dir, random, flags } = this.#options;
+    const { program, dir, random, flags } = this.#options;
     const ports = this.server && { clientPort: this.server.clientPort, peerPort: this.server.peerPort };
     while (mayBeKilled && random.chance(1 / 7)) {
       const early = await ServerProcess.start({ program, dir, flags, ...ports });

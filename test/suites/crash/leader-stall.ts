@@ -18,7 +18,7 @@ export async function leaderStalls(
   options: Pick<KillOptions, "program" | "folder">,
   ms: number,
 ): Promise<void> {
-  const dir = join(options.folder, "three");
+  const dir = join(options.dir, "three");
   const cluster = await ProcessCluster.start({ program: options.program, dir, size: 3 });
   try {
     const leader = await cluster.waitForLeader();
@@ -33,7 +33,7 @@ export async function leaderStalls(
     const load = [renewals(one, stopping), ...Array.from({ length: writers }, (_, i) => write(i))];
     const all = Promise.all(load);
     all.catch(() => undefined); // awaited below
-    const traceFile = join(options.folder, "strace");
+    const traceFile = join(options.dir, "strace");
     const stall = await DiskStall.begin({ pid, files: filesOf(dataDir, ["log"]), traceFile });
     await sleep(ms);
     const now = await cluster.leader();

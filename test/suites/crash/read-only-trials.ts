@@ -17,10 +17,10 @@ const writesMin = 2_000;
 
 interface TrialOptions {
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
 }
 
-export async function readOnlyTrials(report: Report, { program, folder: dir }: TrialOptions): Promise<void> {
+export async function readOnlyTrials(report: Report, { program, dir }: TrialOptions): Promise<void> {
   await report.check(
     "the server exits with the cause when its disk becomes read-only, and loses no acknowledged write",
     async () => {

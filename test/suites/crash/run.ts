@@ -40,7 +40,7 @@ const parts = options.only.split(",");
 const leaseRestart = options["lease-restart"] === "full" ? "full" : "bounded";
 const common = {
   program,
-  folder: dir,
+  dir,
   workers: Number(options.workers),
   leaseRestart,
   flags: options.flag,

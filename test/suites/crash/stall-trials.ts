@@ -65,7 +65,7 @@ class StallTrials {
 
   #stall(server: ServerProcess, parts: readonly Part[], delayMs?: number): Promise<DiskStall> {
     const files = filesOf(server.dataDir, parts);
-    const traceFile = join(this.#options.folder, "strace");
+    const traceFile = join(this.#options.dir, "strace");
     return DiskStall.begin({ pid: server.pid, files, traceFile, ...(delayMs && { delayMs }) });
   }
 

@@ -4,8 +4,8 @@ export class Normalizer {
   readonly #leases: string[] = [];
 
   /** Replaces `$LEASE1` with the hexadecimal ID of the first lease granted, and so on. */
-  expand(word: string): string {
-    return word.replaceAll(/\$LEASE(\d+)/g, (all, number: string) => this.#leases[Number(number) - 1] ?? all);
+  expand(arg: string): string {
+    return arg.replaceAll(/\$LEASE(\d+)/g, (all, number: string) => this.#leases[Number(number) - 1] ?? all);
   }
 
   normalize(text: string, workDir: string): string {

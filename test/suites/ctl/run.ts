@@ -88,8 +88,8 @@ async function runStep(step: Step, side: Side, workDir: string, normalizer: Norm
     limitMs,
   } = typeof step === "string" ? { args: step.split(" ") } : step;
   const endpoint = withoutEndpoint ? [] : [`--endpoints=127.0.0.1:${ports.clientPort}`];
-  const argv = args.map((word) =>
-    normalizer.expand(word).replaceAll("$PORT", String(ports.clientPort)).replaceAll("$DIR", workDir),
+  const argv = args.map((arg) =>
+    normalizer.expand(arg).replaceAll("$PORT", String(ports.clientPort)).replaceAll("$DIR", workDir),
   );
   const result = await exec(
     side.program,

@@ -13,7 +13,7 @@ import { checkRunbook } from "./runbook.ts";
 
 const { file, dir } = setUpReleaseSuite("deb", {
   suffixes: [`_${architecture}.deb`],
-  programs: ["debootstrap"],
+  commands: ["debootstrap"],
 });
 const report = new Report({ prefix: "deb" });
 const debian = await Debian.create(join(dir, "root"));

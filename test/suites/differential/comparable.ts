@@ -95,8 +95,8 @@ function alignTtl(etcd: Outcome, actual: Outcome): Outcome {
  */
 export function comparable(path: string, outcome: Outcome): string {
   const normalize = normalizers[path];
-  const whole = path.endsWith("/RangeStream") ? mergeChunks(outcome.responses) : outcome.responses;
-  const responses = whole.map((bytes) => {
+  const merged = path.endsWith("/RangeStream") ? mergeChunks(outcome.responses) : outcome.responses;
+  const responses = merged.map((bytes) => {
     if (normalize !== undefined) return textOf(normalize(bytes));
     return `${bytes.length > 10_000 ? "" : Buffer.from(bytes).toString("hex")}${readable(path, bytes)}`;
   });

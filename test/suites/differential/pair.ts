@@ -19,7 +19,7 @@ export type Two<T> = readonly [etcd: T, etclite: T];
 export interface PairOptions {
   readonly etcd: string;
   readonly etclite: string;
-  readonly folder: string;
+  readonly dir: string;
 }
 
 /** Nothing needs to listen here, because each server is the only member of its cluster. */
@@ -38,15 +38,15 @@ export class Pair {
   }
 
   static async start(options: PairOptions): Promise<Pair> {
-    const etcd = await startOne(options.etcd, join(options.folder, "etcd"));
-    const etclite = await startOne(options.etclite, join(options.folder, "etclite"));
+    const etcd = await startOne(options.etcd, join(options.dir, "etcd"));
+    const etclite = await startOne(options.etclite, join(options.dir, "etclite"));
     return new Pair(options, [etcd, etclite]);
   }
 
   /** Restarts both servers on their existing data. */
   async restart(): Promise<void> {
     await this.stop();
-    const { etcd, etclite, folder: dir } = this.#options;
+    const { etcd, etclite, dir } = this.#options;
     this.#servers = [
       await startOne(etcd, join(dir, "etcd"), this.#servers[0]),
       await startOne(etclite, join(dir, "etclite"), this.#servers[1]),

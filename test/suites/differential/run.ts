@@ -99,7 +99,7 @@ function same(sent: Call, etcd: Outcome, actual: Outcome): Outcome {
 
 async function oneSeed(seed: number, count: number): Promise<void> {
   const random = new Random(seed);
-  const pair = await Pair.start({ ...programs, folder: join(dir, String(seed)) });
+  const pair = await Pair.start({ ...programs, dir: join(dir, String(seed)) });
   const requests = new RandomRequests(random);
   const watches = new RandomWatches(random, requests, pair);
   let at = 0;

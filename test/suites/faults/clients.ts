@@ -10,8 +10,8 @@ import { type Change, decodeResponse, putAll, requestOf, revisionOfTxn } from ".
 import { type Revisions, ViolationError } from "./revisions.ts";
 
 export interface Counts {
-  answered: number;
-  refused: number;
+  completed: number;
+  rejected: number;
   unknown: number;
   /** Number of unknown outcomes per error message. */
   readonly why: Map<string, number>;
@@ -54,8 +54,8 @@ abstract class Client {
     const { random, onViolation } = this.options;
     while (!this.#stopped) {
       if (random.chance(0.005)) this.endpoint.move();
-      const answered = await this.step().catch(onViolation);
-      const pauseMs = answered ? random.below(thinkMsMax) : random.between(20, 60);
+      const completed = await this.step().catch(onViolation);
+      const pauseMs = completed ? random.below(thinkMsMax) : random.between(20, 60);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
     this.endpoint.close();
@@ -109,7 +109,7 @@ export class RegisterClient extends Client {
       keys.ended(key, call, outcome.kind === "rejected" ? "none" : "unknown");
       return false;
     }
-    counts.answered++;
+    counts.completed++;
     const { revision, result, change } = decodeResponse(key, op, outcome.bytes);
     call.result = result;
     if (change) this.acknowledged(revision, [change]);
@@ -151,7 +151,7 @@ export class BulkClient extends Client {
       this.failed(outcome.kind, outcome.why);
       return false;
     }
-    counts.answered++;
+    counts.completed++;
     this.acknowledged(revisionOfTxn(outcome.bytes), changes);
     return true;
   }

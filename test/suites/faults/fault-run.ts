@@ -17,7 +17,7 @@ import { Watcher } from "./watcher.ts";
 
 export interface FaultRunOptions {
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly seed: number;
   readonly nemesis: (stage: NemesisContext) => Nemesis;
   /** Entries between two snapshots. */
@@ -31,8 +31,8 @@ export interface FaultRunOptions {
 }
 
 export interface FaultRunReport {
-  readonly answered: number;
-  readonly refused: number;
+  readonly completed: number;
+  readonly rejected: number;
   readonly unknown: number;
   readonly why: ReadonlyMap<string, number>;
   readonly acknowledgedWrites: number;
@@ -61,7 +61,7 @@ export class FaultRun {
   readonly #random: Random;
   readonly #revisions = new Revisions();
   readonly #keys: RegisterKeys;
-  readonly #counts: Counts = { answered: 0, refused: 0, unknown: 0, why: new Map(), writesAtMs: [] };
+  readonly #counts: Counts = { completed: 0, rejected: 0, unknown: 0, why: new Map(), writesAtMs: [] };
   #fail!: (error: unknown) => void;
   readonly #failed: Promise<never>;
 
@@ -76,7 +76,7 @@ export class FaultRun {
   }
 
   async run(): Promise<FaultRunReport> {
-    const { program, folder: dir, snapshotCount = defaultSnapshotCount } = this.#options;
+    const { program, dir, snapshotCount = defaultSnapshotCount } = this.#options;
     const { settings, hasNetwork = true } = this.#options;
     const network = new PeerNetwork();
     const cluster = await ProcessCluster.start({

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { mustExec } from "../../support/exec.ts";
 import type { RegisterCall } from "../../support/linearizability/history.ts";
-import { goProgram } from "../../support/tools.ts";
+import { buildGoBinary } from "../../support/tools.ts";
 
 /** Minimum fraction of histories that porcupine must decide before its timeout. */
 const decidedFractionMin = 0.9;
@@ -15,8 +15,8 @@ const decidedFractionMin = 0.9;
 export async function checkWithPorcupine(file: string): Promise<void> {
   const histories = readFileSync(file, "utf8").trimEnd().split("\n");
   const verdicts = await verdictsOn(histories);
-  const refused = verdicts.indexOf("Illegal");
-  assert.ok(refused < 0, `porcupine rejects line ${refused + 1} of ${file}`);
+  const firstIllegal = verdicts.indexOf("Illegal");
+  assert.ok(firstIllegal < 0, `porcupine rejects line ${firstIllegal + 1} of ${file}`);
   const accepted = histories.filter((_, at) => verdicts[at] === "Ok");
   console.log(`porcupine accepts ${accepted.length} of ${histories.length} keys and rejects none`);
   assert.ok(accepted.length >= decidedFractionMin * histories.length, "porcupine timed out too often");
@@ -31,7 +31,7 @@ export async function checkWithPorcupine(file: string): Promise<void> {
 }
 
 async function verdictsOn(histories: readonly string[]): Promise<string[]> {
-  const program = await goProgram("test/tools/porcupine");
+  const program = await buildGoBinary("test/tools/porcupine");
   const { stdout } = await mustExec(program, [], { input: histories.join("\n"), timeoutMs: 3_600_000 });
   return stdout.trimEnd().split("\n");
 }

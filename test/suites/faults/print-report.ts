@@ -2,7 +2,7 @@
 import type { FaultRunReport } from "./fault-run.ts";
 
 export function printReport(report: FaultRunReport): void {
-  const { answered, unknown, refused, acknowledgedWrites, revision } = report;
+  const { completed, unknown, rejected, acknowledgedWrites, revision } = report;
   const list = (counts: ReadonlyMap<string, number>) =>
     [...counts]
       .sort((a, b) => b[1] - a[1])
@@ -10,7 +10,7 @@ export function printReport(report: FaultRunReport): void {
       .join(", ");
   const seconds = (ms: number) => `${(ms / 1000).toFixed(2)} s`;
   console.log(
-    `operations completed ${answered}, unknown ${unknown}, rejected ${refused}; acknowledged writes ${acknowledgedWrites}, revision ${revision}`,
+    `operations completed ${completed}, unknown ${unknown}, rejected ${rejected}; acknowledged writes ${acknowledgedWrites}, revision ${revision}`,
   );
   console.log(`causes of unknown outcomes: ${list(report.why) || "none"}`);
   console.log(

@@ -49,8 +49,7 @@ if (parts.includes("faults")) {
   const onHistory: OnHistory = (calls) => appendFileSync(histories, `${JSON.stringify(calls)}\n`);
   await report.check(
     `${minutes} minutes of faults violate no guarantee`,
-    async () =>
-      printReport(await new FaultRun({ program, folder: dir, seed, nemesis, onHistory, log }).run()),
+    async () => printReport(await new FaultRun({ program, dir, seed, nemesis, onHistory, log }).run()),
     minutes * 60_000 + 600_000,
   );
   await report.check("porcupine agrees", () => checkWithPorcupine(histories), 3_600_000);

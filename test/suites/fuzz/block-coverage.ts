@@ -56,8 +56,9 @@ export class BlockCoverage {
     for (const { url, functions } of result) {
       if (!this.#covers(url)) continue;
       for (const { ranges } of functions) {
-        const [whole] = ranges;
-        if (whole && whole.count > 0) ran.set(`${url}:${whole.startOffset}:${whole.endOffset}`, ranges);
+        const [functionRange] = ranges;
+        if (functionRange && functionRange.count > 0)
+          ran.set(`${url}:${functionRange.startOffset}:${functionRange.endOffset}`, ranges);
       }
     }
     return ran;
@@ -65,8 +66,8 @@ export class BlockCoverage {
 
   /** Whether the sample includes code that has not run before. */
   isNew(ran: CoverageSample): boolean {
-    for (const [place, ranges] of ran) {
-      const seen = this.#seen.get(place);
+    for (const [functionKey, ranges] of ran) {
+      const seen = this.#seen.get(functionKey);
       if (seen === undefined) return true;
       if (!seen.paths.has(pathSignature(ranges)) && hasNew(executedMask(ranges), seen.ran)) return true;
     }
@@ -74,10 +75,10 @@ export class BlockCoverage {
   }
 
   add(ran: CoverageSample): void {
-    for (const [place, ranges] of ran) {
+    for (const [functionKey, ranges] of ran) {
       const { startOffset: start, endOffset: end } = ranges[0]!;
-      const seen = this.#seen.get(place) ?? emptySeen(end - start);
-      this.#seen.set(place, seen);
+      const seen = this.#seen.get(functionKey) ?? emptySeen(end - start);
+      this.#seen.set(functionKey, seen);
       const signature = pathSignature(ranges);
       if (seen.paths.has(signature)) continue;
       seen.paths.add(signature);

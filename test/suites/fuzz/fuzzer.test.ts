@@ -11,13 +11,13 @@ describe("the fuzzer", () => {
     const seed = 1;
     const fuzzer = new Fuzzer({ target: buggyTarget, coverage, random: new Random(seed) });
     const end = fuzzer.seconds + 60;
-    await fuzzer.run(() => fuzzer.faults.size > 0 || fuzzer.seconds > end);
+    await fuzzer.run(() => fuzzer.failures.size > 0 || fuzzer.seconds > end);
     coverage.stop();
-    const [fault] = fuzzer.faults.values();
-    assert.ok(fault, `not found in ${fuzzer.executions} runs from seed ${seed}`);
-    assert.equal(fault.error.name, "TypeError");
-    assert.deepEqual([...fault.input.subarray(0, 2)], [...Buffer.from("KV")]);
-    assert.equal(fault.input.length, 3);
+    const [failure] = fuzzer.failures.values();
+    assert.ok(failure, `not found in ${fuzzer.executions} runs from seed ${seed}`);
+    assert.equal(failure.error.name, "TypeError");
+    assert.deepEqual([...failure.input.subarray(0, 2)], [...Buffer.from("KV")]);
+    assert.equal(failure.input.length, 3);
     assert.ok(fuzzer.corpusSize >= 3, "intermediate inputs were not added to the corpus");
   });
 
@@ -31,7 +31,7 @@ describe("the fuzzer", () => {
     const fuzzer = new Fuzzer({ target, coverage, random: new Random(1) });
     await fuzzer.run(() => true);
     coverage.stop();
-    assert.match([...fuzzer.faults.values()][0]!.error.message, /^took \d+ ms$/);
+    assert.match([...fuzzer.failures.values()][0]!.error.message, /^took \d+ ms$/);
   });
 
   it("reports a leak even though no single input allocates much", async () => {
@@ -46,6 +46,6 @@ describe("the fuzzer", () => {
     const fuzzer = new Fuzzer({ target, coverage, random: new Random(1), memoryBytesMax });
     await fuzzer.run(() => leaked.length * 65_536 > 2 * memoryBytesMax);
     coverage.stop();
-    assert.ok(fuzzer.faults.has("Error: has grown to 0 MiB of memory"), [...fuzzer.faults.keys()].join());
+    assert.ok(fuzzer.failures.has("Error: has grown to 0 MiB of memory"), [...fuzzer.failures.keys()].join());
   });
 });

@@ -31,7 +31,7 @@ export interface FuzzerOptions {
   readonly random: Random;
   /** Called before each input runs, so that the last input can be identified if this process dies. */
   readonly onInput?: (input: Uint8Array) => void;
-  readonly onFault?: (fault: Failure) => void;
+  readonly onFailure?: (failure: Failure) => void;
   /** RSS above which the run ends with a memory leak failure. Default: no limit. */
   readonly memoryBytesMax?: number;
   /** The corpus from an earlier run. */
@@ -45,7 +45,7 @@ export class Fuzzer {
   slowestMs = 0;
   /** The value of `seconds` when an input last reached new code. */
   lastNewSeconds = 0;
-  readonly faults = new Map<string, Failure>();
+  readonly failures = new Map<string, Failure>();
   readonly #options: FuzzerOptions;
   readonly #corpus: Uint8Array[] = [];
   readonly #mutator: Mutator;
@@ -53,7 +53,7 @@ export class Fuzzer {
   constructor(options: FuzzerOptions) {
     const { target, random } = options;
     this.#options = options;
-    this.#mutator = new Mutator(random, target.words ?? [], target.inputBytesMax ?? 4096);
+    this.#mutator = new Mutator(random, target.dictionary ?? [], target.inputBytesMax ?? 4096);
   }
 
   /** CPU time used so far, which unlike wall time is unaffected by other processes. */
@@ -205,12 +205,12 @@ export class Fuzzer {
   async #failed(input: Uint8Array, thrown: unknown): Promise<void> {
     const error = thrown instanceof Error ? thrown : new Error(String(thrown));
     const kind = kindOf(error);
-    if (this.faults.has(kind)) return;
+    if (this.failures.has(kind)) return;
     // Record the failure first, because it may recur during minimization.
-    this.faults.set(kind, { error, input });
-    const fault = { error, input: await this.#minimize(input, kind) };
-    this.faults.set(kind, fault);
-    this.#options.onFault?.(fault);
+    this.failures.set(kind, { error, input });
+    const failure = { error, input: await this.#minimize(input, kind) };
+    this.failures.set(kind, failure);
+    this.#options.onFailure?.(failure);
   }
 
   /** Removes the bytes that are not needed to reproduce the failure. */

@@ -21,12 +21,14 @@ const edges = [
 
 export class Mutator {
   readonly #random: Random;
-  readonly #words: readonly Uint8Array[];
+  readonly #dictionary: readonly Uint8Array[];
   readonly #bytesMax: number;
 
-  constructor(random: Random, words: readonly (string | Uint8Array)[], bytesMax: number) {
+  constructor(random: Random, dictionary: readonly (string | Uint8Array)[], bytesMax: number) {
     this.#random = random;
-    this.#words = words.map((word) => (typeof word === "string" ? new TextEncoder().encode(word) : word));
+    this.#dictionary = dictionary.map((token) =>
+      typeof token === "string" ? new TextEncoder().encode(token) : token,
+    );
     this.#bytesMax = bytesMax;
   }
 
@@ -72,9 +74,9 @@ export class Mutator {
         return random.chance(0.3) && times > 0 ? spliced(bytes, at, at, repeated(part, times)) : bytes;
       }
       default: {
-        if (this.#words.length === 0) return bytes;
-        const word = random.pick(this.#words);
-        return spliced(bytes, at, random.chance(0.5) ? at : at + word.length, word);
+        if (this.#dictionary.length === 0) return bytes;
+        const token = random.pick(this.#dictionary);
+        return spliced(bytes, at, random.chance(0.5) ? at : at + token.length, token);
       }
     }
   }

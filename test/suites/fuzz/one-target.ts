@@ -71,8 +71,8 @@ const fuzzer = new Fuzzer({
     length[0] = input.length;
     writevSync(lastInput, [length, input], 0);
   },
-  onFault({ error, input }) {
-    const file = join(values.dir, `${values.target}-${fuzzer.faults.size}.input`);
+  onFailure({ error, input }) {
+    const file = join(values.dir, `${values.target}-${fuzzer.failures.size}.input`);
     writeFileSync(file, input);
     console.log(JSON.stringify({ failure: error.stack ?? error.message, file }));
   },

@@ -4,7 +4,7 @@ import type { Progress } from "./progress.ts";
 export const heading = "## Fuzzing\n";
 
 /** The result of a target that reached its goal without a failure. */
-export interface Proof {
+export interface FuzzResult {
   readonly progress: Pick<Progress, "seconds" | "executions" | "lastNewSeconds" | "slowestMs" | "memoryMiB">;
   /** ISO date, such as `2026-12-23`. */
   readonly date: string;
@@ -14,11 +14,11 @@ export interface Proof {
 /** Renders the table. `targets` maps each target to a description of its input. */
 export function tableOf(
   targets: Readonly<Record<string, string>>,
-  proofs: ReadonlyMap<string, Proof>,
+  results: ReadonlyMap<string, FuzzResult>,
 ): string {
   const rows = Object.entries(targets).map(([target, about]) => {
-    const proof = proofs.get(target);
-    const cells = proof ? cellsOf(proof) : ["", "", "", "", "", "not verified"];
+    const result = results.get(target);
+    const cells = result ? cellsOf(result) : ["", "", "", "", "", "not verified"];
     return `| \`${target}\` | ${about} | ${cells.join(" | ")} |\n`;
   });
   const columns =
@@ -27,7 +27,7 @@ export function tableOf(
   return `| ${columns} |\n|${line}|\n${rows.join("")}`;
 }
 
-function cellsOf({ progress, date, commit }: Proof): string[] {
+function cellsOf({ progress, date, commit }: FuzzResult): string[] {
   const { executions, seconds, lastNewSeconds, slowestMs, memoryMiB } = progress;
   const numbers = [executions, minutes(seconds), minutes(lastNewSeconds), Math.round(slowestMs), memoryMiB];
   return [...numbers.map((number) => number.toLocaleString("en")), `${date}, ${commit}`];
@@ -36,7 +36,7 @@ function cellsOf({ progress, date, commit }: Proof): string[] {
 const minutes = (seconds: number): number => Math.round(seconds / 60);
 
 /** Parses a target's result from the document. Returns undefined if none is recorded. */
-export function proofIn(document: string, target: string): Proof | undefined {
+export function recordedResult(document: string, target: string): FuzzResult | undefined {
   const row = document.split("\n").find((line) => line.startsWith(`| \`${target}\` |`));
   const [, , , ...cells] = row?.split(/ ?\| ?/) ?? [];
   const [executions = 0, ran = 0, lastNew = 0, slowestMs = 0, memoryMiB = 0] = cells

@@ -12,7 +12,7 @@ import { repository } from "../../support/paths.ts";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { codeHashOf, filesOf } from "./code-of.ts";
-import { heading, proofIn, tableOf } from "./page.ts";
+import { heading, recordedResult, tableOf } from "./page.ts";
 import { isOver, type Progress } from "./progress.ts";
 import { targetDescriptions, targetNames } from "./targets.ts";
 
@@ -73,10 +73,10 @@ if (values.replay !== undefined) {
 }
 console.log(`seed ${seed}`);
 const page = join(repository, "docs", "reliability.md");
-const proofs = new Map(
+const results = new Map(
   targetNames.flatMap((target) => {
-    const proof = proofIn(readFileSync(page, "utf8"), target);
-    return proof && unchangedSince(proof.commit, filesOf(target)) ? [[target, proof] as const] : [];
+    const result = recordedResult(readFileSync(page, "utf8"), target);
+    return result && unchangedSince(result.commit, filesOf(target)) ? [[target, result] as const] : [];
   }),
 );
 const waiting = [...targets];
@@ -104,10 +104,10 @@ function earlier(file: string, code: string): Progress | undefined {
 
 async function fuzz(target: string): Promise<void> {
   const goal = { seconds, quietSeconds };
-  const proof = proofs.get(target);
-  if (values.continue && proof && isOver(proof.progress, goal)) {
-    executions += proof.progress.executions;
-    report.pass(target, `recorded in docs/reliability.md on ${proof.date}`);
+  const result = results.get(target);
+  if (values.continue && result && isOver(result.progress, goal)) {
+    executions += result.progress.executions;
+    report.pass(target, `recorded in docs/reliability.md on ${result.date}`);
     return;
   }
   const file = join(dir, `${target}.json`);
@@ -127,11 +127,11 @@ async function fuzz(target: string): Promise<void> {
   const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
   const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "pipe"] });
   killOnExit(child);
-  const faults: string[] = [];
+  const failures: string[] = [];
   let last: Progress | undefined;
   let stderrTail = "";
   const hangs = () => {
-    faults.push(`no output for ${silenceMsMax / 1000} s\n${keepLastInput(target)}`);
+    failures.push(`no output for ${silenceMsMax / 1000} s\n${keepLastInput(target)}`);
     child.kill("SIGKILL");
   };
   let silence = setTimeout(hangs, silenceMsMax);
@@ -140,13 +140,13 @@ async function fuzz(target: string): Promise<void> {
     silence = setTimeout(hangs, silenceMsMax);
     const line = JSON.parse(text) as Line;
     if ("failure" in line) {
-      faults.push(`${line.failure}\nthe input is in ${line.file}`);
+      failures.push(`${line.failure}\nthe input is in ${line.file}`);
       // Duplicate failures are not reported, so the rest of the run would prove nothing.
       if (values.continue) child.kill("SIGKILL");
       return;
     }
     last = line;
-    if (faults.length === 0)
+    if (failures.length === 0)
       writeFileSync(file, JSON.stringify({ code, progress: line } satisfies SavedProgress));
   });
   child.stdout.on("data", (chunk: Buffer) => lines.push(chunk));
@@ -155,15 +155,15 @@ async function fuzz(target: string): Promise<void> {
   });
   const status = await new Promise<number | null>((resolve) => child.once("close", resolve));
   clearTimeout(silence);
-  if (status !== 0 && faults.length === 0) {
-    faults.push(`exited with status ${status}\n${stderrTail}\n${keepLastInput(target)}`);
+  if (status !== 0 && failures.length === 0) {
+    failures.push(`exited with status ${status}\n${stderrTail}\n${keepLastInput(target)}`);
   }
-  if (last && faults.length === 0) {
+  if (last && failures.length === 0) {
     end(target, last);
     return;
   }
   rmSync(file, { force: true });
-  report.fail(target, [last && describe(last), ...faults].join("\n"));
+  report.fail(target, [last && describe(last), ...failures].join("\n"));
 }
 
 /** Records a target that finished without a failure. */
@@ -172,14 +172,14 @@ function end(target: string, progress: Progress): void {
   report.pass(target, describe(progress));
   // Record results only for committed code, because the table identifies the code by commit.
   if (!values.continue || haveChanges(filesOf(target))) return;
-  proofs.set(target, { progress, date: new Date().toISOString().slice(0, 10), commit: lastCommit() });
-  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(targetDescriptions, proofs), heading));
+  results.set(target, { progress, date: new Date().toISOString().slice(0, 10), commit: lastCommit() });
+  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(targetDescriptions, results), heading));
 }
 
 function describe(progress: Progress): string {
   const { seconds, executions, blocks, lastNewSeconds, slowestMs, memoryMiB } = progress;
-  const newest = `the last new one after ${Math.round(lastNewSeconds)} of ${Math.round(seconds)} s`;
-  return `${executions} runs, ${blocks} blocks, ${newest}, slowest input ${slowestMs.toFixed(1)} ms, memory ${memoryMiB} MiB`;
+  const lastNew = `the last new one after ${Math.round(lastNewSeconds)} of ${Math.round(seconds)} s`;
+  return `${executions} runs, ${blocks} blocks, ${lastNew}, slowest input ${slowestMs.toFixed(1)} ms, memory ${memoryMiB} MiB`;
 }
 
 /** Saves the input that was running when the process died, and returns a note for the report. */

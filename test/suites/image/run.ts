@@ -12,7 +12,7 @@ import { startRegistry } from "./registry.ts";
 
 const { file, dir } = setUpReleaseSuite("image", {
   suffixes: ["-image.tar", `-image-linux-${architecture}.tar`],
-  programs: ["runc", "umoci", "skopeo", "docker-registry"],
+  commands: ["runc", "umoci", "skopeo", "docker-registry"],
 });
 const report = new Report({ prefix: "image" });
 const registry = await startRegistry(dir);

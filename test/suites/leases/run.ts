@@ -79,7 +79,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
     dir: join(dir, name),
     size: 3,
     network,
-    otherPrograms,
+    binaryOverrides: otherPrograms,
   });
   const children: ChildProcess[] = [];
   try {

@@ -7,7 +7,7 @@ import { httpGet } from "../../support/http.ts";
 import { repository } from "../../support/paths.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
-import { fetchProgram, node, verdaccio } from "../../support/runtimes.ts";
+import { fetchBinary, node, verdaccio } from "../../support/runtimes.ts";
 
 /** Starts a registry that exits with this process and publishes the package to it. Resolves to its URL. */
 export async function startRegistry(dir: string): Promise<string> {
@@ -19,8 +19,8 @@ export async function startRegistry(dir: string): Promise<string> {
   };
   const file = join(dir, "registry.yml");
   writeFileSync(file, JSON.stringify(settings)); // JSON is valid YAML
-  const args = [await fetchProgram(verdaccio), "--config", file, "--listen", `127.0.0.1:${port}`];
-  killOnExit(spawn(await fetchProgram(node), args, { stdio: "ignore" }));
+  const args = [await fetchBinary(verdaccio), "--config", file, "--listen", `127.0.0.1:${port}`];
+  killOnExit(spawn(await fetchBinary(node), args, { stdio: "ignore" }));
   const isUp = () =>
     httpGet(port, "/-/ping").then(
       ({ status }) => status === 200,

@@ -12,12 +12,12 @@ import { repository } from "../../support/paths.ts";
 import { freePortNames, withPorts } from "../../support/port-names.ts";
 import { architecture, setUpReleaseSuite } from "../../support/release-suite.ts";
 import { Report } from "../../support/report.ts";
-import { fetchProgram, node } from "../../support/runtimes.ts";
+import { fetchBinary, node } from "../../support/runtimes.ts";
 import { startRegistry } from "./registry.ts";
 
 const { file: archive, dir } = setUpReleaseSuite("newcomer", {
   suffixes: [`-linux-${architecture}.tar.gz`],
-  programs: ["debootstrap"],
+  commands: ["debootstrap"],
 });
 const report = new Report({ prefix: "newcomer" });
 const minutesMax = 15;
@@ -38,7 +38,7 @@ async function freshSystem(name: string): Promise<Debian> {
 async function freshSystemWithNode(name: string): Promise<Debian> {
   const debian = await freshSystem(name);
   const prefix = join(debian.root, "usr/local");
-  copyFileSync(await fetchProgram(node), join(prefix, "bin/node"));
+  copyFileSync(await fetchBinary(node), join(prefix, "bin/node"));
   const flags = ["--global", "--prefix", prefix, "--loglevel=error"];
   await mustExec("npm", ["install", ...flags, "npm@11"], { timeoutMs: 300_000 });
   return debian;

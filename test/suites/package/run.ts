@@ -9,7 +9,7 @@ import { delimiter, dirname, join } from "node:path";
 import { exec, killOnExit, mustExec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { Report } from "../../support/report.ts";
-import { deno, fetchProgram, node } from "../../support/runtimes.ts";
+import { deno, fetchBinary, node } from "../../support/runtimes.ts";
 import { scratchDir } from "../../support/scratch.ts";
 import { librarySample, typedSample } from "./library.ts";
 
@@ -49,7 +49,7 @@ interface Runtime {
 const bun = process.execPath;
 const runtimes: Runtime[] = [{ name: "Bun", module: [bun], etclite: [bun, "x", "--bun", "etclite"] }];
 for (const version of ["22.18.0", node.version]) {
-  const nodeBinary = await fetchProgram({ name: "node", version });
+  const nodeBinary = await fetchBinary({ name: "node", version });
   runtimes.push({
     name: `Node ${version}`,
     module: [nodeBinary],
@@ -57,7 +57,7 @@ for (const version of ["22.18.0", node.version]) {
     path: dirname(nodeBinary),
   });
 }
-const denoCommand = [await fetchProgram(deno), "run", "-A"];
+const denoCommand = [await fetchBinary(deno), "run", "-A"];
 runtimes.push({
   name: `Deno ${deno.version}`,
   module: denoCommand,
@@ -89,7 +89,7 @@ for (const { name, module, etclite, path } of runtimes) {
 await report.check("`etclite dev` prints its endpoint and exits on SIGINT", async () => {
   // Avoids npx, which does not forward signals when there is no terminal.
   const words = [join(modules, "etclite", "src/cmd/npm/etclite.cjs"), "dev"];
-  const child = spawn(await fetchProgram(node), words, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(await fetchBinary(node), words, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
   killOnExit(child);
   let output = "";
   for await (const chunk of child.stdout) {
@@ -106,7 +106,7 @@ await report.check("`etclite dev` prints its endpoint and exits on SIGINT", asyn
 await report.check(
   "an unsupported Node version gets a one-line error naming the required version",
   async () => {
-    const old = await fetchProgram({ name: "node", version: "20.19.5" });
+    const old = await fetchBinary({ name: "node", version: "20.19.5" });
     const { status, stdout, stderr } = await exec(
       old,
       [join(modules, "etclite", "src/cmd/npm/etclite.cjs")],

@@ -20,15 +20,15 @@ export interface FirstStarts {
 }
 
 export async function firstStarts(options: TrialOptions, { from, check }: FirstStarts = {}): Promise<string> {
-  const { folder: dir, losses, random } = options;
+  const { dir, losses, random } = options;
   const lossStats = createLossStats();
-  const totals = { losses: 0, folders: 0, interrupted: 0 };
+  const totals = { losses: 0, dataDirs: 0, interrupted: 0 };
   // Number of disk operations in a first start; known once one has completed.
   let changes = 0;
   while (totals.losses < losses) {
-    const trialDir = join(dir, `${++totals.folders}`);
+    const trialDir = join(dir, `${++totals.dataDirs}`);
     mkdirSync(trialDir, { recursive: true });
-    const disk = new PowerDisk({ ...options, folder: trialDir, from, lossStats });
+    const disk = new PowerDisk({ ...options, dir: trialDir, from, lossStats });
     const first = new FirstStart(disk, await serverOptions(options.program, trialDir, random.chance(0.5)));
     try {
       while (changes > 0 && disk.losses < 3 && random.chance(0.8)) {
@@ -50,7 +50,7 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
   }
   return (
     `${totals.losses} power failures, ${totals.interrupted} of them during a first start on one of ` +
-    `${totals.folders} data directories; a first start takes ${changes} disk operations; ${formatLossStats(lossStats)}`
+    `${totals.dataDirs} data directories; a first start takes ${changes} disk operations; ${formatLossStats(lossStats)}`
   );
 }
 

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Random } from "../../support/random.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
-import { goProgram } from "../../support/tools.ts";
+import { buildGoBinary } from "../../support/tools.ts";
 
 /** Number of power failures that lost file contents, directory entries, or nothing. */
 export interface LossStats {
@@ -24,7 +24,7 @@ export const formatLossStats = ({ files, names, nothing }: LossStats): string =>
 
 export interface PowerDiskOptions {
   /** The server's directory, which must exist. Its `data` entry becomes a symlink to the mount point. */
-  readonly folder: string;
+  readonly dir: string;
   readonly random: Random;
   /** Directory with the initial disk contents. The disk is empty by default. */
   readonly from?: string | undefined;
@@ -68,8 +68,8 @@ export class PowerDisk {
   /** Mounts the disk with the surviving data, unless it is already mounted. */
   async on(): Promise<void> {
     if (this.#process !== undefined) return;
-    const { folder: dir, ignoreSyncs } = this.#options;
-    const program = await goProgram("test/suites/power/disk");
+    const { dir, ignoreSyncs } = this.#options;
+    const program = await buildGoBinary("test/suites/power/disk");
     const args = [
       ...(this.#left === undefined ? [] : ["--from", this.#left]),
       ...(ignoreSyncs === undefined ? [] : ["--ignore-syncs", ignoreSyncs]),
@@ -98,7 +98,7 @@ export class PowerDisk {
    * Cuts the power and kills the server. Returns the number of disk operations since the disk was mounted.
    */
   async cutPower(server: ServerProcess, { changes, ms }: FailurePoint): Promise<number> {
-    const { folder: dir, random, from, lossStats } = this.#options;
+    const { dir, random, from, lossStats } = this.#options;
     const [, changeCount] = await this.#send(`cut ${changes} ${ms}`, /^off (\d+)$/);
     // The server is blocked on the disk. Kill it first, so that it never sees an I/O error.
     server.signal("SIGKILL");

@@ -67,7 +67,7 @@ const report = new Report();
 const why = powerDiskUnsupportedReason();
 const optionsFor = (name: string, losses: number): TrialOptions => ({
   program,
-  folder: join(dir, name),
+  dir: join(dir, name),
   random: random.fork(),
   workers: Number(options.workers),
   losses,

@@ -17,7 +17,7 @@ export interface SingleOptions extends TrialOptions {
 
 /** Returns a one-line summary. Throws on the first violation. */
 export async function singleTrials(options: SingleOptions): Promise<string> {
-  const { program, folder: dir, random, flags, loadMs, fillsLog = false } = options;
+  const { program, dir, random, flags, loadMs, fillsLog = false } = options;
   mkdirSync(dir, { recursive: true });
   const lossStats = createLossStats();
   const disk = new PowerDisk({ ...options, lossStats });

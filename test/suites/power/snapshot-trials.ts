@@ -107,10 +107,10 @@ async function createMembers(
   }
   const cluster = endpoints.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join();
   return endpoints.map(({ name, clientPort, peerPort }) => {
-    const dir = join(options.folder, name);
+    const dir = join(options.dir, name);
     mkdirSync(dir, { recursive: true });
     const flags = [`--name=${name}`, `--initial-cluster=${cluster}`, ...logFlags];
-    const disk = new PowerDisk({ ...options, folder: dir });
+    const disk = new PowerDisk({ ...options, dir });
     return new Member({ program: options.program, dir, clientPort, peerPort, flags }, disk);
   });
 }

@@ -9,7 +9,7 @@ import { firstStarts } from "./first-starts.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
 export async function takeoverTrials(options: TrialOptions): Promise<string> {
-  const { dataFolder: dataDir, model } = await killedEtcd(options);
+  const { dataDir, model } = await killedEtcd(options);
   return firstStarts(options, {
     from: dataDir,
     check: async (api) => {
@@ -21,14 +21,14 @@ export async function takeoverTrials(options: TrialOptions): Promise<string> {
 }
 
 /** Returns the data directory and model of an etcd that was killed after some load. */
-async function killedEtcd({ folder: dir, random, workers }: TrialOptions) {
+async function killedEtcd({ dir, random, workers }: TrialOptions) {
   const trialDir = join(dir, "etcd");
   mkdirSync(trialDir, { recursive: true });
   const program = await tool("etcd");
   const flags = ["--snapshot-count=500"];
   const trial = new Trial({
     program,
-    folder: trialDir,
+    dir: trialDir,
     random,
     workers,
     flags,
@@ -38,5 +38,5 @@ async function killedEtcd({ folder: dir, random, workers }: TrialOptions) {
   const server = await trial.start(false);
   await trial.checkWithoutRestart(await trial.load(1_500));
   await server.kill();
-  return { dataFolder: server.dataDir, model: trial.model };
+  return { dataDir: server.dataDir, model: trial.model };
 }

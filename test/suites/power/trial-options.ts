@@ -4,7 +4,7 @@ import type { Random } from "../../support/random.ts";
 export interface TrialOptions {
   readonly program: string;
   /** Scratch directory; created by the scenario. */
-  readonly folder: string;
+  readonly dir: string;
   readonly random: Random;
   /** Minimum number of power failures. */
   readonly losses: number;

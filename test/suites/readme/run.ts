@@ -14,7 +14,7 @@ import { httpGet } from "../../support/http.ts";
 import { repository } from "../../support/paths.ts";
 import { freePortNames, type PortNames, withPorts } from "../../support/port-names.ts";
 import { Report } from "../../support/report.ts";
-import { fetchProgram, node as newNode } from "../../support/runtimes.ts";
+import { fetchBinary, node as newNode } from "../../support/runtimes.ts";
 import { commonOptions, scratchDir } from "../../support/scratch.ts";
 import { ScriptRun } from "../../support/script-run.ts";
 import { ServerProcess } from "../../support/server-process.ts";
@@ -58,7 +58,7 @@ async function runDocument(document: Document): Promise<void> {
   const dir = document.workDir === "clone" ? clone : join(scratch, basename(document.path, ".md"));
   mkdirSync(dir, { recursive: true });
   const server = document.hasServer && (await startServer(ports));
-  const node = document.needsNewNode && dirname(await fetchProgram(newNode));
+  const node = document.needsNewNode && dirname(await fetchBinary(newNode));
   const path = [node, binaryDir, process.env["PATH"]].filter(Boolean).join(":");
   const run = new ScriptRun(scriptOf(document, ports), dir, {
     PATH: path,

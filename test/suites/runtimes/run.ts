@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec } from "../../support/exec.ts";
 import { repository, toolsDir } from "../../support/paths.ts";
-import { deno, fetchProgram, type NpmProgram, node } from "../../support/runtimes.ts";
+import { deno, fetchBinary, type NpmBinary, node } from "../../support/runtimes.ts";
 
 interface Counts {
   passed: number;
   failed: number;
 }
 
-interface Runtime extends NpmProgram {
+interface Runtime extends NpmBinary {
   readonly test: readonly string[];
   /** Matches the start of the failure details in the output. */
   readonly failures: RegExp;
@@ -84,7 +84,7 @@ const files = ["src", "test"]
   .toSorted();
 
 const selected = runtimes.filter(({ name }) => options.only === undefined || options.only === name);
-const binaries = await Promise.all(selected.map(fetchProgram));
+const binaries = await Promise.all(selected.map(fetchBinary));
 // Run in parallel, because each runtime mostly uses a single core.
 const totals = await Promise.all(selected.map((runtime, at) => run(runtime, binaries[at]!)));
 const sum = (of: (counts: Counts) => number): number => totals.reduce((total, one) => total + of(one), 0);

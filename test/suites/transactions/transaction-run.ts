@@ -49,7 +49,7 @@ export async function transactionRun(options: TransactionRunOptions): Promise<Tr
     size: members,
     network,
     settings: { "snapshot-count": snapshotCount, "snapshot-catchup-entries": snapshotCount / 4 },
-    otherPrograms: new Map(etcd === undefined ? [] : [[`n${random.between(1, members)}`, etcd]]),
+    binaryOverrides: new Map(etcd === undefined ? [] : [[`n${random.between(1, members)}`, etcd]]),
     diskBytes: disksFill ? diskBytes : undefined,
   });
   try {

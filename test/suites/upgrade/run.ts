@@ -11,7 +11,7 @@ import { releasedBinary, releasedVersions } from "../../support/released.ts";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
-import { goProgram } from "../../support/tools.ts";
+import { buildGoBinary } from "../../support/tools.ts";
 import { FaultRun } from "../faults/fault-run.ts";
 import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
@@ -34,7 +34,7 @@ console.log(`seed ${seed}`);
 await report.check(
   "etcd 3.7.4 knows in its log what the table of fields says",
   async () => {
-    const { stdout } = await mustExec(await goProgram("test/tools/log-fields"), []);
+    const { stdout } = await mustExec(await buildGoBinary("test/tools/log-fields"), []);
     const table = readFileSync(join(repository, "test/release/log-fields.txt"), "utf8");
     if (stdout !== table) throw new Error(`test/release/log-fields.txt is not what etcd says:\n${stdout}`);
   },

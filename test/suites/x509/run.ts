@@ -7,7 +7,7 @@ import { type ChainOptions, linkOf, whyNotTrusted } from "../../../src/transport
 import { mustExec } from "../../support/exec.ts";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
-import { goProgram } from "../../support/tools.ts";
+import { buildGoBinary } from "../../support/tools.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -38,7 +38,7 @@ const leftToRuntime = /constraints on names or policies cannot be checked/;
 
 const parse = (der: string) => new X509Certificate(Buffer.from(der, "base64"));
 const seed = seedFrom(options.seed);
-const generator = await goProgram("test/tools/x509-chains");
+const generator = await buildGoBinary("test/tools/x509-chains");
 const { stdout } = await mustExec(generator, [String(seed), options.chains], { timeoutMs: 600_000 });
 const chains = stdout
   .trimEnd()

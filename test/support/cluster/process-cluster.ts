@@ -20,7 +20,7 @@ export interface ClusterOptions {
   /** Additional keys for the YAML files. */
   readonly settings?: Settings;
   /** Alternative binaries by member name. Members are named `n1`, `n2` and so on. */
-  readonly otherPrograms?: ReadonlyMap<string, string>;
+  readonly binaryOverrides?: ReadonlyMap<string, string>;
   /** Gives each member that runs the default binary a dedicated file system of this size. Requires root. */
   readonly diskBytes?: number | undefined;
 }
@@ -140,7 +140,7 @@ export class ProcessCluster {
   async newMember(): Promise<ClusterMember> {
     const { dir, network, diskBytes } = this.#options;
     const name = `n${++this.#createdCount}`;
-    const other = this.#options.otherPrograms?.get(name);
+    const other = this.#options.binaryOverrides?.get(name);
     const [clientPort, peerPort] = [await freePort(), await freePort()];
     const advertisedPort = network ? await freePort() : peerPort;
     await network?.listen(name, advertisedPort, peerPort);

@@ -68,7 +68,7 @@ export async function open(): Promise<Target> {
     seeds: [entries, metadata, Buffer.from(name)].map((bytes, kind) =>
       Buffer.concat([Uint8Array.of(kind), bytes]),
     ),
-    words: [
+    dictionary: [
       '"parent":',
       '"grandparent":',
       '"restoredFrom":',

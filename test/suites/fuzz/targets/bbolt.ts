@@ -26,7 +26,7 @@ export function open(): Target {
       // Includes branch pages and a value that spans several pages.
       databaseBytes([{ name: "key", rows: [...rows(20, 900), row(99, 5000)] }]),
     ],
-    words: [Uint8Array.of(1, 0), Uint8Array.of(2, 0), Uint8Array.of(0x10, 0), Uint8Array.of(0xff, 0xff)],
+    dictionary: [Uint8Array.of(1, 0), Uint8Array.of(2, 0), Uint8Array.of(0x10, 0), Uint8Array.of(0xff, 0xff)],
     inputBytesMax: 64 * 1024,
     repair: repairMetaPages,
     run: check,

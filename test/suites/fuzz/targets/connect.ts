@@ -45,7 +45,7 @@ export async function open(random: Random): Promise<Target> {
   );
   return {
     seeds,
-    words: [
+    dictionary: [
       '"key":"YQ=="',
       "null",
       "{}",

@@ -18,7 +18,7 @@ export async function open(): Promise<Target> {
       "--auto-compaction-mode=periodic\n--auto-compaction-retention=1h30m\n--quota-backend-bytes=8589934592",
       "--feature-gates=PriorityRequest=true\n--cors=*\n--host-whitelist=a,b\n--log-outputs=stderr",
     ].map((text) => Buffer.from(text)),
-    words: [
+    dictionary: [
       ...flags.map((flag) => `\n--${flag}=`),
       ...flags.map((flag) => `\n${variableOf(flag)}=`),
       "http://",

@@ -22,7 +22,7 @@ export async function open(random: Random): Promise<Target> {
   });
   return {
     seeds,
-    words: ['"key":"YQ=="', "null", "{}", "[", "]", "\n", '"root"', "1e3", "-1"],
+    dictionary: ['"key":"YQ=="', "null", "{}", "[", "]", "\n", '"root"', "1e3", "-1"],
     slowMs: 1000,
     async run(input) {
       const { url, path, output } = routes[(input[0] ?? 0) % routes.length]!;

@@ -27,7 +27,7 @@ export function open(): Target {
       Buffer.concat([withLength(remembered), withLength(again)]),
       Buffer.concat([withLength(Uint8Array.of(0x3f, 0xe1, 0x1f)), withLength(call)]),
     ],
-    words: [Uint8Array.of(0x20), Uint8Array.of(0x3f, 0xe1, 0x1f), Uint8Array.of(0xbe), ":path", "te"],
+    dictionary: [Uint8Array.of(0x20), Uint8Array.of(0x3f, 0xe1, 0x1f), Uint8Array.of(0xbe), ":path", "te"],
     run(input) {
       const decoder = new HpackDecoder(options);
       const block = Buffer.from(input);

@@ -85,7 +85,7 @@ export async function open(): Promise<Target> {
       bomb(),
       frame(rawFrameType, 0, 0, Buffer.of(0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1)),
     ],
-    words: [settings, call(5, "Parts", "5000"), call(7, "Fail", "x"), uint32(2 ** 31 - 1)],
+    dictionary: [settings, call(5, "Parts", "5000"), call(7, "Fail", "x"), uint32(2 ** 31 - 1)],
     slowMs: 1000,
     async run(input) {
       const client = await RawClient.plain(server.port);
@@ -95,8 +95,8 @@ export async function open(): Promise<Target> {
       // The probe's response arrives only after the server has read the earlier input.
       await assertResponds();
       client.destroy();
-      const faults = server.faults.splice(0);
-      assert.deepEqual(faults, [], "a handler or the transport has failed");
+      const failures = server.faults.splice(0);
+      assert.deepEqual(failures, [], "a handler or the transport has failed");
     },
     async close() {
       other.destroy();

@@ -29,7 +29,7 @@ export function open(random: Random): Target {
     return Buffer.concat([Uint8Array.of(at), Buffer.from(JSON.stringify(toJson(schema, message)))]);
   });
   const names = schemas.flatMap(({ fields }) => fields.map(({ name }) => `"${name}":`));
-  const words = [
+  const dictionary = [
     ...new Set(names),
     "null",
     "true",
@@ -42,7 +42,7 @@ export function open(random: Random): Target {
     "[]",
   ];
   // The comparison takes most of the time.
-  return { seeds, words, inputBytesMax: 64 * 1024, slowMs: 500, run: check };
+  return { seeds, dictionary, inputBytesMax: 64 * 1024, slowMs: 500, run: check };
 }
 
 function check(input: Uint8Array): void {

@@ -49,15 +49,22 @@ export function open(): Target {
       Buffer.from(`\x01\x50${responses}`, "latin1"),
       Buffer.from("\0\x03GET http://a/members HTTP/1.0\r\nConnection: close\r\n\r\n", "latin1"),
     ],
-    words: ["\r\n", "\r\n\r\n", "Content-Length: ", "Transfer-Encoding: chunked", "0\r\n\r\n", "HTTP/1.1"],
+    dictionary: [
+      "\r\n",
+      "\r\n\r\n",
+      "Content-Length: ",
+      "Transfer-Encoding: chunked",
+      "0\r\n\r\n",
+      "HTTP/1.1",
+    ],
     inputBytesMax: 20 * 1024,
     slowMs: 50,
     run(input) {
       const isResponse = (input[0] ?? 0) % 2 === 1;
       const bytes = input.slice(2);
-      const whole = outcome(HttpError, () => parse(isResponse, [bytes]));
-      const cut = outcome(HttpError, () => parse(isResponse, splitInTwo(bytes, input[1] ?? 0)));
-      assert.deepEqual(cut, whole, "the result depends on the split point");
+      const unsplit = outcome(HttpError, () => parse(isResponse, [bytes]));
+      const split = outcome(HttpError, () => parse(isResponse, splitInTwo(bytes, input[1] ?? 0)));
+      assert.deepEqual(split, unsplit, "the result depends on the split point");
     },
   };
 }

@@ -13,7 +13,7 @@ import type { Target } from "../target.ts";
 
 const identity =
   "Host: a\r\nX-Server-From: 2\r\nX-Server-Version: 3.7.4\r\nX-Min-Cluster-Version: 3.0.0\r\nX-Etcd-Cluster-ID: c1\r\nX-Raft-To: 1\r\n";
-const asked = [
+const requestLines = [
   "POST /raft",
   "POST /raft/snapshot",
   "POST /leases",
@@ -38,7 +38,7 @@ function requestOf(input: Uint8Array): Uint8Array {
   const body = input.subarray(1);
   const first = input[0] ?? 0;
   if (first === rawSelector) return body;
-  const head = `${asked[first % asked.length]} HTTP/1.1\r\n${identity}Content-Length: ${body.length}\r\n\r\n`;
+  const head = `${requestLines[first % requestLines.length]} HTTP/1.1\r\n${identity}Content-Length: ${body.length}\r\n\r\n`;
   return Buffer.concat([Buffer.from(head), body]);
 }
 
@@ -63,7 +63,7 @@ export async function open(): Promise<Target> {
       ...[5, 6, 7, 8].map((first) => Buffer.of(first)),
       Buffer.concat([Buffer.of(rawSelector), requestOf(Buffer.of(0, 1))]),
     ],
-    words: asked,
+    dictionary: requestLines,
     slowMs: 1000,
     async run(input) {
       const socket = connect(member.port, "127.0.0.1");

@@ -61,7 +61,7 @@ export function open(): Target {
     metadata: { index: index(9), term: term(2), confState: start.confState },
     data: new Uint8Array(0),
   };
-  const asked = { term: term(3), index: index(5), logTerm: term(2) };
+  const voteFields = { term: term(3), index: index(5), logTerm: term(2) };
   return {
     seeds: [
       encode([from({ type: MessageType.heartbeat, commit: index(4) }), append]),
@@ -69,14 +69,17 @@ export function open(): Target {
         from({ type: MessageType.snap, snapshot }),
         from({ type: MessageType.heartbeat, commit: index(9) }),
       ]),
-      encode([from({ type: MessageType.preVote, ...asked }), from({ type: MessageType.vote, ...asked })]),
+      encode([
+        from({ type: MessageType.preVote, ...voteFields }),
+        from({ type: MessageType.vote, ...voteFields }),
+      ]),
       encode([
         from({ type: MessageType.timeoutNow }),
         from({ type: MessageType.voteResp, term: term(3) }),
         append,
       ]),
     ],
-    words: [encodeMessage(append)],
+    dictionary: [encodeMessage(append)],
     run: check,
   };
 }

@@ -19,7 +19,7 @@ export async function open(random: Random): Promise<Target> {
   );
   return {
     seeds,
-    words: ["root", Uint8Array.of(0x0a, 1, 0x61), Uint8Array.of(0x12, 1, 0)],
+    dictionary: ["root", Uint8Array.of(0x0a, 1, 0x61), Uint8Array.of(0x12, 1, 0)],
     inputBytesMax: 64 * 1024,
     slowMs: 1000,
     async run(bytes) {

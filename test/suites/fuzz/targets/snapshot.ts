@@ -18,7 +18,13 @@ export async function open(): Promise<Target> {
   await backend.compact(4 as Revision);
   return {
     seeds: [early, snapshotOf(backend)],
-    words: ["consistent_index", "scheduledCompactRev", "finishedCompactRev", "confState", "storageVersion"],
+    dictionary: [
+      "consistent_index",
+      "scheduledCompactRev",
+      "finishedCompactRev",
+      "confState",
+      "storageVersion",
+    ],
     inputBytesMax: 128 * 1024,
     repair: repairMetaPages,
     run: check,

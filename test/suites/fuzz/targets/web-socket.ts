@@ -48,9 +48,9 @@ export function open(): Target {
     ],
     run(input) {
       const bytes = input.slice(1);
-      const whole = outcome(FrameError, () => read([bytes]));
-      const cut = outcome(FrameError, () => read(splitInTwo(bytes, input[0] ?? 0)));
-      assert.deepEqual(cut, whole, "the result depends on the split point");
+      const unsplit = outcome(FrameError, () => read([bytes]));
+      const split = outcome(FrameError, () => read(splitInTwo(bytes, input[0] ?? 0)));
+      assert.deepEqual(split, unsplit, "the result depends on the split point");
     },
   };
 }

@@ -19,7 +19,7 @@ export async function open(): Promise<Target> {
       "a: &x {name: b}\n<<: *x\nlog-outputs: [a, 'b', \"c\"]\nsnapshot-count: 0x10\n",
       ...sections,
     ].map((text) => Buffer.from(text)),
-    words: [
+    dictionary: [
       ...keys,
       "&a",
       "*a",
