@@ -1,6 +1,6 @@
 /**
- * The store against the naive etcd: random histories, with seals, writes to the backend, compactions and crashes at
- * random moments. A failure prints its seed; `MVCC_SEED=… MVCC_RUNS=1` repeats it.
+ * Compares the store with the naive etcd model on random histories, with randomly timed seals, backend
+ * writes, compactions and crashes. A failure prints its seed; reproduce it with `MVCC_SEED=… MVCC_RUNS=1`.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -58,7 +58,7 @@ function modelResponse(model: NaiveEtcd, op: Op): unknown {
   }
 }
 
-/** Bytes that are equal are equal, whatever buffer they lie in. */
+/** Normalizes a value so that byte arrays compare by content, regardless of their underlying buffer. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return `bytes ${toBinaryKey(value)}`;
   if (Array.isArray(value)) return value.map(plain);
@@ -68,7 +68,7 @@ function plain(value: unknown): unknown {
   return value;
 }
 
-/** A range that was begun and is finished some time later, with what it has to answer. */
+/** A range that was started and will be finished later, with its expected result. */
 interface OpenRange {
   readonly steps: Steps<{ kvs: readonly KeyValue[] }>;
   readonly expected: unknown;
@@ -171,11 +171,12 @@ class Run {
     this.#checkHistory();
   }
 
-  /** From anywhere that is not compacted, all changes come, in order, whole revisions at a time. */
+  /** From any uncompacted revision, `changes` must return all changes in order, in complete revisions. */
   #checkHistory(): void {
     const model = this.#model;
     const { store } = this.#tested;
-    // Versions of the compacted revision itself may be gone where a later one of the same revision replaced them.
+    // Versions of the compact revision itself may have been removed if a later change in the same revision
+    // superseded them.
     let after = this.#random.between(Math.max(model.compactRevision, 1), model.revision) as Revision;
     const expected = model.changes.filter((change) => change.revision > after);
     const found: string[] = [];

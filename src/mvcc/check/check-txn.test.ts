@@ -97,9 +97,9 @@ describe("transactions", () => {
   });
 
   it("keep etcd's oddities: what it lets through has to pass", () => {
-    // Its interval for a deletion to the end of all keys is empty.
+    // etcd builds an empty interval for a delete to the end of the key space.
     accept(then(ops.delete("a", "\0"), ops.put("b")));
-    // A nested transaction's puts are compared with the deletions of those before it only.
+    // A nested transaction's puts are checked only against the deletes of earlier nested transactions.
     accept(then(nest([ops.put("a")]), nest([ops.delete("a")])));
     refuse(then(nest([ops.delete("a")]), nest([ops.put("a")])), "duplicate key given in txn request");
   });

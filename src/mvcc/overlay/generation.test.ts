@@ -13,7 +13,7 @@ describe("a key's chain", () => {
     const generation = new OverlayGeneration(1 as Revision);
     const chain = generation.addChain("k", bytes("k"), false);
     const count = 5000;
-    // Every third revision, the last change of it counting.
+    // Two changes at every third revision; the second one must be found.
     for (let i = 0; i < count; i++) generation.append(chain, (3 * (i >> 1) + 3) as Revision, i & 1, content);
     for (let revision = 0; revision < (3 * count) / 2 + 3; revision += 7) {
       const expected = generation.versions.findLast((v) => v.modRevision <= revision);

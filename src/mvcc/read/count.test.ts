@@ -11,7 +11,7 @@ import { MvccStore } from "../store.ts";
 import { PlainBackend } from "../testing/plain-backend.ts";
 import { deleteRequest, indexes, putRequest, rangeRequest, term, txnRequest } from "../testing/requests.ts";
 
-/** Counts a few rows at a time, so that few keys are as many parts as millions are elsewhere. */
+/** Counts three rows at a time, so that a few keys produce as many segments as millions do in production. */
 class SmallParts extends PlainBackend {
   override count(span: KeySpan, atRevision: Revision, limit: number) {
     return super.count(span, atRevision, Math.min(limit, 3));
@@ -20,7 +20,7 @@ class SmallParts extends PlainBackend {
 
 const letters = "abcdefgh";
 
-/** A store whose keys are also kept in a set for each revision. */
+/** A store together with a reference set of its keys at each revision. */
 class CountedStore {
   readonly random: Prng;
   readonly backend = new SmallParts();
@@ -49,7 +49,7 @@ class CountedStore {
     });
   }
 
-  /** `pause` is called while some of the keys are deleted and others not yet. */
+  /** `pause` is called between steps, while only some of the keys are deleted. */
   remove(from: string, to: string, pause: () => void): void {
     const { store } = this;
     const before = store.revision;
@@ -61,7 +61,7 @@ class CountedStore {
     });
   }
 
-  /** One step of three: a generation is sealed, the backend has it, the store knows. */
+  /** Performs the next of the three flush phases: seal, write to the backend, drop. */
   flush(): void {
     const sealed = this.#sealed;
     if (sealed === undefined) {
@@ -81,7 +81,7 @@ class CountedStore {
     this.keysAt.push(keys);
   }
 
-  /** A count that may be finished later, and what it has to find. */
+  /** Returns a count that can be finished later, and its expected result. */
   count(revision = 0): { steps: Steps<{ count: number }>; expected: number } {
     const from = this.name();
     const to = this.random.chance(0.1) ? "\0" : this.name();

@@ -6,7 +6,7 @@ import { storeFixture } from "../testing/fixture.ts";
 import { bytes, leaseId, ops, term } from "../testing/requests.ts";
 import type { RevisionHash } from "../types.ts";
 
-/** The history whose hashes an etcd 3.7.4 gave. */
+/** Builds the history whose expected hashes were recorded from etcd 3.7.4. */
 function history(flushEach: boolean) {
   const fixture = storeFixture([leaseId(7)]);
   const { put, remove, txn, compact, flush, store } = fixture;
@@ -47,7 +47,7 @@ describe("HashKV", () => {
       step(() => remove("c", "d"));
       step(() => remove("d"));
       step(() => compact(7));
-      // Nothing lives at revision 8, which changes what etcd counts.
+      // No key is live at revision 8, which changes the versions that etcd hashes.
       assert.deepEqual(finish(store.hashByRevision(0)), {
         hash: 1479368921,
         hashRevision: 8,
@@ -72,7 +72,7 @@ describe("HashKV", () => {
       step(() => put("b", "1"));
       step(() => compact(3));
       step(() => remove("a", "c"));
-      // The compaction keeps the tombstones of its own revision, which makes the versions of before count no more.
+      // The compaction keeps the tombstones of its own revision, so the earlier versions are excluded.
       assert.deepEqual(hashes(4), [108040959, 842926332]);
       step(() => put("a", "2"));
       step(() => remove("a"));

@@ -36,7 +36,8 @@ describe("the number of keys", () => {
     const { put, store, backend, next } = storeFixture();
     for (let i = 0; i < 20_000; i++) put(`k${i}`);
     const withCount = store.seal()!;
-    // As written by a program that knows nothing of the row; then one that keeps it, and again one that does not.
+    // Simulate writes by a binary that does not maintain the row, then by one that does, then again by one
+    // that does not.
     backend.writeNow({ ...withCount, meta: [] });
     store.dropSealed();
     assert.equal(new MvccStore({ backend, leases }).keyCount, undefined);

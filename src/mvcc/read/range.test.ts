@@ -6,7 +6,10 @@ import { finish } from "../../lib/steps.ts";
 import { keysOf, storeFixture } from "../testing/fixture.ts";
 import { leaseId, rangeRequest, text } from "../testing/requests.ts";
 
-/** a=3 (revision 2), b=1 (3), c=2 (4, 5: version 2), d=1 (6), half of them in the backend. */
+/**
+ * Creates a=3 (revision 2), b=1 (3), c=2 (4 and 5, so version 2) and d=1 (6). Revisions up to 4 are in the
+ * backend.
+ */
 function letters() {
   const fixture = storeFixture([leaseId(7)]);
   fixture.put("a", "3");

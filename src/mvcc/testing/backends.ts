@@ -9,13 +9,13 @@ import { PlainBackend } from "./plain-backend.ts";
 
 export interface BackendUnderTest {
   readonly backend: Backend;
-  /** Closes it and removes what it left. */
+  /** Closes the backend and removes its files. */
   dispose(): Promise<void>;
 }
 
 async function sqlite(): Promise<BackendUnderTest> {
   const dir = mkdtempSync(join(tmpdir(), "etclite-mvcc-"));
-  // With a filter of its keys from the start, as a store has it later.
+  // Build the key filter immediately, as a long-running store would have it.
   const backend = await openSqliteBackend({ dir, sync: false, searchesBeforeFilter: 0 });
   return {
     backend,

@@ -1,4 +1,4 @@
-/** A store on a plain backend, with short ways to use it. */
+/** A store on a PlainBackend, with shorthand methods for tests. */
 import type { DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest } from "../../codec/kv.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
@@ -33,7 +33,7 @@ export function storeFixture(leases: LeaseId[] = []) {
   };
 }
 
-/** The keys of an answer, with a space between them. */
+/** Returns the keys of a response, separated by spaces. */
 export function keysOf(result: { readonly kvs: readonly { readonly key: Uint8Array }[] }): string {
   return result.kvs.map((kv) => text(kv.key)).join(" ");
 }

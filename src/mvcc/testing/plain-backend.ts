@@ -1,6 +1,6 @@
 /**
- * A backend as plain as can be: all versions in one array, searched from end to end. For tests of the store alone, where
- * what the backend does should be obvious.
+ * The simplest possible backend: all versions in one array, searched linearly. For unit tests of the store,
+ * in which the backend's behavior should be obvious.
  */
 import type {
   Backend,
@@ -32,7 +32,7 @@ export class PlainBackend implements Backend {
   };
   #versions: Version[] = [];
   readonly #meta = new Map<string, Map<BinaryKey, Uint8Array>>();
-  /** How many reads of each kind were made. */
+  /** The number of reads of each kind. */
   readonly reads = { versionAt: 0, newestHead: 0, scan: 0, count: 0 };
 
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
@@ -53,7 +53,7 @@ export class PlainBackend implements Backend {
     return options.keysOnly ? found.map((row) => ({ ...row, value: noBytes })) : found;
   }
 
-  /** Stops early at the slightest excuse, as the contract allows. */
+  /** Returns at most three rows, because the contract allows stopping early. */
   scanPart(span: KeySpan, options: ScanPartOptions): ScanPart {
     const limit = Math.min(options.limit, 3);
     const rows = this.scan(span, { ...options, limit });

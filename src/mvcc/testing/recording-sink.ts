@@ -1,4 +1,4 @@
-/** A sink that writes down what it gets, and is full when the test says so. */
+/** A sink that records its responses and signals backpressure when the test configures it to. */
 import type { Revision } from "../../lib/ids.ts";
 import type { StoreEvent } from "../types.ts";
 import type { EventBatch } from "../watch/event-batch.ts";
@@ -25,9 +25,9 @@ export function deliverAll(hub: WatchHub): void {
 
 export class RecordingSink implements WatchSink {
   readonly received: Received[] = [];
-  /** How many more answers it takes before it says that it is full. */
+  /** The number of responses that the sink accepts before it reports that it is full. */
   room = Number.POSITIVE_INFINITY;
-  /** Called with each answer. */
+  /** Called with each response. */
   onReceived: (received: Received) => void = () => {};
   #last: EventBatch | undefined;
 
@@ -52,7 +52,7 @@ export class RecordingSink implements WatchSink {
     return this.#take({ kind: "compacted", id, revision });
   }
 
-  /** What came since the last call, one line each: `id: revision [put key=value@revision …]`. */
+  /** Returns the responses since the last call, one line each: `id: revision [put key=value@revision …]`. */
   take(): string[] {
     return this.received.splice(0).map((one) => {
       if (one.kind !== "events") return `${one.id}: ${one.kind} ${one.revision}`;

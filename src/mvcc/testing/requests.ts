@@ -1,4 +1,4 @@
-/** Requests with everything left out at its default, for tests. */
+/** Request builders for tests. Omitted fields have their default values. */
 import type {
   Compare,
   DeleteRangeRequest,
@@ -26,7 +26,7 @@ export function leaseId(id: number | bigint): LeaseId {
   return BigInt(id) as LeaseId;
 }
 
-/** Entry indexes, one after the other. */
+/** Returns a function that produces consecutive entry indexes. */
 export function indexes(from = 0): () => RaftIndex {
   let index = from;
   return () => ++index as RaftIndex;

@@ -9,7 +9,7 @@ import { checkTxn } from "../check/check-txn.ts";
 import { MvccStore } from "../store.ts";
 import { term } from "./requests.ts";
 
-/** An entry of the log, and the leases that there were when it was applied. */
+/** A log entry and the leases that existed when it was applied. */
 interface Logged {
   readonly op: Op;
   readonly leases: ReadonlySet<LeaseId>;
@@ -36,12 +36,12 @@ export class StoreUnderTest {
     });
   }
 
-  /** What the server would answer: a response, or the text of an error. `pause` is called between steps. */
+  /** Returns what the server would: a response or an error message. `pause` is called between steps. */
   apply(op: Op, leases: ReadonlySet<LeaseId>, pause: () => void): unknown {
     try {
       if (op.kind === "range")
         return { response: withoutRevision(drive(this.store.range(op.request), pause)) };
-      // The log only has what passed the check.
+      // Only requests that pass validation reach the log.
       if (op.kind === "txn") checkTxn(op.request, 128);
       this.#log.push({ op, leases: new Set(leases) });
       return { response: this.#applyLogged(this.#log.length - 1, pause) };
@@ -76,7 +76,7 @@ export class StoreUnderTest {
     this.#sealed ??= this.store.seal();
   }
 
-  /** The sealed generation becomes readable in the backend; the store does not know yet. */
+  /** Writes the sealed generation to the backend without dropping it from the store. */
   async write(): Promise<void> {
     if (this.#sealed === undefined || this.backend.position.appliedIndex >= this.#sealed.appliedIndex) return;
     await this.backend.write(this.#sealed);
@@ -89,14 +89,14 @@ export class StoreUnderTest {
     this.#sealed = undefined;
   }
 
-  /** Removes versions as far as the server should. */
+  /** Physically compacts the backend as far as the server would. */
   async compactBackend(): Promise<void> {
     const { compactRevision } = this.backend.position;
     const target = Math.min(compactRevision, this.store.oldestReadRevision);
     if (target > 0) await this.backend.compact(target as Revision);
   }
 
-  /** Loses the overlay, and applies the log again from where the backend stands. */
+  /** Discards the overlay and replays the log from the backend's applied index. */
   crash(): void {
     this.#sealed = undefined;
     this.store = this.#open();

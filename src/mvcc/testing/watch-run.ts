@@ -1,6 +1,6 @@
 /**
- * Watchers against the list of everything that happened: random histories, watchers that come and go, sinks that fill up,
- * seals, compactions and pauses in the middle of deliveries.
+ * Checks watchers against the model's complete history. Randomizes writes, watcher creation and cancellation,
+ * sink backpressure, seals, compactions and pauses during delivery.
  */
 import assert from "node:assert/strict";
 import type { Change } from "../../../test/model/naive-etcd.ts";
@@ -20,16 +20,16 @@ import type { Received } from "./recording-sink.ts";
 import { RecordingSink } from "./recording-sink.ts";
 import { StoreUnderTest } from "./store-under-test.ts";
 
-/** What a watcher asked for, and what it got until now. */
+/** A watcher's options and the events that it has received so far. */
 interface Expectation {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
   readonly noPut: boolean;
   readonly noDelete: boolean;
-  /** The first revision it wants. */
+  /** The first revision that the watcher needs. */
   readonly from: number;
   readonly got: StoreEvent[];
-  /** Everything up to here was promised to have come. */
+  /** The hub has reported that all events up to this revision were delivered. */
   seenUpTo: number;
   ended: "no" | "cancelled" | "compacted";
 }
@@ -81,14 +81,14 @@ class Client {
     );
     const change = changes.find((c) => c.kind === event.kind && c.kv.version === event.kv.version)!;
     const expected = model.previous(change);
-    // After a compaction the version before may be there or not.
+    // After a compaction, the previous version may or may not exist.
     if (event.prevKv === undefined && event.modRevision - 1 < model.compactRevision) return;
     assert.equal(event.prevKv?.modRevision, expected?.modRevision);
     assert.equal(event.prevKv?.version, expected?.version);
   }
 }
 
-/** One history. */
+/** One randomized run. */
 export class WatchRun {
   readonly #random: Random;
   readonly #model = new NaiveEtcd();
@@ -97,7 +97,7 @@ export class WatchRun {
   readonly #hub: WatchHub;
   readonly #clients: Client[] = [];
 
-  /** `plant` may put a bug into the hub. */
+  /** `injectBug` may modify the hub to test this checker. */
   constructor(seed: number, backend: Backend, plant?: (hub: WatchHub) => void) {
     this.#random = new Random(seed);
     this.#generator = new RandomOps(this.#random);
@@ -131,7 +131,7 @@ export class WatchRun {
       if (!(error instanceof EtcdError)) throw error;
     }
     this.#tested.apply(op, leases, () => {
-      // Watchers may be delivered to while a transaction is being written.
+      // Events may be delivered while a transaction is being written.
       if (this.#random.chance(0.3)) this.#deliver(1);
     });
     assert.equal(this.#tested.store.revision, this.#model.revision);
@@ -196,7 +196,7 @@ export class WatchRun {
     }
   }
 
-  /** Everybody gets all there is. */
+  /** Drains all sinks and delivers all remaining events. */
   #settle(): void {
     for (let round = 0; round < 100; round++) {
       for (const client of this.#clients) this.#drain(client, Number.POSITIVE_INFINITY);
@@ -212,7 +212,7 @@ export class WatchRun {
     }
   }
 
-  /** All that was promised to have come has come, once and in order. */
+  /** Checks that all events up to the reported revision arrived exactly once and in order. */
   #checkComplete(watcher: Expectation): void {
     const expected = this.#model
       .eventsSince(watcher.from, watcher.key, watcher.rangeEnd)
@@ -239,7 +239,10 @@ function changeForm({ kind, key, kv, revision }: Change): Form {
   return { at: `${revision} ${key}`, text };
 }
 
-/** A change that a later one of the same transaction replaced may be gone after a compaction at its revision. */
+/**
+ * Drops changes that a later change in the same transaction superseded, because a compaction at that revision
+ * may remove them.
+ */
 function withoutReplaced(forms: readonly Form[]): string[] {
   return forms
     .filter((form, i) => !forms.slice(i + 1).some((later) => later.at === form.at))

@@ -1,4 +1,6 @@
-/** Watchers against the list of everything that happened. `WATCH_SEED=… WATCH_RUNS=1` repeats a failure. */
+/**
+ * Checks watchers against the model's complete history. Reproduce a failure with `WATCH_SEED=… WATCH_RUNS=1`.
+ */
 import { describe, it } from "node:test";
 import { backendsUnderTest } from "../testing/backends.ts";
 import { WatchRun } from "../testing/watch-run.ts";

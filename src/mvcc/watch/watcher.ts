@@ -1,34 +1,34 @@
-/** One watcher, and those that share its key or range. */
+/** A watcher, and the group of watchers that share a key or range. */
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { StoreEvent } from "../types.ts";
 import type { WatcherInfo, WatchOptions, WatchSink } from "./types.ts";
 
 /**
- * Where a watcher stands:
+ * The state of a watcher:
  *
- *     synced       gets events as they happen
- *     catchingUp   in a catch-up that reads the history
- *     waiting      for a catch-up to take it
- *     lagging      its stream is full; events are not even looked at
- *     ended        cancelled, or compacted and not yet cancelled by the client
+ * synced       receives events as they occur
+ *     catchingUp   reads the history with a catch-up cursor
+ *     waiting      waits for a catch-up cursor
+ *     lagging      its stream is full, so no events are matched for it
+ *     ended        canceled, or compacted and not yet canceled by the client
  */
 export type WatcherState = "synced" | "catchingUp" | "waiting" | "lagging" | "ended";
 
-/** What the watchers of one client stream share. */
+/** The state shared by the watchers of one client stream. */
 export interface WatcherStream {
   readonly sink: WatchSink;
-  /** The sink has enough; set by whoever sent. */
+  /** The sink has signaled backpressure. Set by the sender. */
   full: boolean;
-  /** Watchers with events that the full sink could not take. */
+  /** Watchers with events that were not sent because the sink was full. */
   readonly lagging: Set<Watcher>;
-  /** Watchers that are not synced, those that ended left out. */
+  /** The number of unsynced watchers, excluding ended ones. */
   notSynced: number;
-  /** The client asked for progress, and could not be answered yet. */
+  /** The client's progress request is still pending. */
   progressWanted: boolean;
-  /** A tick came while events were on their way. */
+  /** A tick occurred while events were being delivered. */
   tickWanted: boolean;
-  /** Tells progress that is wanted. Nothing may be on its way to a synced watcher. */
+  /** Sends the pending progress notifications. All events must have been delivered to synced watchers. */
   sendProgress(): void;
 }
 
@@ -37,9 +37,9 @@ export class Watcher implements WatcherInfo {
   readonly stream: WatcherStream;
   /** The key, or the first key of the range. */
   readonly from: BinaryKey;
-  /** The key after the range; undefined if it has no end, and for one key. */
+  /** The exclusive end of the range. Undefined for an unbounded range and for a single key. */
   readonly to: BinaryKey | undefined;
-  /** True for one key. */
+  /** Whether a single key is watched. */
   readonly single: boolean;
   readonly startRevision: Revision;
   readonly prevKv: boolean;
@@ -48,9 +48,9 @@ export class Watcher implements WatcherInfo {
   readonly noPut: boolean;
   readonly noDelete: boolean;
   state: WatcherState = "waiting";
-  /** Events before this revision are not for it: it has had them, or never asked for them. */
+  /** The next revision that the watcher needs. Earlier events were either delivered or never requested. */
   minRevision: Revision;
-  /** Events were sent since the last tick, so that no progress need be told. */
+  /** Events were sent since the last tick, so no progress notification is due. */
   sentSinceTick = false;
   replayUpTo = 0;
   /** When it last started lagging, and how long it has lagged in total since it was last synced. */
@@ -74,7 +74,7 @@ export class Watcher implements WatcherInfo {
     this.noDelete = options.noDelete ?? false;
   }
 
-  /** Whether all events from `minRevision` on are wanted. */
+  /** Whether the watcher has no event filters. */
   get unfiltered(): boolean {
     return !this.noPut && !this.noDelete;
   }
@@ -90,9 +90,9 @@ export class Watcher implements WatcherInfo {
   }
 }
 
-/** Watchers of the same key or range: events are matched for all of them at once. */
+/** Watchers of the same key or range. Each event is matched once for the entire group. */
 export class WatcherGroup {
-  /** Most watchers are alone with their key. A set for each of them would take up as much as everything else here. */
+  /** Most groups have a single watcher. A Set for each would double the memory used by watchers. */
   #watchers: Watcher | Set<Watcher> | undefined = undefined;
 
   get isEmpty(): boolean {
@@ -106,7 +106,7 @@ export class WatcherGroup {
     else this.#watchers = new Set([before, watcher]);
   }
 
-  /** False if it was not there. */
+  /** Returns false if the watcher was not in the group. */
   delete(watcher: Watcher): boolean {
     const before = this.#watchers;
     if (before instanceof Set) {
@@ -119,7 +119,7 @@ export class WatcherGroup {
     return true;
   }
 
-  /** Those who come or leave while the caller goes through them are in it, or are not. */
+  /** Watchers that are added or removed during iteration may or may not be visited. */
   get watchers(): Iterable<Watcher> {
     const watchers = this.#watchers;
     if (watchers === undefined) return [];

@@ -1,4 +1,4 @@
-/** DeleteRange, inside the transaction in progress. */
+/** Applies a DeleteRange within the transaction in progress. */
 import type { Version } from "../../backend/backend.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse, KeyValue } from "../../codec/kv.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
@@ -8,7 +8,7 @@ import type { Layers } from "../overlay/layers.ts";
 import { keysPerStep, MergedScan } from "../read/merged-scan.ts";
 import { isEmpty, ReadView, spanOf } from "../read/read-view.ts";
 
-/** Deletes what lives in the span, in key order. Puts made earlier in the same transaction count. */
+/** Deletes the live keys of the span in key order, including keys put earlier in the same transaction. */
 export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): Steps<DeleteRangeResponse> {
   const key = toBinaryKey(request.key);
   if (request.rangeEnd.length === 0) return deleteOne(layers, key, request);

@@ -1,4 +1,4 @@
-/** Put, as one revision. Not in steps: it touches one key. */
+/** Applies a Put. It touches one key, so it needs no steps. */
 
 import type { PutRequest, PutResponse } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
@@ -11,8 +11,9 @@ import type { LeaseLookup } from "../types.ts";
 const noPrevious: PutResponse = { prevKv: undefined };
 
 /**
- * Throws what etcd answers before it writes anything. Inside a transaction all puts are checked against the state
- * before the transaction.
+ * Performs etcd's checks before any write. In a transaction, all puts are checked against the state before
+ * the transaction.
+ * @throws EtcdError ErrLeaseNotFound or ErrKeyNotFound.
  */
 export function checkPut(layers: Layers, leases: LeaseLookup, request: PutRequest): void {
   if (request.lease !== noLease && !leases.has(request.lease)) throw errors.leaseNotFound();
@@ -21,7 +22,7 @@ export function checkPut(layers: Layers, leases: LeaseLookup, request: PutReques
   if (previous === undefined || previous.version === 0) throw errors.keyNotFound();
 }
 
-/** Adds a put that was checked to the transaction in progress. */
+/** Adds a put that passed `checkPut` to the transaction in progress. */
 export function writePut(layers: Layers, request: PutRequest): PutResponse {
   const key = toBinaryKey(request.key);
   const { prevKv, ignoreValue, ignoreLease } = request;

@@ -1,7 +1,8 @@
 /**
- * Transactions. First all comparisons are made, those of nested transactions too, on the state before the
- * transaction; that fixes which branches run. Then everything that could refuse the transaction is checked, again on
- * the state before; and only then is anything written, because what was written cannot be taken back.
+ * Applies transactions in three phases. First, all comparisons, including those of nested transactions, are
+ * evaluated against the state before the transaction, which selects the branches. Second, everything that
+ * could reject the transaction is checked against the same state. Only then is anything written, so a
+ * rejected transaction has no effect.
  */
 import type {
   DeleteRangeRequest,
@@ -29,11 +30,11 @@ import { comparesHold } from "./compare.ts";
 export interface TxnPlan {
   readonly succeeded: boolean;
   readonly ops: readonly RequestOp[];
-  /** The plans of the nested transactions among `ops`, in their order. */
+  /** The plans of the nested transactions in `ops`, in order. */
   readonly nested: readonly TxnPlan[];
 }
 
-/** Chooses the branches by the comparisons. */
+/** Evaluates the comparisons and selects the branches. */
 export function* planTxn(view: ReadView, request: TxnRequest): Steps<TxnPlan> {
   const succeeded = yield* comparesHold(view, request.compare);
   const ops = succeeded ? request.success : request.failure;
@@ -53,7 +54,10 @@ export function* opsOf(plan: TxnPlan): Generator<RequestOp, void, undefined> {
   }
 }
 
-/** Throws what etcd refuses a transaction with: a revision that cannot be read, a lease or a key that is missing. */
+/**
+ * Checks a plan as etcd does before it writes.
+ * @throws EtcdError for a compacted or future revision, a missing lease or a missing key.
+ */
 export function checkPlan(view: ReadView, compacted: Revision, leases: LeaseLookup, plan: TxnPlan): void {
   new PlanCheck(view, compacted, leases).check(plan);
 }
@@ -62,7 +66,7 @@ class PlanCheck {
   readonly #view: ReadView;
   readonly #compacted: Revision;
   readonly #leases: LeaseLookup;
-  /** From this key on the transaction has deleted everything when it comes to the operation that is looked at. */
+  /** The operations checked so far have deleted all keys from this one onward. */
   #deletedFrom: string | undefined;
 
   constructor(view: ReadView, compacted: Revision, leases: LeaseLookup) {
@@ -82,8 +86,9 @@ class PlanCheck {
   }
 
   /**
-   * A put that keeps its key's value, after a deletion of that key: the check for duplicate keys lets that through when
-   * the deletion goes to the end of all keys (see check-txn.ts). etcd panics then; here the key is simply missing.
+   * Also rejects a put with ignore_value or ignore_lease that follows a delete of its key. The duplicate key
+   * check accepts that if the delete extends to the end of the key space (see check-txn.ts). etcd then
+   * panics; etclite returns ErrKeyNotFound.
    */
   #put(request: PutRequest): void {
     checkPut(this.#view.layers, this.#leases, request);
@@ -98,15 +103,14 @@ class PlanCheck {
   }
 }
 
-/** As outside of a transaction, but for negative revisions: those are "the newest" there, and compared as they are
- * here. */
+/** Like `readRevision`, except that a negative revision is compared as is instead of meaning the latest. */
 function checkRangeRevision(requested: number, current: Revision, compacted: Revision): void {
   if (requested === 0) return;
   if (requested > current) throw errors.futureRev();
   if (requested < compacted) throw errors.compacted();
 }
 
-/** Runs a plan with nothing but ranges, also in its nested transactions. */
+/** Runs a plan that contains only ranges, at any nesting depth. */
 export function* runReadPlan(view: ReadView, plan: TxnPlan, reads: TxnReads): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   let child = 0;
@@ -124,7 +128,10 @@ export function* runReadPlan(view: ReadView, plan: TxnPlan, reads: TxnReads): St
   return { succeeded: plan.succeeded, responses, revision: view.revision };
 }
 
-/** Runs a plan that was checked. Its reads see its writes. `skipReads` omits the reads that only the response needs. */
+/**
+ * Runs a plan that passed `checkPlan`. Its reads see its own writes. `skipReads` omits the reads that only
+ * the response needs.
+ */
 export function* runPlan(
   layers: Layers,
   plan: TxnPlan,

@@ -1,4 +1,4 @@
-/** The comparisons at the head of a transaction. */
+/** Evaluates the comparisons of a transaction. */
 import type { Version } from "../../backend/backend.ts";
 import type { Compare } from "../../codec/kv.ts";
 import { CompareResult, CompareTarget } from "../../codec/kv.ts";
@@ -13,7 +13,7 @@ import { isEmpty, spanOf } from "../read/read-view.ts";
 
 const noBytes = new Uint8Array(0);
 
-/** What a missing key compares as (except for its value, which compares with nothing). */
+/** The fields that a missing key compares as. A value comparison with a missing key always fails. */
 const missing = {
   createRevision: 0 as Revision,
   modRevision: 0 as Revision,
@@ -26,7 +26,7 @@ type Comparable = Pick<Version, "createRevision" | "modRevision" | "version" | "
   readonly value?: Uint8Array;
 };
 
-/** Whether all comparisons hold at the view's revision. The first that does not ends the look. */
+/** Whether all comparisons hold at the view's revision. Stops at the first one that fails. */
 export function* comparesHold(view: ReadView, compares: readonly Compare[]): Steps<boolean> {
   for (const compare of compares) {
     const holds =
@@ -43,7 +43,7 @@ function holdsForKey(view: ReadView, compare: Compare): boolean {
   return holdsFor(compare, version);
 }
 
-/** A range holds if it does for each of its keys; an empty one is compared like a missing key. */
+/** A range comparison holds if it holds for every key. An empty range is compared like a missing key. */
 function* holdsForSpan(view: ReadView, compare: Compare): Steps<boolean> {
   const span = spanOf(toBinaryKey(compare.key), toBinaryKey(compare.rangeEnd));
   if (isEmpty(span)) return holdsForNothing(compare);
@@ -81,8 +81,10 @@ function holdsFor(compare: Compare, version: Comparable): boolean {
   }
 }
 
-/** Negative, 0 or positive, as the version's field is below, at or above the operand. An operand that was left out
- * is zero, or no bytes. */
+/**
+ * Returns a negative number, 0 or a positive number if the version's field is less than, equal to or greater
+ * than the operand. An omitted operand is zero or empty.
+ */
 function orderOf(compare: Compare, version: Comparable): number {
   const { operand } = compare;
   switch (compare.target) {
