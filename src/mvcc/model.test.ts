@@ -182,7 +182,7 @@ class Run {
     const found: string[] = [];
     while (after < store.revision) {
       const slice = finish(store.changes(after, this.#random.between(1, 10), 200));
-      assert.ok(slice.upTo > after, "a slice gets on");
+      assert.ok(slice.upTo > after, "a slice makes progress");
       for (const version of slice.versions) {
         assert.ok(version.modRevision > after && version.modRevision <= slice.upTo);
         found.push(`${version.modRevision}.${version.sub} ${version.key} ${version.version}`);
@@ -230,7 +230,7 @@ const wholeRange: RangeRequest = {
 };
 
 for (const [name, make] of Object.entries(backendsUnderTest)) {
-  describe(`the store on the ${name} backend behaves as the naive etcd does`, () => {
+  describe(`the store on the ${name} backend matches the naive etcd model`, () => {
     for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
       it(`seed ${seed}`, async () => {
         const { backend, dispose } = await make();

@@ -68,19 +68,19 @@ describe("puts and gets", () => {
     assert.deepEqual([kv.createRevision, kv.modRevision, kv.version], [5, 5, 1]);
   });
 
-  it("give the version before when asked", () => {
+  it("return the previous version with prev_kv", () => {
     const { put } = setUp();
     assert.equal(put("a", "1", { prevKv: true }).prevKv, undefined);
     assert.equal(text(put("a", "2", { prevKv: true }).prevKv!.value), "1");
     assert.equal(put("a", "3").prevKv, undefined);
   });
 
-  it("keep value or lease when told to, and need a key for that", () => {
+  it("honor ignore_value and ignore_lease, which require an existing key", () => {
     const { store, put, next } = setUp([leaseId(7), leaseId(8)]);
     for (const options of [{ ignoreValue: true }, { ignoreLease: true }]) {
       assert.throws(() => put("a", "", options), { message: "etcdserver: key not found" });
     }
-    assert.equal(store.position.appliedIndex, 2, "a refused entry is applied all the same");
+    assert.equal(store.position.appliedIndex, 2, "a rejected entry counts as applied");
     put("a", "1", { lease: leaseId(7) });
     put("a", "", { ignoreValue: true, lease: leaseId(8) });
     assert.deepEqual([text(store.get(bytes("a"))!.value), store.get(bytes("a"))!.lease], ["1", 8n]);
@@ -92,7 +92,7 @@ describe("puts and gets", () => {
     assert.throws(() => put("a", "", { ignoreValue: true }), { message: "etcdserver: key not found" });
   });
 
-  it("refuse an unknown lease", () => {
+  it("reject an unknown lease", () => {
     const { store, put } = setUp([leaseId(7)]);
     assert.throws(() => put("a", "", { lease: leaseId(9) }), {
       message: "etcdserver: requested lease not found",
@@ -102,7 +102,7 @@ describe("puts and gets", () => {
 });
 
 describe("the overlay over the backend", () => {
-  it("answers the same before, while and after a generation is written", () => {
+  it("returns the same results before, during and after a flush", () => {
     const { backend, store, put, remove, range, flush } = setUp();
     put("a", "1");
     put("b", "1");
@@ -126,12 +126,12 @@ describe("the overlay over the backend", () => {
     remove("d");
     assert.deepEqual(answers(), expected);
     backend.writeNow(generation);
-    assert.deepEqual(answers(), expected, "in the backend and in the overlay at once");
+    assert.deepEqual(answers(), expected, "in both the backend and the overlay");
     store.dropSealed();
     assert.deepEqual(answers(), expected);
   });
 
-  it("seals nothing when nothing was applied, and everything that was", () => {
+  it("seals a generation only if an entry was applied", () => {
     const { store, next, flush } = setUp();
     assert.equal(store.seal(), undefined);
     assert.equal(store.overlayBytes, 0);
@@ -146,7 +146,7 @@ describe("the overlay over the backend", () => {
     assert.deepEqual(generation.meta, [{ bucket: "lease", key: "k", value: bytes("v") }]);
   });
 
-  it("does not seal in the middle of a transaction, and readers do not see it", () => {
+  it("neither seals nor exposes an uncommitted transaction", () => {
     const { store, put, next, range } = setUp();
     for (let i = 0; i < 600; i++) put(`k${String(i).padStart(3, "0")}`);
     const revision = store.revision;
@@ -167,7 +167,7 @@ describe("the overlay over the backend", () => {
     assert.equal(store.revision, revision + 1);
   });
 
-  it("is unusable after a transaction was given up half-way", () => {
+  it("is unusable after a transaction is aborted midway", () => {
     const { store, put, next } = setUp();
     for (let i = 0; i < 600; i++) put(`k${i}`);
     const steps = store.applyDeleteRange(deleteRequest("k", "l"), next(), term);
@@ -176,7 +176,7 @@ describe("the overlay over the backend", () => {
     assert.throws(() => put("x"), /unusable/);
   });
 
-  it("does not count an entry as applied whose keys could not be read", () => {
+  it("does not count an entry as applied if its keys could not be read", () => {
     const attempts: ((store: MvccStore, index: RaftIndex) => void)[] = [
       (store, index) => store.applyPut(putRequest("a"), index, term),
       (store, index) => finish(store.applyTxn(txnRequest({ success: [ops.put("a")] }), index, term)),
@@ -195,7 +195,7 @@ describe("the overlay over the backend", () => {
     }
   });
 
-  it("does not count an entry as applied that was given up before its first change", () => {
+  it("does not count an entry as applied if it was aborted before its first change", () => {
     const { store, put, next } = setUp();
     for (let i = 0; i < 3000; i++) put(`k${i}`);
     const { appliedIndex } = store.position;
@@ -206,7 +206,7 @@ describe("the overlay over the backend", () => {
     assert.equal(store.seal(), undefined);
   });
 
-  it("asks the backend once for a key that is read often", () => {
+  it("reads a hot key from the backend only once", () => {
     const { backend, store, put, flush } = setUp();
     put("a", "1");
     flush();
@@ -222,7 +222,7 @@ describe("the overlay over the backend", () => {
     assert.equal(text(store.get(bytes("none"))!.value), "now");
   });
 
-  it("still does when the key is written again and again", () => {
+  it("reads a hot key from the backend only once despite repeated overwrites", () => {
     const { backend, store, put, remove, flush } = setUp();
     const read = () => {
       const kv = store.get(bytes("a"));
@@ -248,7 +248,7 @@ describe("the overlay over the backend", () => {
     assert.equal(backend.reads.versionAt, 1);
   });
 
-  it("asks the backend once for a key that transactions read which write others", () => {
+  it("caches keys that are read by transactions that write other keys", () => {
     const { backend, store, put, flush, next } = setUp();
     put("a", "1");
     put("b", "1");
@@ -264,7 +264,7 @@ describe("the overlay over the backend", () => {
     assert.equal(backend.reads.versionAt, 2);
   });
 
-  it("does not look into the backend for keys beyond all that live there", () => {
+  it("skips the backend lookup for keys after the last live key", () => {
     const { backend, store, put, remove, flush } = setUp();
     put("b", "1");
     flush();
@@ -282,7 +282,7 @@ describe("the overlay over the backend", () => {
     flush();
     const reopened = new MvccStore({ backend, leases: { has: () => false } });
     reopened.applyPut(putRequest("d"), 100 as RaftIndex, term);
-    assert.equal(backend.reads.newestHead, 3, "a deleted key is none");
+    assert.equal(backend.reads.newestHead, 3, "a deleted key does not count as the last key");
     assert.equal(reopened.get(bytes("d"))!.version, 1);
     reopened.applyPut(putRequest("c"), 101 as RaftIndex, term);
     assert.equal(reopened.get(bytes("c"))!.version, 2);
@@ -290,7 +290,7 @@ describe("the overlay over the backend", () => {
 });
 
 describe("compaction", () => {
-  it("refuses reads before it, compactions behind it, and revisions to come", () => {
+  it("rejects reads and compactions at compacted or future revisions", () => {
     const { store, put, next, range } = setUp();
     const compact = (revision: number) => store.applyCompaction(revision as Revision, next(), term);
     put("a", "1");
@@ -305,7 +305,7 @@ describe("compaction", () => {
     assert.equal(store.seal()!.compactRevision, 3);
   });
 
-  it("leaves a range that has begun alone, and tells how far the backend may go", () => {
+  it("does not affect a range in progress, which holds back physical compaction", () => {
     const { backend, store, put, next, flush } = setUp();
     for (let i = 0; i < 600; i++) put(`k${i}`, "old");
     flush();
@@ -315,16 +315,16 @@ describe("compaction", () => {
     for (let i = 0; i < 600; i++) put(`k${i}`, "new");
     store.applyCompaction(store.revision, next(), term);
     flush();
-    assert.equal(store.oldestReadRevision, begun, "what the range sees");
+    assert.equal(store.oldestReadRevision, begun, "the range pins its revision");
     void backend.compact(store.oldestReadRevision);
     const result = finish(steps);
     assert.equal(result.revision, begun);
     assert.equal(result.kvs.length, 600);
     assert.ok(result.kvs.every((kv) => text(kv.value) === "old"));
-    assert.equal(store.oldestReadRevision, store.revision, "and holds nothing afterwards");
+    assert.equal(store.oldestReadRevision, store.revision, "the pin is released afterwards");
   });
 
-  it("can give up reads that hold it up", () => {
+  it("can expire reads that block it", () => {
     const { store, put } = setUp();
     for (let i = 0; i < 600; i++) put(`k${i}`);
     const steps = store.range(rangeRequest("k", "l"));
@@ -335,7 +335,7 @@ describe("compaction", () => {
 });
 
 describe("leases and metadata", () => {
-  it("knows a lease's keys from overlay and backend, and deletes them in one revision", () => {
+  it("finds a lease's keys in overlay and backend, and deletes them in one revision", () => {
     const lease = leaseId(5);
     const { store, put, next, flush, range } = setUp([lease, leaseId(6)]);
     put("b", "", { lease });
@@ -356,10 +356,10 @@ describe("leases and metadata", () => {
     assert.equal(keys(range("a", "z")), "left moved");
     assert.equal(names(), "");
     assert.equal(finish(store.applyLeaseRevoke(lease, next(), term)).length, 0);
-    assert.equal(store.revision, before + 1, "nothing to delete takes no revision");
+    assert.equal(store.revision, before + 1, "revoking a lease without keys creates no revision");
   });
 
-  it("merges rows of metadata", () => {
+  it("merges metadata rows across layers", () => {
     const { store, next, flush } = setUp();
     const set = (key: string, value?: string) =>
       store.applyMeta(
@@ -386,10 +386,10 @@ describe("leases and metadata", () => {
 });
 
 describe("entries", () => {
-  it("must come in order", () => {
+  it("must be applied in order", () => {
     const { store } = setUp();
     store.applyNothing(5 as RaftIndex, term);
     store.applyNothing(5 as RaftIndex, term);
-    assert.throws(() => store.applyPut(putRequest("a"), 4 as RaftIndex, term), /comes after/);
+    assert.throws(() => store.applyPut(putRequest("a"), 4 as RaftIndex, term), /is already applied/);
   });
 });

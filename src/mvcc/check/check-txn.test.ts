@@ -20,8 +20,8 @@ describe("a transaction with thousands of nested puts", () => {
   });
 });
 
-describe("single requests", () => {
-  it("need a key and known sort options", () => {
+describe("single request validation", () => {
+  it("requires a key and valid sort options", () => {
     assert.throws(() => checkRange(rangeRequest("")), { message: "etcdserver: key is not provided" });
     assert.throws(() => checkDeleteRange(deleteRequest("")), { message: "etcdserver: key is not provided" });
     for (const options of [{ sortOrder: 3 }, { sortOrder: -1 }, { sortTarget: 5 }, { sortTarget: -1 }]) {
@@ -32,7 +32,7 @@ describe("single requests", () => {
     checkRange(rangeRequest("a", "", { sortOrder: 2, sortTarget: 4 }));
   });
 
-  it("do not give a value or a lease and ask to keep it", () => {
+  it("rejects a value with ignore_value and a lease with ignore_lease", () => {
     assert.throws(() => checkPutRequest(putRequest("a", "v", { ignoreValue: true })), /value is provided/);
     assert.throws(
       () => checkPutRequest(putRequest("a", "", { ignoreLease: true, lease: 1n as never })),
@@ -41,7 +41,7 @@ describe("single requests", () => {
     checkPutRequest(putRequest("a", "", { ignoreValue: true, ignoreLease: true }));
   });
 
-  it("of a stream are in key order and without revision filters", () => {
+  it("rejects custom sort orders and revision filters for RangeStream", () => {
     checkRangeStream(rangeRequest("a", "b", { limit: 3, sortOrder: 1 }));
     checkRangeStream(rangeRequest("a", "b", { sortTarget: 3 }));
     for (const options of [{ sortOrder: 2 }, { sortOrder: 1, sortTarget: 1 }]) {
@@ -51,8 +51,8 @@ describe("single requests", () => {
   });
 });
 
-describe("transactions", () => {
-  it("have a limit for each list, less what the lists around them take", () => {
+describe("transaction validation", () => {
+  it("limits each list, reduced by the length of the enclosing lists", () => {
     const puts = (count: number) => Array.from({ length: count }, (_, i) => ops.put(`k${i}`));
     accept(txnRequest({ success: puts(3), failure: puts(3) }), 3);
     refuse(txnRequest({ failure: puts(4) }), "too many operations in txn request", 3);
@@ -65,7 +65,7 @@ describe("transactions", () => {
     refuse(then(nest(puts(3))), "too many operations in txn request", 3);
   });
 
-  it("are refused for what their operations would be refused for", () => {
+  it("rejects invalid operations", () => {
     refuse(then(ops.put("")), "key is not provided");
     refuse(then(nest([], [ops.range("")])), "key is not provided");
     refuse(txnRequest({ compare: [compare("", 0, "mod", 0)] }), "key is not provided");
@@ -73,7 +73,7 @@ describe("transactions", () => {
     refuse(then({ kind: "none" }), "key not found");
   });
 
-  it("do not write a key twice", () => {
+  it("rejects duplicate writes to a key", () => {
     const duplicate = "duplicate key given in txn request";
     refuse(then(ops.put("a"), ops.put("a")), duplicate);
     refuse(txnRequest({ failure: [ops.put("a"), ops.put("a")] }), duplicate);
@@ -86,7 +86,7 @@ describe("transactions", () => {
     accept(then(ops.delete("b", "a"), ops.put("b")));
   });
 
-  it("look into nested transactions, whose two branches exclude each other", () => {
+  it("checks nested transactions, treating their branches as mutually exclusive", () => {
     const duplicate = "duplicate key given in txn request";
     accept(then(nest([ops.put("a")], [ops.put("a")])));
     refuse(then(nest([ops.put("a")]), nest([], [ops.put("a")])), duplicate);
@@ -96,7 +96,7 @@ describe("transactions", () => {
     accept(then(nest([ops.delete("a")], [ops.put("a")])));
   });
 
-  it("keep etcd's oddities: what it lets through has to pass", () => {
+  it("accepts the duplicates that etcd accepts", () => {
     // etcd builds an empty interval for a delete to the end of the key space.
     accept(then(ops.delete("a", "\0"), ops.put("b")));
     // A nested transaction's puts are checked only against the deletes of earlier nested transactions.
@@ -104,7 +104,7 @@ describe("transactions", () => {
     refuse(then(nest([ops.delete("a")]), nest([ops.put("a")])), "duplicate key given in txn request");
   });
 
-  it("of thousands of operations are checked at once", () => {
+  it("checks thousands of operations quickly", () => {
     const count = 20_000;
     const key = (i: number) => String(i).padStart(6, "0");
     const success: RequestOp[] = [];

@@ -8,8 +8,8 @@ import { HotCache } from "./hot-cache.ts";
 
 const content = { createRevision: 2 as Revision, version: 1, lease: noLease, value: bytes("v") };
 
-describe("a key's chain", () => {
-  it("finds the version of every revision, in few moves", () => {
+describe("KeyChain", () => {
+  it("finds the version at any revision in few steps", () => {
     const generation = new OverlayGeneration(1 as Revision);
     const chain = generation.addChain("k", bytes("k"), false);
     const count = 5000;
@@ -21,10 +21,10 @@ describe("a key's chain", () => {
     }
     let moves = 0;
     for (let version = chain.latest; version !== undefined; version = version.jump) moves++;
-    assert.ok(moves <= 26, `${moves} long links from end to end`);
+    assert.ok(moves <= 26, `${moves} skip links from end to end`);
   });
 
-  it("does not hold on to the large buffer that a key and a value came in", () => {
+  it("does not retain the large buffer that a key and value arrived in", () => {
     const generation = new OverlayGeneration(1 as Revision);
     const chunk = new Uint8Array(65536).fill(7);
     const chain = generation.addChain("k", chunk.subarray(100, 101), false);
@@ -35,10 +35,10 @@ describe("a key's chain", () => {
     assert.deepEqual(version.value, value);
     const message = new Uint8Array(300);
     const own = generation.append(chain, 3 as Revision, 0, { ...content, value: message.subarray(40) });
-    assert.equal(own.value.buffer, message.buffer, "a message of its own is kept as it is");
+    assert.equal(own.value.buffer, message.buffer, "a view that fills most of its buffer is not copied");
   });
 
-  it("knows where the versions after a revision begin", () => {
+  it("finds the first version after a revision", () => {
     const generation = new OverlayGeneration(1 as Revision);
     const chain = generation.addChain("k", bytes("k"), false);
     for (const revision of [2, 2, 5, 6]) generation.append(chain, revision as Revision, 0, content);
@@ -48,7 +48,7 @@ describe("a key's chain", () => {
     );
   });
 
-  it("counts its bytes, also those of metadata that is replaced", () => {
+  it("tracks its size when metadata is replaced", () => {
     const generation = new OverlayGeneration(1 as Revision);
     generation.setMeta({ bucket: "b", key: "k", value: new Uint8Array(1000) });
     const large = generation.bytes;
@@ -59,7 +59,7 @@ describe("a key's chain", () => {
   });
 });
 
-describe("the cache of hot values", () => {
+describe("HotCache", () => {
   const version = (bytesOfValue: number) => ({
     key: "k",
     modRevision: 2 as Revision,
@@ -70,7 +70,7 @@ describe("the cache of hot values", () => {
     value: new Uint8Array(bytesOfValue),
   });
 
-  it("stays within its bytes, and spares what was read", () => {
+  it("stays within its size limit and keeps entries that were read", () => {
     const cache = new HotCache(10_000);
     cache.set("hot", version(100));
     for (let i = 0; i < 1000; i++) {
@@ -81,7 +81,7 @@ describe("the cache of hot values", () => {
     assert.equal(cache.get("cold 0"), undefined);
   });
 
-  it("remembers that a key is missing, and leaves large values alone", () => {
+  it("caches absent keys but not large values", () => {
     const cache = new HotCache(10_000);
     cache.set("missing", undefined);
     assert.deepEqual(cache.get("missing")?.version, undefined);

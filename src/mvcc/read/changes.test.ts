@@ -17,7 +17,7 @@ function readAll(store: ReturnType<typeof storeFixture>["store"], after: number,
 }
 
 describe("changes", () => {
-  it("come from backend, sealed and active generation, never twice", () => {
+  it("reads backend, sealed and active generation without duplicates", () => {
     const { backend, store, put, flush } = storeFixture();
     put("a");
     put("b");
@@ -28,12 +28,12 @@ describe("changes", () => {
     const expected = ["2.0 3.0 -> 3", "4.0 -> 4", "5.0 -> 5"];
     assert.deepEqual(readAll(store, 1, 10), expected);
     backend.writeNow(generation);
-    assert.deepEqual(readAll(store, 1, 10), expected, "the sealed one is in the backend, too");
+    assert.deepEqual(readAll(store, 1, 10), expected, "the sealed generation is also in the backend");
     store.dropSealed();
     assert.deepEqual(readAll(store, 1, 10), ["2.0 3.0 4.0 -> 4", "5.0 -> 5"]);
   });
 
-  it("keep a revision together, however small the slice", () => {
+  it("never splits a revision, however small the slice", () => {
     for (const flushed of [false, true]) {
       const { store, put, txn, flush } = storeFixture();
       put("a");
@@ -56,13 +56,13 @@ describe("changes", () => {
     }
   });
 
-  it("keep the bytes of a slice", () => {
+  it("respects the byte limit of a slice", () => {
     const { store, put } = storeFixture();
     for (let i = 0; i < 4; i++) put("a", "x".repeat(100));
     assert.deepEqual(readAll(store, 1, 100, 150), ["2.0 3.0 -> 3", "4.0 5.0 -> 5"]);
   });
 
-  it("leave out a transaction that is still being written", () => {
+  it("omits an uncommitted transaction", () => {
     const { store, put, next } = storeFixture();
     for (let i = 0; i < 600; i++) put(`k${i}`);
     const last = store.revision;

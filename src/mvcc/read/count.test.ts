@@ -94,9 +94,9 @@ class CountedStore {
   }
 }
 
-describe("the number of keys of a span", () => {
+describe("the key count of a span", () => {
   for (let seed = 1; seed <= 30; seed++) {
-    it(`is right at every revision, whatever is written while they are counted (seed ${seed})`, () => {
+    it(`is correct at every revision despite concurrent writes (seed ${seed})`, () => {
       const tested = new CountedStore(seed);
       const { random } = tested;
       const check = ({ steps, expected }: ReturnType<CountedStore["count"]>) =>
@@ -118,7 +118,7 @@ describe("the number of keys of a span", () => {
     });
   }
 
-  it("is found without a look at the keys when it was asked for before, and with a look at few when not", () => {
+  it("needs no backend read for a repeated span, and few for a new one", () => {
     const backend = new PlainBackend();
     const store = new MvccStore({ backend, leases: { has: () => false } });
     const next = indexes();
@@ -192,8 +192,8 @@ describe("a paginated list at a past revision", () => {
   }
 });
 
-describe("numbers of stretches", () => {
-  it("take no more memory than they may, by their number and by the length of keys", () => {
+describe("LiveCounts", () => {
+  it("bounds the number of segments and the size of their keys", () => {
     const counts = new LiveCounts(100);
     const count = (from: string, to: string) => {
       let asked = 0;
@@ -204,7 +204,7 @@ describe("numbers of stretches", () => {
       return asked;
     };
     for (let i = 1000; i < 2000; i++) count(`${i}`, `${i}+`);
-    assert.ok(counts.size <= 100, `${counts.size} stretches`);
+    assert.ok(counts.size <= 100, `${counts.size} segments`);
     const long = "x".repeat(1024 * 1024);
     for (let i = 0; i < 50; i++) count(`${i}${long}`, `${i}${long}+`);
     assert.ok(counts.keyBytes <= 8 * 1024 * 1024, `${counts.keyBytes} bytes`);

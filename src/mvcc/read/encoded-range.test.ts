@@ -37,7 +37,7 @@ function filled(count: number, rowCacheBytes: number) {
 }
 
 describe("a range of many keys", () => {
-  it("is read from the backend once, whatever is written then", () => {
+  it("is read from the backend only once, despite later writes", () => {
     const { put, remove, read } = filled(600, 10_000_000);
     const first = read("k", "l");
     assert.equal(first.count, 600);
@@ -55,7 +55,7 @@ describe("a range of many keys", () => {
     assert.deepEqual([cut.scans, cut.keys.length, cut.count, cut.more], [0, 100, 350, true]);
   });
 
-  it("leaves no more behind than may be kept, and some of it is found again by who reads more than that", () => {
+  it("keeps the cache within its limit, and still gets hits on ranges larger than the cache", () => {
     const { store, read } = filled(600, 60_000);
     const cold = read("k", "l").scans;
     for (let i = 0; i < 10; i++) read("k", "l");
@@ -63,7 +63,7 @@ describe("a range of many keys", () => {
     assert.ok(read("k", "l").scans < cold);
   });
 
-  it("is forgotten after it was not read for a while", () => {
+  it("is evicted when it has not been read recently", () => {
     const { store, read } = filled(200, 10_000_000);
     read("k", "l");
     read("k", "l");

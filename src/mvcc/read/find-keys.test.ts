@@ -7,12 +7,12 @@ import type { FindRequest } from "./find-keys.ts";
 const everything = { from: "", to: undefined };
 
 function findIn(fixture: ReturnType<typeof storeFixture>, part: string, more: Partial<FindRequest> = {}) {
-  const request = { span: everything, part, limit: 1000, lookedAtMax: 1000, ...more };
+  const request = { span: everything, part, limit: 1000, scannedMax: 1000, ...more };
   return finish(fixture.store.findKeys(request));
 }
 
-describe("finding keys by any part", () => {
-  it("finds what lives now, saved or not, in either case", () => {
+describe("findKeys", () => {
+  it("finds live keys in overlay and backend, case-insensitively", () => {
     const fixture = storeFixture();
     for (const key of ["/pods/Web-1", "/pods/db", "web", "/x/web/y", "gone-web"]) fixture.put(key);
     fixture.flush();
@@ -25,7 +25,7 @@ describe("finding keys by any part", () => {
     assert.deepEqual(findIn(fixture, "web", { span: { from: "/p", to: "/q" } }).keys, ["/pods/Web-1"]);
   });
 
-  it("takes the part as it is written", () => {
+  it("treats the substring literally", () => {
     const fixture = storeFixture();
     const keys = ["a.b", "axb", "\\d", "7", "[x]", "\xe0", "\xc0", "two\nlines"];
     for (const key of keys) fixture.put(key);
@@ -40,7 +40,7 @@ describe("finding keys by any part", () => {
     }
   });
 
-  it("ends a page of long keys by size, as listing a level does", () => {
+  it("limits a page of long keys by size, like listLevel", () => {
     const fixture = storeFixture();
     const keys = ["a", "b", "c"].map((name) => name + "-".repeat(400_000));
     for (const key of keys) fixture.put(key);
@@ -51,12 +51,12 @@ describe("finding keys by any part", () => {
     assert.deepEqual([level.entries.length, level.next === keys[2]], [2, true]);
   });
 
-  it("ends after so many keys, and goes on where it ended", () => {
+  it("stops at the result or scan limit and resumes from there", () => {
     const fixture = storeFixture();
     const keys = Array.from({ length: 1000 }, (_, i) => `key/${String(i).padStart(4, "0")}`);
     for (const key of keys) fixture.put(key);
     fixture.flush();
-    for (const bounds of [{ limit: 7 }, { lookedAtMax: 90 }]) {
+    for (const bounds of [{ limit: 7 }, { scannedMax: 90 }]) {
       const found: string[] = [];
       let from: string | undefined = "";
       let lookedAt = 0;

@@ -26,7 +26,7 @@ function history(flushEach: boolean) {
 
 describe("HashKV", () => {
   for (const flushed of [false, true]) {
-    it(`is etcd's, ${flushed ? "in the backend" : "in the overlay"}`, () => {
+    it(`matches etcd, ${flushed ? "in the backend" : "in the overlay"}`, () => {
       const { store, step, hash, compact, remove, backend } = history(flushed);
       assert.deepEqual(
         [1, 2, 3, 4, 5, 6].map((revision) => hash(revision)),
@@ -34,7 +34,7 @@ describe("HashKV", () => {
       );
       assert.equal(finish(store.hashByRevision(0)).compactRevision, -1);
       step(() => compact(4));
-      assert.equal(hash(4, -1), 1363947557, "what etcd keeps of a compaction");
+      assert.equal(hash(4, -1), 1363947557, "the hash that etcd records for a compaction");
       assert.deepEqual(
         [5, 6].map((revision) => hash(revision)),
         [1533627421, 3627741257],
@@ -58,7 +58,7 @@ describe("HashKV", () => {
   }
 
   for (const flushed of [false, true]) {
-    it(`of a compaction that finds nothing alive is etcd's, ${flushed ? "in the backend" : "in the overlay"}`, () => {
+    it(`matches etcd for a compaction with no live keys, ${flushed ? "in the backend" : "in the overlay"}`, () => {
       const { put, remove, compact, flush, store } = storeFixture();
       const step = (change: () => unknown) => {
         change();
@@ -98,14 +98,14 @@ describe("HashKV", () => {
     });
   }
 
-  it("refuses what Range refuses", () => {
+  it("rejects future and compacted revisions", () => {
     const { hash, compact } = history(false);
     assert.throws(() => hash(7), /future/);
     compact(4);
     assert.throws(() => hash(3), /compacted/);
   });
 
-  it("holds off compactions while it is counted", () => {
+  it("pins the compact revision while it runs", () => {
     const { store, put, compact, flush } = storeFixture();
     for (let i = 0; i < 2000; i++) put(`k${i}`);
     compact(100);
@@ -119,7 +119,7 @@ describe("HashKV", () => {
 });
 
 describe("Hash", () => {
-  it("changes with versions and with rows of metadata", () => {
+  it("changes with versions and with metadata rows", () => {
     const { store, put, next } = storeFixture();
     const hash = () => finish(store.hash(["lease", "members"]));
     const seen = new Set([hash()]);
@@ -133,7 +133,7 @@ describe("Hash", () => {
     assert.equal(hash(), hash());
   });
 
-  it("goes over very many rows in steps", () => {
+  it("hashes a large bucket in steps", () => {
     const { store, next } = storeFixture();
     const rows = Array.from({ length: 10_000 }, (_, i) => ({
       bucket: "lease",

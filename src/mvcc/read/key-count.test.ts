@@ -10,9 +10,9 @@ const leases = { has: () => false };
 const counted = (store: MvccStore) =>
   finish(store.range(rangeRequest("\0", "\0", { countOnly: true }))).count;
 
-describe("the number of keys", () => {
+describe("the total key count", () => {
   for (let seed = 1; seed <= 20; seed++) {
-    it(`is what a count finds, also after a restart (seed ${seed})`, () => {
+    it(`matches a full count, including after a restart (seed ${seed})`, () => {
       const random = new Prng(seed);
       const { put, remove, txn, flush, backend, store } = storeFixture();
       const key = () => `k${random.below(30)}`;
@@ -32,7 +32,7 @@ describe("the number of keys", () => {
     });
   }
 
-  it("is counted where it was not kept, while keys come and go", () => {
+  it("is recomputed during concurrent writes if the stored row is missing or stale", () => {
     const { put, store, backend, next } = storeFixture();
     for (let i = 0; i < 20_000; i++) put(`k${i}`);
     const withCount = store.seal()!;

@@ -23,8 +23,8 @@ function levelOf(fixture: ReturnType<typeof storeFixture>, prefix: string, more:
 const words = (entries: readonly LevelEntry[]) =>
   entries.map(({ key, isBranch, count }) => `${key}${isBranch ? `(${count})` : ""}`).join(" ");
 
-describe("a level of the keys", () => {
-  it("has keys and branches, in order, a branch once", () => {
+describe("listLevel", () => {
+  it("lists keys and branches in order, each branch once", () => {
     const fixture = storeFixture();
     for (const key of ["a", "b/1", "b/2", "b/2/x"]) fixture.put(key);
     fixture.flush();
@@ -36,14 +36,14 @@ describe("a level of the keys", () => {
     assert.equal(words(levelOf(fixture, "", { revision: 3 }).entries), "a b/(0)");
   });
 
-  it("counts what of a branch is in the span", () => {
+  it("counts only the part of a branch that is in the span", () => {
     const fixture = storeFixture();
     for (const key of ["b/1", "b/2", "b/3"]) fixture.put(key);
     const span = { from: "b/2", to: "b/3" };
     assert.equal(words(levelOf(fixture, "", { span, count: true }).entries), "b/(1)");
   });
 
-  it("takes separators of several bytes, and keys that end the key space", () => {
+  it("handles multi-byte separators and keys at the end of the key space", () => {
     const fixture = storeFixture();
     for (const key of ["a::1", "a::2", "a:3", "\xff\xff/1", "\xff\xff/2"]) fixture.put(key);
     assert.equal(
@@ -55,7 +55,7 @@ describe("a level of the keys", () => {
     assert.equal(last.next, undefined);
   });
 
-  it("is what going over all keys finds, in pages of any size", () => {
+  it("matches a full scan for any page size", () => {
     const seed = Math.floor(Math.random() * 2 ** 31);
     const random = new Prng(seed);
     const fixture = storeFixture();

@@ -21,8 +21,8 @@ function letters() {
   return fixture;
 }
 
-describe("what a range covers", () => {
-  it("is one key, a span, or all from a key on", () => {
+describe("a range", () => {
+  it("covers one key, a span, or all keys from a key onward", () => {
     const { range } = letters();
     assert.equal(keysOf(range("b")), "b");
     assert.equal(keysOf(range("b", "d")), "b c");
@@ -39,14 +39,14 @@ describe("what a range covers", () => {
     assert.equal(range("a", "", { revision: 2 }).revision, 6);
   });
 
-  it("takes a negative revision for the newest", () => {
+  it("treats a negative revision as the latest", () => {
     const { range } = letters();
     assert.equal(keysOf(range("a", "z", { revision: -5 })), "a b c d");
   });
 });
 
 describe("limit and count", () => {
-  it("count all keys of the span, whatever is cut off or filtered away", () => {
+  it("counts all keys of the span, regardless of limit and filters", () => {
     const { range } = letters();
     const cut = range("a", "z", { limit: 2 });
     assert.deepEqual([keysOf(cut), cut.count, cut.more], ["a b", 4, true]);
@@ -62,7 +62,7 @@ describe("limit and count", () => {
     assert.deepEqual([counted.kvs.length, counted.count, counted.more], [0, 4, false]);
   });
 
-  it("filter by all four bounds", () => {
+  it("applies all four revision filters", () => {
     const { range } = letters();
     const keys = (options: Partial<RangeRequest>) => keysOf(range("a", "z", options));
     assert.equal(keys({ maxModRevision: 3 }), "a b");
@@ -79,7 +79,7 @@ describe("sorting", () => {
     return `${keysOf(result)}${result.more ? " …" : ""}`;
   };
 
-  it("goes by key, version, revisions or value, equal ones in key order", () => {
+  it("sorts by key, version, revision or value, with ties in key order", () => {
     assert.equal(sorted(SortTarget.key, SortOrder.descend), "d c b a");
     assert.equal(sorted(SortTarget.version, SortOrder.ascend), "a b d c");
     assert.equal(sorted(SortTarget.version, SortOrder.descend), "c a b d");
@@ -89,13 +89,13 @@ describe("sorting", () => {
     assert.equal(sorted(SortTarget.value, SortOrder.descend), "a c b d");
   });
 
-  it("cuts after it has sorted", () => {
+  it("applies the limit after sorting", () => {
     assert.equal(sorted(SortTarget.key, SortOrder.descend, { limit: 2 }), "d c …");
     assert.equal(sorted(SortTarget.value, SortOrder.ascend, { limit: 1 }), "b …");
     assert.equal(sorted(SortTarget.mod, SortOrder.descend, { limit: 1 }), "d …");
   });
 
-  it("gives the values of rows that were sorted without them", () => {
+  it("returns values that were not read until after the sort", () => {
     const { range } = letters();
     const { kvs } = range("a", "z", { sortTarget: SortTarget.mod, sortOrder: SortOrder.descend, limit: 3 });
     assert.deepEqual(
@@ -104,7 +104,7 @@ describe("sorting", () => {
     );
   });
 
-  it("without an order goes up, but cuts first, as etcd does", () => {
+  it("without a sort order, applies the limit first and then sorts ascending, as etcd does", () => {
     assert.equal(sorted(SortTarget.value, SortOrder.none), "b d c a");
     assert.equal(sorted(SortTarget.value, SortOrder.none, { limit: 2 }), "b c …");
     assert.equal(sorted(SortTarget.value, SortOrder.none, { limit: 2, minModRevision: 1 }), "b d …");
@@ -112,7 +112,7 @@ describe("sorting", () => {
 });
 
 describe("keys only", () => {
-  it("leaves out values, and leases unless it sorts by value", () => {
+  it("omits values, and omits leases unless sorting by value", () => {
     const { range } = letters();
     const [plain] = range("b", "", { keysOnly: true }).kvs;
     assert.deepEqual([plain!.value.length, plain!.lease, plain!.modRevision], [0, 0n, 3]);
@@ -151,7 +151,7 @@ describe("many rows", () => {
     }
   });
 
-  it("come in batches that keep their limits", () => {
+  it("are batched within the row limit", () => {
     const { store } = many();
     const batches = store.rangeBatches(rangeRequest("k", "l", { limit: 1001 }), 100, 1_000_000);
     const sizes: number[] = [];
@@ -165,7 +165,7 @@ describe("many rows", () => {
     assert.deepEqual(step.value, { count, more: true, revision: store.revision });
   });
 
-  it("come in batches that keep their bytes", () => {
+  it("are batched within the byte limit", () => {
     const { store } = many();
     const batches = store.rangeBatches(rangeRequest("k", "l"), 1000, 500);
     let rows = 0;

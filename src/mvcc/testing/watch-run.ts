@@ -53,16 +53,22 @@ class Client {
       return;
     }
     const watcher = this.watchers.get(received.id);
-    assert.ok(watcher !== undefined && watcher.ended === "no", "answers only for watchers that are there");
+    assert.ok(watcher !== undefined && watcher.ended === "no", "responses go only to active watchers");
     if (received.kind === "compacted") {
       assert.equal(received.revision, model.compactRevision);
-      assert.ok(watcher.seenUpTo + 1 < received.revision, "only who needs what is gone is cancelled");
+      assert.ok(
+        watcher.seenUpTo + 1 < received.revision,
+        "only watchers that need compacted revisions are canceled",
+      );
       watcher.ended = "compacted";
       return;
     }
     assert.ok(received.events.length > 0);
     for (const event of received.events) {
-      assert.ok(event.modRevision > watcher.seenUpTo, "no event comes after it was promised to have come");
+      assert.ok(
+        event.modRevision > watcher.seenUpTo,
+        "no event arrives after its revision was reported as delivered",
+      );
       assert.ok(event.modRevision <= received.revision);
       this.#checkPrevious(event, model);
       watcher.got.push(event);
@@ -71,7 +77,7 @@ class Client {
   }
 
   #promise(watcher: Expectation, revision: number): void {
-    assert.ok(revision >= watcher.seenUpTo, "what was seen does not shrink");
+    assert.ok(revision >= watcher.seenUpTo, "the reported revision never decreases");
     watcher.seenUpTo = revision;
   }
 
@@ -161,8 +167,8 @@ export class WatchRun {
       prevKv: random.chance(0.5),
       ...options,
     });
-    if ("refused" in created) {
-      assert.ok(rangeEnd.length > 0 && toBinaryKey(rangeEnd) <= toBinaryKey(key), created.refused);
+    if ("cancelReason" in created) {
+      assert.ok(rangeEnd.length > 0 && toBinaryKey(rangeEnd) <= toBinaryKey(key), created.cancelReason);
       return;
     }
     const from = start === 0 ? this.#model.revision + 1 : start;

@@ -128,7 +128,7 @@ function* encodeFor(delivery: SliceDelivery, watcher: Watcher, batch: EventBatch
 }
 
 function isFull(stream: WatcherStream): boolean {
-  if (!stream.full && stream.sink.hasRoom?.() === false) stream.full = true;
+  if (!stream.full && stream.sink.hasCapacity?.() === false) stream.full = true;
   return stream.full;
 }
 

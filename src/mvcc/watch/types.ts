@@ -38,7 +38,7 @@ export interface WatchSink {
    * Returns false if other streams have used up the connection's send budget. This signals backpressure, like
    * a false result from any other method.
    */
-  hasRoom?(): boolean;
+  hasCapacity?(): boolean;
   /**
    * Events for one watcher. `revision` is for the header: the watcher has now seen all its events up to it. The same
    * batch goes to all watchers that want the same events, and is already encoded for this watcher.
@@ -81,4 +81,4 @@ export interface WatchOptions {
  * The new watcher's ID, or the reason for rejecting it. etcd sends the reason as cancel_reason, in a response
  * with `created`, `canceled` and watch ID -1.
  */
-export type WatchCreated = { readonly id: bigint } | { readonly refused: string };
+export type WatchCreated = { readonly id: bigint } | { readonly cancelReason: string };

@@ -40,7 +40,7 @@ function setUp() {
     compact: (revision: number) => store.applyCompaction(revision as Revision, next(), term),
     watch: (key: string, rangeEnd = "", options: Partial<WatchOptions> = {}) => {
       const created = stream.create({ key: bytes(key), rangeEnd: bytes(rangeEnd), ...options });
-      return "id" in created ? created.id : created.refused;
+      return "id" in created ? created.id : created.cancelReason;
     },
     deliver: () => deliverAll(hub),
     flush: () => {
@@ -52,7 +52,7 @@ function setUp() {
 }
 
 describe("creating a watcher", () => {
-  it("numbers them from 0, leaving out what clients chose", () => {
+  it("assigns IDs from 0, skipping those that clients chose", () => {
     const { watch, stream } = setUp();
     assert.deepEqual([watch("a"), watch("a", "", { watchId: 2n }), watch("a"), watch("a")], [0n, 2n, 1n, 3n]);
     assert.equal(watch("a", "", { watchId: 2n }), "mvcc: duplicate watch ID provided on the WatchStream");
@@ -62,7 +62,7 @@ describe("creating a watcher", () => {
     assert.equal(watch("a", "", { watchId: -7n }), -7n);
   });
 
-  it("refuses ranges that hold nothing, and negative revisions", () => {
+  it("rejects empty ranges and negative revisions", () => {
     const { watch } = setUp();
     assert.equal(watch("b", "a"), "mvcc: watcher range is empty");
     assert.equal(watch("b", "b"), "mvcc: watcher range is empty");
@@ -73,7 +73,7 @@ describe("creating a watcher", () => {
     );
   });
 
-  it("never sends anything by itself", () => {
+  it("sends nothing synchronously", () => {
     const { watch, put, sink, deliver } = setUp();
     put("a", "1");
     watch("a", "", { startRevision: 2 });
@@ -84,7 +84,7 @@ describe("creating a watcher", () => {
 });
 
 describe("events", () => {
-  it("go to keys, ranges, prefixes to the end, and to nobody else", () => {
+  it("reach only the watchers of a matching key, range or open-ended range", () => {
     const { watch, put, remove, sink, deliver } = setUp();
     watch("a");
     watch("a", "c");
@@ -101,7 +101,7 @@ describe("events", () => {
     assert.deepEqual(sink.take().sort(), ["0: 4 [delete a@4]", "1: 4 [delete a@4]", "3: 4 [delete a@4]"]);
   });
 
-  it("of several revisions may come in one answer, those of one revision always do", () => {
+  it("of several revisions may share a batch, and those of one revision always do", () => {
     const { watch, put, txn, sink, deliver } = setUp();
     watch("a", "c");
     put("a", "1");
@@ -122,7 +122,7 @@ describe("events", () => {
     assert.deepEqual(sink.take(), ["0: 3 [delete a@3]", "1: 3 [put a=1@2]"]);
   });
 
-  it("start with a revision to come, or one that was", () => {
+  it("start at a future or past revision", () => {
     const { watch, put, sink, deliver, flush } = setUp();
     put("a", "1");
     flush();
@@ -150,7 +150,7 @@ describe("events", () => {
     ]);
   });
 
-  it("that were applied before the watcher came do not reach it, though they are not delivered yet", () => {
+  it("that were applied before a watcher was created do not reach it, even if still undelivered", () => {
     const { watch, put, sink, deliver } = setUp();
     watch("a");
     put("a", "1");
@@ -160,7 +160,7 @@ describe("events", () => {
     assert.deepEqual(sink.take(), ["0: 3 [put a=1@2, put a=2@3]", "1: 3 [put a=2@3]"]);
   });
 
-  it("stop with a cancel, also in the middle of a delivery", () => {
+  it("stop on cancel, even during a delivery", () => {
     const { hub, watch, put, sink, stream, deliver } = setUp();
     for (let i = 0; i < 300; i++) watch("a");
     put("a", "1");
@@ -179,8 +179,8 @@ describe("events", () => {
   });
 });
 
-describe("the version before", () => {
-  it("is the one at the revision before, wherever it lies", () => {
+describe("prev_kv", () => {
+  it("is the version at the previous revision, in any layer", () => {
     for (const flushed of [false, true]) {
       const { watch, put, remove, txn, sink, deliver, flush } = setUp();
       const between = () => flushed && flush();
@@ -203,7 +203,7 @@ describe("the version before", () => {
     }
   });
 
-  it("is left out when its revision is compacted", () => {
+  it("is omitted if its revision is compacted", () => {
     const { watch, put, sink, deliver, compact, flush } = setUp();
     put("a", "1");
     flush();
@@ -217,7 +217,7 @@ describe("the version before", () => {
     assert.equal(answer.events[0]!.prevKv, undefined);
   });
 
-  it("is in the bytes only if it is asked for, and bytes are made once", () => {
+  it("is encoded only on request, and each encoding is created once", () => {
     const { watch, put, sink, deliver } = setUp();
     put("a", "before");
     watch("a");
@@ -298,7 +298,7 @@ describe("previous values", () => {
 });
 
 describe("a full sink", () => {
-  it("gets nothing more, holds up nobody, and reads on where it was", () => {
+  it("receives nothing more, does not block other streams, and resumes where it stopped", () => {
     const { hub, watch, put, sink, stream, deliver, flush } = setUp();
     const other = new RecordingSink();
     hub.openStream(other).create({ key: bytes("a") });
@@ -326,7 +326,7 @@ describe("a full sink", () => {
     assert.deepEqual(hub.counts, { streams: 2, watchers: 3, slow: 0, events: 11 });
   });
 
-  it("gets what it has already for all its watchers that want the same", () => {
+  it("still receives the batch that filled it for all watchers that share the batch", () => {
     const { hub, watch, put, sink, stream, deliver } = setUp();
     for (let count = 0; count < 3; count++) watch("a");
     watch("a", "b");
@@ -352,7 +352,7 @@ describe("a full sink", () => {
     ]);
   });
 
-  it("loses what is compacted before it drains, and is told so", () => {
+  it("has its watchers canceled if their events are compacted before it drains", () => {
     const { watch, put, sink, stream, deliver, compact } = setUp();
     watch("a");
     watch("z");
@@ -374,8 +374,8 @@ describe("a full sink", () => {
   });
 });
 
-describe("a compacted start", () => {
-  it("cancels the watcher, whose id stays taken until the client cancels it", () => {
+describe("a compacted start revision", () => {
+  it("cancels the watcher, whose ID stays in use until the client cancels it", () => {
     const { watch, put, sink, stream, deliver, compact } = setUp();
     for (let i = 1; i <= 5; i++) put("a", String(i));
     compact(4);
@@ -390,16 +390,16 @@ describe("a compacted start", () => {
 });
 
 describe("progress", () => {
-  it("is told on request when all watchers of the stream are synced", () => {
+  it("is sent on request once all watchers of the stream are synced", () => {
     const { watch, put, sink, stream, deliver } = setUp();
     stream.requestProgress();
-    assert.deepEqual(sink.take(), [], "nobody to tell about");
+    assert.deepEqual(sink.take(), [], "the stream has no watchers");
     watch("a");
     stream.requestProgress();
     assert.deepEqual(sink.take(), ["-1: progress 1"]);
     put("a", "1");
     stream.requestProgress();
-    assert.deepEqual(sink.take(), [], "an event is on its way");
+    assert.deepEqual(sink.take(), [], "an event is still undelivered");
     deliver();
     assert.deepEqual(sink.take(), ["0: 2 [put a=1@2]", "-1: progress 2"]);
     watch("b", "", { startRevision: 2 });
@@ -409,7 +409,7 @@ describe("progress", () => {
     assert.deepEqual(sink.take(), ["-1: progress 2"]);
   });
 
-  it("is not told while a watcher waits for a revision to come", () => {
+  it("is not sent while a watcher waits for a future revision", () => {
     const { watch, sink, stream, put, deliver } = setUp();
     watch("a", "", { startRevision: 3 });
     stream.requestProgress();
@@ -421,7 +421,7 @@ describe("progress", () => {
     assert.deepEqual(sink.take(), ["-1: progress 3"]);
   });
 
-  it("does not overtake events that a full sink has yet to get", () => {
+  it("does not overtake events that a full sink has not received", () => {
     const { watch, put, sink, stream, deliver } = setUp();
     watch("a");
     sink.room = 1;
@@ -437,7 +437,7 @@ describe("progress", () => {
     assert.deepEqual(sink.take(), ["0: 3 [put a=2@3]", "-1: progress 3"]);
   });
 
-  it("is told at a tick to those who asked and had no events since the last", () => {
+  it("is sent on a tick to watchers that requested it and had no events since the last tick", () => {
     const { watch, put, sink, stream, deliver } = setUp();
     watch("a", "", { progressNotify: true });
     watch("b", "", { progressNotify: true });
@@ -451,7 +451,7 @@ describe("progress", () => {
     assert.deepEqual(sink.take(), ["0: progress 2", "1: progress 2"]);
   });
 
-  it("waits for the end of a delivery that is under way", () => {
+  it("waits for a delivery in progress", () => {
     const { hub, watch, put, sink, stream } = setUp();
     for (let i = 0; i < 300; i++) watch("a");
     put("a", "1");
@@ -465,7 +465,7 @@ describe("progress", () => {
 });
 
 describe("the history that watchers need", () => {
-  it("holds up the backend's compaction until it is delivered", () => {
+  it("holds back physical compaction until it is delivered", () => {
     const { store, watch, put, deliver, flush } = setUp();
     watch("a");
     put("a", "1");
@@ -474,12 +474,12 @@ describe("the history that watchers need", () => {
     flush();
     assert.equal(store.oldestReadRevision, 2);
     store.expireReads(100 as Revision);
-    assert.equal(store.oldestReadRevision, 2, "watchers cannot be made to fail");
+    assert.equal(store.oldestReadRevision, 2, "the hub's pin never expires");
     deliver();
     assert.equal(store.oldestReadRevision, 3);
   });
 
-  it("is read in the new store after a restore", () => {
+  it("is read from the new store after a restore", () => {
     const { hub, watch, put, sink, deliver } = setUp();
     put("a", "1");
     watch("a");
@@ -495,7 +495,7 @@ describe("the history that watchers need", () => {
     assert.deepEqual(sink.take().sort(), ["0: 6 [put a=last@6]", "1: 6 [put a=last@6]"]);
   });
 
-  it("is read in the new store also when that comes in the middle of a delivery", () => {
+  it("is read from the new store after a restore during a delivery", () => {
     for (let pause = 1; pause < 12; pause++) {
       const { hub, watch, put, sink, stream } = setUp();
       watch("a");

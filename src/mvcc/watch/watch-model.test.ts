@@ -10,7 +10,7 @@ const runs = Number(process.env["WATCH_RUNS"] ?? 12);
 const stepsPerRun = Number(process.env["WATCH_STEPS"] ?? 300);
 
 for (const [name, make] of Object.entries(backendsUnderTest)) {
-  describe(`watchers on the ${name} backend get what happened`, () => {
+  describe(`watchers on the ${name} backend receive exactly the model's events`, () => {
     for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
       it(`seed ${seed}`, async () => {
         const { backend, dispose } = await make();

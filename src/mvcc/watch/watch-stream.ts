@@ -64,13 +64,13 @@ export class WatchStream implements WatcherStream {
    */
   create(options: WatchOptions): WatchCreated {
     if (this.#closed) throw new Error("mvcc: the watch stream is closed");
-    if ((options.startRevision ?? 0) < 0) return { refused: errors.compacted.text };
+    if ((options.startRevision ?? 0) < 0) return { cancelReason: errors.compacted.text };
     const key = toBinaryKey(options.key);
     const span = watchedSpan(key, options.rangeEnd);
-    if (span === undefined) return { refused: errors.emptyWatcherRange.text };
+    if (span === undefined) return { cancelReason: errors.emptyWatcherRange.text };
     const requestedId = options.watchId ?? 0n;
     if (requestedId !== 0n && this.#watchers.has(requestedId))
-      return { refused: errors.watcherDuplicateId.text };
+      return { cancelReason: errors.watcherDuplicateId.text };
     const id = requestedId === 0n ? this.#chooseId() : requestedId;
     const watcher = new Watcher(this, id, span, options);
     this.#watchers.set(id, watcher);

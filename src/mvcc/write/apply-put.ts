@@ -34,7 +34,7 @@ export function writePut(layers: Layers, request: PutRequest): PutResponse {
   const previous = version?.version === 0 ? undefined : version;
   const head = previous ?? layers.headWritten(key);
   if ((head === undefined || head.version === 0) && (ignoreValue || ignoreLease)) {
-    throw new Error("mvcc: a put without its own value or lease, and no version before it");
+    throw new Error("mvcc: put with ignore_value or ignore_lease has no previous version");
   }
   layers.put(
     key,

@@ -21,7 +21,7 @@ describe("comparisons", () => {
   remove("gone");
   const holds = (...compares: Compare[]) => txn({ compare: compares }).succeeded;
 
-  it("look at each field of a key", () => {
+  it("support each field of a key", () => {
     assert.equal(holds(compare("a", equal, "version", 2)), true);
     assert.equal(holds(compare("a", greater, "create", 1)), true);
     assert.equal(holds(compare("a", less, "mod", 4)), true);
@@ -32,7 +32,7 @@ describe("comparisons", () => {
     assert.equal(holds(compare("a", equal, "version", 2), compare("a", equal, "version", 3)), false);
   });
 
-  it("take a missing key for one with zeroes, but its value for nothing that compares", () => {
+  it("treat a missing key's fields as zero, and fail on its value", () => {
     for (const key of ["none", "gone"]) {
       assert.equal(holds(compare(key, equal, "version", 0)), true);
       assert.equal(holds(compare(key, equal, "create", 0)), true);
@@ -43,13 +43,13 @@ describe("comparisons", () => {
     }
   });
 
-  it("take an operand that was left out for zero", () => {
+  it("treat an omitted operand as zero", () => {
     assert.equal(holds(compare("a", greater, "version", undefined)), true);
     assert.equal(holds(compare("a", greater, "value", undefined)), true);
     assert.equal(holds(compare("b", equal, "lease", undefined)), true);
   });
 
-  it("over a range hold for every key of it", () => {
+  it("over a range must hold for every key", () => {
     assert.equal(holds(compare("a", equal, "value", bytes("n"), "c")), true);
     assert.equal(holds(compare("a", equal, "version", 2, "c")), false);
     assert.equal(holds(compare("a", greater, "version", 0, "\0")), true);
@@ -60,7 +60,7 @@ describe("comparisons", () => {
 });
 
 describe("a transaction", () => {
-  it("is one revision, whose changes are numbered, and which tells each answer's own", () => {
+  it("creates one revision with numbered changes, and reports a revision for each response", () => {
     const { store, put, txn, flush } = storeFixture();
     put("a", "1");
     flush();
@@ -83,7 +83,7 @@ describe("a transaction", () => {
     assert.deepEqual(places, ["b 3.0 1", "c 3.1 1", "a 3.2 0"]);
   });
 
-  it("sees its own changes, compares with what was before, also in its nested ones", () => {
+  it("reads its own writes, but evaluates nested comparisons against the initial state", () => {
     const { txn } = storeFixture();
     const response = txn({
       success: [
@@ -102,7 +102,7 @@ describe("a transaction", () => {
     assert.ok(after?.kind === "range" && after.range.count === 0);
   });
 
-  it("that changes nothing takes no revision", () => {
+  it("creates no revision if it changes nothing", () => {
     const { store, txn } = storeFixture();
     assert.equal(txn({ success: [ops.delete("a"), ops.range("a")] }).revision, 1);
     assert.equal(
@@ -112,7 +112,7 @@ describe("a transaction", () => {
     assert.equal(store.revision, 1);
   });
 
-  it("does nothing at all when one of its operations is refused", () => {
+  it("has no effect if one of its operations is rejected", () => {
     const { store, put, txn, compact } = storeFixture();
     for (let i = 0; i < 5; i++) put("a", String(i));
     compact(4);
@@ -120,7 +120,7 @@ describe("a transaction", () => {
       const before = store.position;
       assert.throws(() => txn({ success: [ops.put("x"), ...success] }), { name: "EtcdError" });
       assert.deepEqual(store.position, { ...before, appliedIndex: before.appliedIndex + 1 });
-      return "refused";
+      return "rejected";
     };
     refused(ops.range("a", "", { revision: 3 }));
     refused(ops.range("a", "", { revision: 7 }));
@@ -130,7 +130,7 @@ describe("a transaction", () => {
     assert.equal(txn({ success: [ops.put("x"), ops.range("a", "", { revision: 4 })] }).revision, 7);
   });
 
-  it("does not keep the value of a key that it deleted to the end (etcd panics)", () => {
+  it("rejects ignore_value after an open-ended delete of the key (etcd panics)", () => {
     const { store, put, txn } = storeFixture();
     put("b", "1");
     const keep = { ignoreValue: true };
@@ -139,7 +139,7 @@ describe("a transaction", () => {
     assert.equal(store.get(bytes("b")), undefined);
   });
 
-  it("can leave out its ranges, for members that do not answer", () => {
+  it("can skip its ranges on members that do not respond to the client", () => {
     const { store, put, next } = storeFixture();
     put("a");
     const request = txnRequest({ success: [ops.range("a"), ops.put("b")] });
@@ -149,8 +149,8 @@ describe("a transaction", () => {
   });
 });
 
-describe("a transaction that only reads", () => {
-  it("sees one revision, though writes go on between its steps", () => {
+describe("a read-only transaction", () => {
+  it("sees one revision despite writes between its steps", () => {
     const { store, put } = storeFixture();
     for (let i = 0; i < 1000; i++) put(`k${i}`, "old");
     const revision = store.revision;
@@ -174,7 +174,7 @@ describe("a transaction that only reads", () => {
   });
 });
 
-describe("a response that outgrows its limit in apply", () => {
+describe("a response that exceeds its limit in apply", () => {
   it("is truncated and marked, and the writes take effect", () => {
     const { store, next, txn, range } = storeFixture();
     store.applyPut({ ...putRequest("a"), value: new Uint8Array(8_000_000) }, next(), term);

@@ -120,7 +120,7 @@ export function* runReadPlan(view: ReadView, plan: TxnPlan, reads: TxnReads): St
       responses.push({ kind: "txn", txn: { ...txn, revision: 0 } });
       continue;
     }
-    if (op.kind !== "range") throw new Error("mvcc: a transaction that writes cannot be read");
+    if (op.kind !== "range") throw new Error("mvcc: read-only transaction contains a write");
     const range = isSingleKey(op.range) ? reads.key(view, op.range) : yield* reads.range(view, op.range);
     responses.push({ kind: "range", range, revision: view.revision });
     if (responses.length % 32 === 0) yield;
@@ -171,7 +171,7 @@ export function* runPlan(
         });
         break;
       default:
-        throw new Error("mvcc: an empty operation in a transaction");
+        throw new Error("mvcc: transaction contains an empty operation");
     }
     if (responses.length % 32 === 0) yield;
   }

@@ -37,7 +37,7 @@ function findKeysHandler(server: RpcServer): SingleRequestHandler {
       span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
       part: toBinaryKey(part),
       limit: Math.min(Number(limit) || keysMax, keysMax),
-      lookedAtMax: scannedMax,
+      scannedMax,
     };
     const found = await asCaller(server, call, async (caller) => {
       checkRange(server.auth.state, caller, key, rangeEnd);

@@ -43,7 +43,7 @@ export class WatchResponseWriter implements WatchSink {
     this.#sendBudget = new StreamBudget(call, onCapacity);
   }
 
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     return this.#sendBudget.hasCapacity;
   }
 

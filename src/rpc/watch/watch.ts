@@ -104,7 +104,7 @@ class WatchHandler {
         return;
     }
     // Backpressure: stop reading requests while the client is not reading responses.
-    if (this.#responses.isFull || !this.#responses.hasRoom()) this.#call.pause();
+    if (this.#responses.isFull || !this.#responses.hasCapacity()) this.#call.pause();
   }
 
   #createIfAllowed(create: WatchCreateRequest): void {
@@ -189,8 +189,8 @@ class WatchHandler {
       noPut: filters.includes(WatchFilter.noPut),
       noDelete: filters.includes(WatchFilter.noDelete),
     });
-    if ("refused" in created) {
-      this.#responses.rejected(created.refused);
+    if ("cancelReason" in created) {
+      this.#responses.rejected(created.cancelReason);
       return;
     }
     this.#responses.created(created.id);

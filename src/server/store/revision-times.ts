@@ -57,7 +57,7 @@ interface Row {
   readonly followsGap: boolean;
 }
 
-type TimesStore = Pick<MvccStore, "revision" | "compactRevision" | "noteMeta" | "metaRowAfter">;
+type TimesStore = Pick<MvccStore, "revision" | "compactRevision" | "setLocalMeta" | "metaRowAfter">;
 
 export class RevisionTimes {
   readonly #store: TimesStore;
