@@ -29,7 +29,7 @@ const firstSeed = Number(process.env["MVCC_SEED"] ?? 1);
 const runs = Number(process.env["MVCC_RUNS"] ?? 12);
 const opsPerRun = Number(process.env["MVCC_OPS"] ?? 250);
 
-function askModel(model: NaiveEtcd, op: Op): unknown {
+function runOnModel(model: NaiveEtcd, op: Op): unknown {
   try {
     return { response: modelResponse(model, op) };
   } catch (error) {
@@ -87,11 +87,11 @@ class Run {
     this.#tested = new StoreUnderTest(backend);
   }
 
-  async go(): Promise<void> {
+  async run(): Promise<void> {
     for (let i = 0; i < opsPerRun; i++) {
       const op = this.#generator.next(this.#model);
       this.#step(op);
-      await this.#disturb();
+      await this.#perturb();
       if (i % 10 === 0) this.#checkAll();
     }
     this.#finishRanges(0);
@@ -103,21 +103,21 @@ class Run {
     const leases = new Set(model.leases);
     // While a transaction is being written, readers see the state before it.
     const before = model.revision;
-    const expectedRead = plain(model.range(wholeRange));
+    const expectedRead = plain(model.range(fullRange));
     const read = () => {
       assert.equal(this.#tested.store.revision, before);
-      const { revision: _, ...answer } = finish(this.#tested.store.range(wholeRange));
-      assert.deepEqual(plain(answer), expectedRead);
-      assert.deepEqual(plain(finish(collect(this.#tested.store, wholeRange, 2))), expectedRead);
+      const { revision: _, ...actual } = finish(this.#tested.store.range(fullRange));
+      assert.deepEqual(plain(actual), expectedRead);
+      assert.deepEqual(plain(finish(collect(this.#tested.store, fullRange, 2))), expectedRead);
     };
-    const expected = askModel(model, op);
-    const answer = this.#tested.apply(op, leases, read);
-    assert.deepEqual(plain(answer), plain(expected), `${op.kind} ${JSON.stringify(plain(op), bigints)}`);
+    const expected = runOnModel(model, op);
+    const actual = this.#tested.apply(op, leases, read);
+    assert.deepEqual(plain(actual), plain(expected), `${op.kind} ${JSON.stringify(plain(op), bigints)}`);
     assert.equal(this.#tested.store.revision, model.revision);
     assert.equal(this.#tested.store.compactRevision, model.compactRevision);
   }
 
-  async #disturb(): Promise<void> {
+  async #perturb(): Promise<void> {
     const random = this.#random;
     const tested = this.#tested;
     if (random.chance(0.1)) tested.seal();
@@ -125,7 +125,7 @@ class Run {
     if (random.chance(0.1)) await tested.drop();
     if (random.chance(0.05)) await tested.compactBackend();
     if (random.chance(0.05)) tested.store.evictUnusedRows();
-    if (random.chance(0.3)) this.#beginRange();
+    if (random.chance(0.3)) this.#startRange();
     if (random.chance(0.15)) this.#finishRanges(random.below(3));
     if (random.chance(0.01)) {
       this.#finishRanges(0);
@@ -133,12 +133,12 @@ class Run {
     }
   }
 
-  #beginRange(): void {
+  #startRange(): void {
     const request = this.#generator.range(this.#model);
-    const answer = askModel(this.#model, { kind: "range", request }) as { response?: { kvs: KeyValue[] } };
-    if (answer.response === undefined) return;
+    const actual = runOnModel(this.#model, { kind: "range", request }) as { response?: { kvs: KeyValue[] } };
+    if (actual.response === undefined) return;
     const steps = collect(this.#tested.store, request, this.#random.between(1, 3));
-    this.#open.push({ steps, expected: plain(answer.response) });
+    this.#open.push({ steps, expected: plain(actual.response) });
     steps.next();
   }
 
@@ -207,34 +207,34 @@ function* collect(
   batchRows: number,
 ): Steps<{ kvs: readonly KeyValue[]; count: number; more: boolean }> {
   const steps = store.encodedRange(request, batchRows, 1000);
-  const parts: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   let step = steps.next();
   for (;;) {
     yield;
     if (step.done) {
-      const { kvs } = fromBinary(RangeResponseSchema, Buffer.concat(parts));
+      const { kvs } = fromBinary(RangeResponseSchema, Buffer.concat(chunks));
       return { kvs: kvs.map(plainKeyValue), count: step.value.count, more: step.value.more };
     }
     if (step.value !== undefined) {
       assert.ok(step.value.rows > 0);
-      parts.push(step.value.bytes);
+      chunks.push(step.value.bytes);
     }
     step = steps.next();
   }
 }
 
-const wholeRange: RangeRequest = {
+const fullRange: RangeRequest = {
   ...emptyRangeRequest(),
   key: Uint8Array.of(0),
   rangeEnd: Uint8Array.of(0),
 };
 
-for (const [name, make] of Object.entries(backendsUnderTest)) {
+for (const [name, createBackend] of Object.entries(backendsUnderTest)) {
   describe(`the store on the ${name} backend matches the naive etcd model`, () => {
     for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
       it(`seed ${seed}`, async () => {
-        const { backend, dispose } = await make();
-        await new Run(seed, backend).go();
+        const { backend, dispose } = await createBackend();
+        await new Run(seed, backend).run();
         await dispose();
       });
     }

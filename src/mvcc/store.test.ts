@@ -110,7 +110,7 @@ describe("the overlay over the backend", () => {
     remove("a");
     put("b", "2");
     put("c", "1");
-    const answers = () => [
+    const results = () => [
       keys(range("a", "z")),
       range("a", "z").count,
       text(store.get(bytes("b"))!.value),
@@ -118,17 +118,17 @@ describe("the overlay over the backend", () => {
       range("a", "z", { revision: 4, countOnly: true }).count,
     ];
     const expected = ["b c", 2, "2", "a b", 1];
-    assert.deepEqual(answers(), expected);
+    assert.deepEqual(results(), expected);
     const generation = store.seal()!;
     assert.equal(generation.revision, 6);
     assert.equal(store.seal(), undefined, "one at a time");
     put("d");
     remove("d");
-    assert.deepEqual(answers(), expected);
+    assert.deepEqual(results(), expected);
     backend.writeNow(generation);
-    assert.deepEqual(answers(), expected, "in both the backend and the overlay");
+    assert.deepEqual(results(), expected, "in both the backend and the overlay");
     store.dropSealed();
-    assert.deepEqual(answers(), expected);
+    assert.deepEqual(results(), expected);
   });
 
   it("seals a generation only if an entry was applied", () => {
@@ -311,14 +311,14 @@ describe("compaction", () => {
     flush();
     const steps = store.range(rangeRequest("k", "l"));
     steps.next();
-    const begun = store.revision;
+    const startRevision = store.revision;
     for (let i = 0; i < 600; i++) put(`k${i}`, "new");
     store.applyCompaction(store.revision, next(), term);
     flush();
-    assert.equal(store.oldestReadRevision, begun, "the range pins its revision");
+    assert.equal(store.oldestReadRevision, startRevision, "the range pins its revision");
     void backend.compact(store.oldestReadRevision);
     const result = finish(steps);
-    assert.equal(result.revision, begun);
+    assert.equal(result.revision, startRevision);
     assert.equal(result.kvs.length, 600);
     assert.ok(result.kvs.every((kv) => text(kv.value) === "old"));
     assert.equal(store.oldestReadRevision, store.revision, "the pin is released afterwards");

@@ -6,7 +6,7 @@ import { checkDeleteRange, checkPutRequest, checkRange, checkRangeStream } from 
 import { checkTxn, checkTxnInSteps } from "./check-txn.ts";
 
 const accept = (txn: TxnRequest, maxOps = 128) => checkTxn(txn, maxOps);
-const refuse = (txn: TxnRequest, message: string, maxOps = 128) =>
+const reject = (txn: TxnRequest, message: string, maxOps = 128) =>
   assert.throws(() => checkTxn(txn, maxOps), { message: `etcdserver: ${message}` });
 const then = (...success: RequestOp[]) => txnRequest({ success });
 const nest = (success: RequestOp[], failure: RequestOp[] = []) => ops.txn({ success, failure });
@@ -16,7 +16,7 @@ describe("a transaction with thousands of nested puts", () => {
     const puts = (prefix: number) => Array.from({ length: 60 }, (_, i) => ops.put(`${prefix}/${i}`));
     const branches = Array.from({ length: 60 }, (_, i) => nest(puts(i)));
     assert.ok([...checkTxnInSteps(then(...branches), 128)].length >= 60);
-    refuse(then(nest(branches), ops.put("59/59")), "duplicate key given in txn request");
+    reject(then(nest(branches), ops.put("59/59")), "duplicate key given in txn request");
   });
 });
 
@@ -55,44 +55,44 @@ describe("transaction validation", () => {
   it("limits each list, reduced by the length of the enclosing lists", () => {
     const puts = (count: number) => Array.from({ length: count }, (_, i) => ops.put(`k${i}`));
     accept(txnRequest({ success: puts(3), failure: puts(3) }), 3);
-    refuse(txnRequest({ failure: puts(4) }), "too many operations in txn request", 3);
-    refuse(
+    reject(txnRequest({ failure: puts(4) }), "too many operations in txn request", 3);
+    reject(
       txnRequest({ compare: [1, 2].map(() => compare("a", 0, "mod", 0)) }),
       "too many operations in txn request",
       1,
     );
     accept(then(nest(puts(2))), 3);
-    refuse(then(nest(puts(3))), "too many operations in txn request", 3);
+    reject(then(nest(puts(3))), "too many operations in txn request", 3);
   });
 
   it("rejects invalid operations", () => {
-    refuse(then(ops.put("")), "key is not provided");
-    refuse(then(nest([], [ops.range("")])), "key is not provided");
-    refuse(txnRequest({ compare: [compare("", 0, "mod", 0)] }), "key is not provided");
-    refuse(then(ops.put("a", "v", { ignoreValue: true })), "value is provided");
-    refuse(then({ kind: "none" }), "key not found");
+    reject(then(ops.put("")), "key is not provided");
+    reject(then(nest([], [ops.range("")])), "key is not provided");
+    reject(txnRequest({ compare: [compare("", 0, "mod", 0)] }), "key is not provided");
+    reject(then(ops.put("a", "v", { ignoreValue: true })), "value is provided");
+    reject(then({ kind: "none" }), "key not found");
   });
 
   it("rejects duplicate writes to a key", () => {
     const duplicate = "duplicate key given in txn request";
-    refuse(then(ops.put("a"), ops.put("a")), duplicate);
-    refuse(txnRequest({ failure: [ops.put("a"), ops.put("a")] }), duplicate);
+    reject(then(ops.put("a"), ops.put("a")), duplicate);
+    reject(txnRequest({ failure: [ops.put("a"), ops.put("a")] }), duplicate);
     accept(txnRequest({ success: [ops.put("a")], failure: [ops.put("a")] }));
-    refuse(then(ops.put("a"), ops.delete("a")), duplicate);
-    refuse(then(ops.delete("a", "c"), ops.put("b")), duplicate);
+    reject(then(ops.put("a"), ops.delete("a")), duplicate);
+    reject(then(ops.delete("a", "c"), ops.put("b")), duplicate);
     accept(then(ops.delete("a", "c"), ops.put("c")));
     accept(then(ops.delete("a", "c"), ops.delete("b")));
-    refuse(then(ops.delete("x", "z"), ops.delete("a", "m"), ops.delete("b", "c"), ops.put("l")), duplicate);
+    reject(then(ops.delete("x", "z"), ops.delete("a", "m"), ops.delete("b", "c"), ops.put("l")), duplicate);
     accept(then(ops.delete("b", "a"), ops.put("b")));
   });
 
   it("checks nested transactions, treating their branches as mutually exclusive", () => {
     const duplicate = "duplicate key given in txn request";
     accept(then(nest([ops.put("a")], [ops.put("a")])));
-    refuse(then(nest([ops.put("a")]), nest([], [ops.put("a")])), duplicate);
-    refuse(then(ops.put("a"), nest([ops.put("a")])), duplicate);
-    refuse(then(ops.delete("a", "b"), nest([], [ops.put("a")])), duplicate);
-    refuse(then(ops.put("a"), nest([ops.delete("a")])), duplicate);
+    reject(then(nest([ops.put("a")]), nest([], [ops.put("a")])), duplicate);
+    reject(then(ops.put("a"), nest([ops.put("a")])), duplicate);
+    reject(then(ops.delete("a", "b"), nest([], [ops.put("a")])), duplicate);
+    reject(then(ops.put("a"), nest([ops.delete("a")])), duplicate);
     accept(then(nest([ops.delete("a")], [ops.put("a")])));
   });
 
@@ -101,7 +101,7 @@ describe("transaction validation", () => {
     accept(then(ops.delete("a", "\0"), ops.put("b")));
     // A nested transaction's puts are checked only against the deletes of earlier nested transactions.
     accept(then(nest([ops.put("a")]), nest([ops.delete("a")])));
-    refuse(then(nest([ops.delete("a")]), nest([ops.put("a")])), "duplicate key given in txn request");
+    reject(then(nest([ops.delete("a")]), nest([ops.put("a")])), "duplicate key given in txn request");
   });
 
   it("checks thousands of operations quickly", () => {
@@ -112,6 +112,6 @@ describe("transaction validation", () => {
       success.push(i % 2 === 0 ? ops.put(key(i)) : ops.delete(key(i)));
     }
     accept(then(...success), count);
-    refuse(then(...success, ops.delete(key(0), key(1))), "duplicate key given in txn request", count + 1);
+    reject(then(...success, ops.delete(key(0), key(1))), "duplicate key given in txn request", count + 1);
   });
 });

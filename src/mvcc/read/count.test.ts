@@ -12,7 +12,7 @@ import { PlainBackend } from "../testing/plain-backend.ts";
 import { deleteRequest, indexes, putRequest, rangeRequest, term, txnRequest } from "../testing/requests.ts";
 
 /** Counts three rows at a time, so that a few keys produce as many segments as millions do in production. */
-class SmallParts extends PlainBackend {
+class SmallCountBackend extends PlainBackend {
   override count(span: KeySpan, atRevision: Revision, limit: number) {
     return super.count(span, atRevision, Math.min(limit, 3));
   }
@@ -23,7 +23,7 @@ const letters = "abcdefgh";
 /** A store together with a reference set of its keys at each revision. */
 class CountedStore {
   readonly random: Prng;
-  readonly backend = new SmallParts();
+  readonly backend = new SmallCountBackend();
   readonly store = new MvccStore({
     backend: this.backend,
     leases: { has: () => false },
@@ -44,9 +44,12 @@ class CountedStore {
 
   put(...names: string[]): void {
     const success = names.map((name) => ({ kind: "put" as const, put: putRequest(name) }));
-    this.#note(finish(this.store.applyTxn(txnRequest({ success }), this.#next(), term)).revision, (keys) => {
-      for (const name of names) keys.add(name);
-    });
+    this.#record(
+      finish(this.store.applyTxn(txnRequest({ success }), this.#next(), term)).revision,
+      (keys) => {
+        for (const name of names) keys.add(name);
+      },
+    );
   }
 
   /** `pause` is called between steps, while only some of the keys are deleted. */
@@ -56,7 +59,7 @@ class CountedStore {
     const steps = store.applyDeleteRange(deleteRequest(from, to), this.#next(), term);
     while (!steps.next().done) pause();
     if (store.revision === before) return;
-    this.#note(store.revision, (keys) => {
+    this.#record(store.revision, (keys) => {
       for (const key of keys) if (key >= from && key < to) keys.delete(key);
     });
   }
@@ -74,7 +77,7 @@ class CountedStore {
     }
   }
 
-  #note(revision: number, change: (keys: Set<string>) => void): void {
+  #record(revision: number, change: (keys: Set<string>) => void): void {
     const keys = new Set(this.keysAt.at(-1));
     change(keys);
     assert.equal(revision, this.keysAt.length);
@@ -108,8 +111,8 @@ describe("the key count of a span", () => {
         else if (kind === 5) tested.put(...new Set([tested.name(), tested.name(), tested.name()]));
         else if (kind < 8) tested.remove(tested.name(), tested.name(), () => check(tested.count()));
         else if (kind === 8) {
-          const begun = tested.count();
-          if (!begun.steps.next().done) open.push(begun);
+          const started = tested.count();
+          if (!started.steps.next().done) open.push(started);
         } else if (kind >= 11) tested.flush();
         else if (kind === 9 && open.length > 0) check(open.shift()!);
         else check(tested.count(1 + random.below(tested.keysAt.length - 1)));
@@ -196,12 +199,12 @@ describe("LiveCounts", () => {
   it("bounds the number of segments and the size of their keys", () => {
     const counts = new LiveCounts(100);
     const count = (from: string, to: string) => {
-      let asked = 0;
+      let requests = 0;
       for (let sum = counts.sum({ from, to }); typeof sum !== "number"; sum = counts.sum({ from, to })) {
         counts.record(sum, 1);
-        asked++;
+        requests++;
       }
-      return asked;
+      return requests;
     };
     for (let i = 1000; i < 2000; i++) count(`${i}`, `${i}+`);
     assert.ok(counts.size <= 100, `${counts.size} segments`);

@@ -23,14 +23,14 @@ function filled(count: number, rowCacheBytes: number) {
   const read = (from: string, to: string, options: Partial<RangeRequest> = {}) => {
     backend.reads.scan = 0;
     const steps = store.encodedRange(rangeRequest(from, to, options), 50, 64 * 1024);
-    const parts: Uint8Array[] = [];
+    const chunks: Uint8Array[] = [];
     for (;;) {
       const step = steps.next();
       if (step.done) {
-        const { kvs } = fromBinary(RangeResponseSchema, Buffer.concat(parts));
+        const { kvs } = fromBinary(RangeResponseSchema, Buffer.concat(chunks));
         return { keys: kvs.map((kv) => text(kv.key)), kvs, scans: backend.reads.scan, ...step.value };
       }
-      if (step.value) parts.push(step.value.bytes);
+      if (step.value) chunks.push(step.value.bytes);
     }
   };
   return { store, put, remove, read };
@@ -51,8 +51,8 @@ describe("a range of many keys", () => {
     assert.deepEqual(again.keys.slice(99, 103), [name(199), name(200), `${name(200)} more`, name(202)]);
     assert.equal(text(again.kvs[100]!.value), "changed");
     assert.equal(again.kvs[100]!.version, 2n);
-    const cut = read(name(150), name(500), { limit: 100 });
-    assert.deepEqual([cut.scans, cut.keys.length, cut.count, cut.more], [0, 100, 350, true]);
+    const limited = read(name(150), name(500), { limit: 100 });
+    assert.deepEqual([limited.scans, limited.keys.length, limited.count, limited.more], [0, 100, 350, true]);
   });
 
   it("keeps the cache within its limit, and still gets hits on ranges larger than the cache", () => {

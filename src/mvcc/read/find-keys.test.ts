@@ -6,8 +6,12 @@ import type { FindRequest } from "./find-keys.ts";
 
 const everything = { from: "", to: undefined };
 
-function findIn(fixture: ReturnType<typeof storeFixture>, part: string, more: Partial<FindRequest> = {}) {
-  const request = { span: everything, part, limit: 1000, scannedMax: 1000, ...more };
+function findIn(
+  fixture: ReturnType<typeof storeFixture>,
+  substring: string,
+  more: Partial<FindRequest> = {},
+) {
+  const request = { span: everything, part: substring, limit: 1000, scannedMax: 1000, ...more };
   return finish(fixture.store.findKeys(request));
 }
 
@@ -29,14 +33,14 @@ describe("findKeys", () => {
     const fixture = storeFixture();
     const keys = ["a.b", "axb", "\\d", "7", "[x]", "\xe0", "\xc0", "two\nlines"];
     for (const key of keys) fixture.put(key);
-    for (const [part, expected] of [
+    for (const [substring, expected] of [
       [".", "a.b"],
       ["\\d", "\\d"],
       ["[X", "[x]"],
       ["\xe0", "\xe0"],
       ["o\nl", "two\nlines"],
     ] as const) {
-      assert.deepEqual(findIn(fixture, part).keys, [expected], JSON.stringify(part));
+      assert.deepEqual(findIn(fixture, substring).keys, [expected], JSON.stringify(substring));
     }
   });
 
@@ -59,19 +63,19 @@ describe("findKeys", () => {
     for (const bounds of [{ limit: 7 }, { scannedMax: 90 }]) {
       const found: string[] = [];
       let from: string | undefined = "";
-      let lookedAt = 0;
+      let scanned = 0;
       while (from !== undefined) {
-        const answer = findIn(fixture, "5", { span: { from, to: undefined }, ...bounds });
-        assert.ok(answer.keys.length <= 7 || answer.scanned <= 90);
-        found.push(...answer.keys);
-        lookedAt += answer.scanned;
-        from = answer.next;
+        const page = findIn(fixture, "5", { span: { from, to: undefined }, ...bounds });
+        assert.ok(page.keys.length <= 7 || page.scanned <= 90);
+        found.push(...page.keys);
+        scanned += page.scanned;
+        from = page.next;
       }
       assert.deepEqual(
         found,
         keys.filter((key) => key.includes("5")),
       );
-      assert.equal(lookedAt, keys.length);
+      assert.equal(scanned, keys.length);
     }
   });
 });

@@ -142,7 +142,7 @@ describe("Hash", () => {
     }));
     store.applyMeta(rows, next(), term);
     let steps = 0;
-    for (const steady = store.hash(["lease"]); !steady.next().done; ) steps++;
+    for (const hashing = store.hash(["lease"]); !hashing.next().done; ) steps++;
     assert.ok(steps > 50, `${steps} steps`);
   });
 });
@@ -175,8 +175,8 @@ describe("concurrent HashKV calls", () => {
     first.return(undefined as never);
     const results = others.map(finish);
     assert.equal(read.rows, 1000);
-    const alone = finish(store.hashByRevision(0));
-    assert.deepEqual(results, [alone, alone]);
+    const separate = finish(store.hashByRevision(0));
+    assert.deepEqual(results, [separate, separate]);
     assert.equal(read.rows, 2000, "a later call reads the data again");
   });
 

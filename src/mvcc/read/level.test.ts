@@ -5,9 +5,9 @@ import { finish } from "../../lib/steps.ts";
 import { storeFixture } from "../testing/fixture.ts";
 import type { LevelEntry, LevelRequest } from "./level.ts";
 
-type Asked = Partial<LevelRequest> & { readonly revision?: number };
+type LevelOptions = Partial<LevelRequest> & { readonly revision?: number };
 
-function levelOf(fixture: ReturnType<typeof storeFixture>, prefix: string, more: Asked = {}) {
+function levelOf(fixture: ReturnType<typeof storeFixture>, prefix: string, more: LevelOptions = {}) {
   const { revision = 0, ...rest } = more;
   const request: LevelRequest = {
     span: { from: prefix, to: prefix === "" ? undefined : `${prefix}\xff` },
@@ -20,7 +20,7 @@ function levelOf(fixture: ReturnType<typeof storeFixture>, prefix: string, more:
   return finish(fixture.store.listLevel(request, revision));
 }
 
-const words = (entries: readonly LevelEntry[]) =>
+const format = (entries: readonly LevelEntry[]) =>
   entries.map(({ key, isBranch, count }) => `${key}${isBranch ? `(${count})` : ""}`).join(" ");
 
 describe("listLevel", () => {
@@ -30,28 +30,28 @@ describe("listLevel", () => {
     fixture.flush();
     for (const key of ["b/3", "c", "/x", "gone/1"]) fixture.put(key);
     fixture.remove("gone/1");
-    assert.equal(words(levelOf(fixture, "").entries), "/(0) a b/(0) c");
-    assert.equal(words(levelOf(fixture, "", { count: true }).entries), "/(1) a b/(4) c");
-    assert.equal(words(levelOf(fixture, "b/", { count: true }).entries), "b/1 b/2 b/2/(1) b/3");
-    assert.equal(words(levelOf(fixture, "", { revision: 3 }).entries), "a b/(0)");
+    assert.equal(format(levelOf(fixture, "").entries), "/(0) a b/(0) c");
+    assert.equal(format(levelOf(fixture, "", { count: true }).entries), "/(1) a b/(4) c");
+    assert.equal(format(levelOf(fixture, "b/", { count: true }).entries), "b/1 b/2 b/2/(1) b/3");
+    assert.equal(format(levelOf(fixture, "", { revision: 3 }).entries), "a b/(0)");
   });
 
   it("counts only the part of a branch that is in the span", () => {
     const fixture = storeFixture();
     for (const key of ["b/1", "b/2", "b/3"]) fixture.put(key);
     const span = { from: "b/2", to: "b/3" };
-    assert.equal(words(levelOf(fixture, "", { span, count: true }).entries), "b/(1)");
+    assert.equal(format(levelOf(fixture, "", { span, count: true }).entries), "b/(1)");
   });
 
   it("handles multi-byte separators and keys at the end of the key space", () => {
     const fixture = storeFixture();
     for (const key of ["a::1", "a::2", "a:3", "\xff\xff/1", "\xff\xff/2"]) fixture.put(key);
     assert.equal(
-      words(levelOf(fixture, "", { separator: "::" }).entries),
+      format(levelOf(fixture, "", { separator: "::" }).entries),
       "a:3 a::(0) \xff\xff/1 \xff\xff/2",
     );
     const last = levelOf(fixture, "", { separator: "\xff" });
-    assert.equal(words(last.entries), "a:3 a::1 a::2 \xff(0)");
+    assert.equal(format(last.entries), "a:3 a::1 a::2 \xff(0)");
     assert.equal(last.next, undefined);
   });
 

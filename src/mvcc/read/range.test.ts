@@ -48,8 +48,8 @@ describe("a range", () => {
 describe("limit and count", () => {
   it("counts all keys of the span, regardless of limit and filters", () => {
     const { range } = letters();
-    const cut = range("a", "z", { limit: 2 });
-    assert.deepEqual([keysOf(cut), cut.count, cut.more], ["a b", 4, true]);
+    const limited = range("a", "z", { limit: 2 });
+    assert.deepEqual([keysOf(limited), limited.count, limited.more], ["a b", 4, true]);
     const exact = range("a", "z", { limit: 4 });
     assert.deepEqual([exact.kvs.length, exact.count, exact.more], [4, 4, false]);
     const negative = range("a", "z", { limit: -1 });

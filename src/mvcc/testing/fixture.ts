@@ -20,7 +20,7 @@ export function storeFixture(leases: LeaseId[] = []) {
       finish(store.applyDeleteRange(deleteRequest(key, rangeEnd, options), next(), term)),
     range: (key: string, rangeEnd = "", options: Partial<RangeRequest> = {}) =>
       finish(store.range(rangeRequest(key, rangeEnd, options))),
-    txn: (parts: Partial<TxnRequest>) => finish(store.applyTxn(txnRequest(parts), next(), term)),
+    txn: (fields: Partial<TxnRequest>) => finish(store.applyTxn(txnRequest(fields), next(), term)),
     compact: (revision: number) => store.applyCompaction(revision as Revision, next(), term),
     flush: () => {
       const generation = store.seal();

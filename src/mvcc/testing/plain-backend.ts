@@ -144,12 +144,12 @@ export class PlainBackend implements Backend {
 
   compact(revision: Revision): Promise<CompactionProgress> {
     const before = this.#versions.length;
-    const newest = new Map<BinaryKey, Version>();
-    for (const v of this.#versions) if (v.modRevision <= revision) newest.set(v.key, v);
+    const latest = new Map<BinaryKey, Version>();
+    for (const v of this.#versions) if (v.modRevision <= revision) latest.set(v.key, v);
     this.#versions = this.#versions.filter(
       (v) =>
         v.modRevision > revision ||
-        (newest.get(v.key) === v && (v.version !== 0 || v.modRevision === revision)),
+        (latest.get(v.key) === v && (v.version !== 0 || v.modRevision === revision)),
     );
     this.position = { ...this.position, compactedRevision: revision };
     return Promise.resolve({ removed: before - this.#versions.length });
@@ -168,11 +168,11 @@ export class PlainBackend implements Backend {
   }
 
   #live(span: KeySpan, atRevision: Revision): Version[] {
-    const newest = new Map<BinaryKey, Version>();
+    const latest = new Map<BinaryKey, Version>();
     for (const v of this.#versions) {
       if (v.modRevision > atRevision || v.key < span.from) continue;
-      if (span.to === undefined || v.key < span.to) newest.set(v.key, v);
+      if (span.to === undefined || v.key < span.to) latest.set(v.key, v);
     }
-    return [...newest.values()].filter((v) => v.version !== 0).sort((a, b) => (a.key < b.key ? -1 : 1));
+    return [...latest.values()].filter((v) => v.version !== 0).sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 }

@@ -26,7 +26,7 @@ export function deliverAll(hub: WatchHub): void {
 export class RecordingSink implements WatchSink {
   readonly received: Received[] = [];
   /** The number of responses that the sink accepts before it reports that it is full. */
-  room = Number.POSITIVE_INFINITY;
+  capacity = Number.POSITIVE_INFINITY;
   /** Called with each response. */
   onReceived: (received: Received) => void = () => {};
   #last: EventBatch | undefined;
@@ -67,7 +67,7 @@ export class RecordingSink implements WatchSink {
   #take(received: Received): boolean {
     this.received.push(received);
     this.onReceived(received);
-    this.room--;
-    return this.room > 0;
+    this.capacity--;
+    return this.capacity > 0;
   }
 }

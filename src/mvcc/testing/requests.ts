@@ -79,6 +79,6 @@ export const ops = {
   txn: (txn: Partial<TxnRequest>): RequestOp => ({ kind: "txn", txn: txnRequest(txn) }),
 };
 
-export function txnRequest(parts: Partial<TxnRequest>): TxnRequest {
-  return { compare: [], success: [], failure: [], ...parts };
+export function txnRequest(fields: Partial<TxnRequest>): TxnRequest {
+  return { compare: [], success: [], failure: [], ...fields };
 }

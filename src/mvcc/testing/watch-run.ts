@@ -48,7 +48,7 @@ class Client {
     if (received.kind === "progress") {
       for (const [id, watcher] of this.watchers) {
         if (received.id !== -1n && received.id !== id) continue;
-        if (watcher.ended === "no") this.#promise(watcher, received.revision);
+        if (watcher.ended === "no") this.#recordProgress(watcher, received.revision);
       }
       return;
     }
@@ -73,10 +73,10 @@ class Client {
       this.#checkPrevious(event, model);
       watcher.got.push(event);
     }
-    this.#promise(watcher, received.revision);
+    this.#recordProgress(watcher, received.revision);
   }
 
-  #promise(watcher: Expectation, revision: number): void {
+  #recordProgress(watcher: Expectation, revision: number): void {
     assert.ok(revision >= watcher.seenUpTo, "the reported revision never decreases");
     watcher.seenUpTo = revision;
   }
@@ -104,23 +104,23 @@ export class WatchRun {
   readonly #clients: Client[] = [];
 
   /** `injectBug` may modify the hub to test this checker. */
-  constructor(seed: number, backend: Backend, plant?: (hub: WatchHub) => void) {
+  constructor(seed: number, backend: Backend, injectBug?: (hub: WatchHub) => void) {
     this.#random = new Random(seed);
     this.#generator = new RandomOps(this.#random);
     this.#tested = new StoreUnderTest(backend);
     this.#hub = new WatchHub(this.#tested.store);
-    plant?.(this.#hub);
+    injectBug?.(this.#hub);
     for (let i = 0; i < 3; i++) this.#clients.push(new Client(this.#hub, this.#model));
   }
 
-  async go(steps: number): Promise<void> {
+  async run(steps: number): Promise<void> {
     for (let i = 0; i < steps; i++) {
       if (this.#random.chance(0.6)) this.#write();
       if (this.#random.chance(0.3)) this.#changeWatchers();
-      await this.#disturb();
+      await this.#perturb();
       this.#deliver(this.#random.below(4));
     }
-    this.#settle();
+    this.#deliverRemaining();
     for (const client of this.#clients) {
       for (const watcher of client.watchers.values()) this.#checkComplete(watcher);
     }
@@ -176,7 +176,7 @@ export class WatchRun {
     client.watchers.set(created.id, watcher);
   }
 
-  async #disturb(): Promise<void> {
+  async #perturb(): Promise<void> {
     const random = this.#random;
     const tested = this.#tested;
     const client = random.pick(this.#clients);
@@ -184,14 +184,14 @@ export class WatchRun {
     if (random.chance(0.1)) await tested.write();
     if (random.chance(0.1)) await tested.drop();
     if (random.chance(0.05)) await tested.compactBackend();
-    if (random.chance(0.1)) client.sink.room = random.below(4);
+    if (random.chance(0.1)) client.sink.capacity = random.below(4);
     if (random.chance(0.2)) this.#drain(client, random.below(5));
     if (random.chance(0.1)) client.stream.requestProgress();
     if (random.chance(0.1)) client.stream.tick();
   }
 
-  #drain(client: Client, room: number): void {
-    client.sink.room = room;
+  #drain(client: Client, capacity: number): void {
+    client.sink.capacity = capacity;
     client.stream.drained();
   }
 
@@ -203,7 +203,7 @@ export class WatchRun {
   }
 
   /** Drains all sinks and delivers all remaining events. */
-  #settle(): void {
+  #deliverRemaining(): void {
     for (let round = 0; round < 100; round++) {
       for (const client of this.#clients) this.#drain(client, Number.POSITIVE_INFINITY);
       this.#deliver(10_000);

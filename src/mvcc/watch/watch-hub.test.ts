@@ -212,9 +212,9 @@ describe("prev_kv", () => {
     compact(3);
     watch("a", "", { startRevision: 3 });
     deliver();
-    const [answer] = sink.received;
-    assert.ok(answer?.kind === "events");
-    assert.equal(answer.events[0]!.prevKv, undefined);
+    const [response] = sink.received;
+    assert.ok(response?.kind === "events");
+    assert.equal(response.events[0]!.prevKv, undefined);
   });
 
   it("is encoded only on request, and each encoding is created once", () => {
@@ -238,17 +238,17 @@ describe("prev_kv", () => {
 describe("previous values", () => {
   /** Puts `count` keys into the backend, and counts the reads of previous values from then on. */
   function withKeys(count: number, value: string) {
-    const world = setUp();
-    for (let i = 0; i < count; i++) world.put(`k${i}`, value);
-    world.flush();
-    const { store } = world;
+    const fixture = setUp();
+    for (let i = 0; i < count; i++) fixture.put(`k${i}`, value);
+    fixture.flush();
+    const { store } = fixture;
     const reads = { count: 0 };
     const keyValueAt = store.keyValueAt.bind(store);
     store.keyValueAt = (key, revision) => {
       reads.count++;
       return keyValueAt(key, revision);
     };
-    return { ...world, reads };
+    return { ...fixture, reads };
   }
   const eventCounts = ({ received }: RecordingSink) =>
     received.map((one) => (one.kind === "events" ? one.events.length : 0));
@@ -288,7 +288,7 @@ describe("previous values", () => {
   it("are not read for a full stream", () => {
     const { watch, put, remove, sink, deliver, reads } = withKeys(100, "v");
     watch("k", "l", { prevKv: true });
-    sink.room = 1;
+    sink.capacity = 1;
     put("k");
     deliver();
     remove("k", "l");
@@ -304,7 +304,7 @@ describe("a full sink", () => {
     hub.openStream(other).create({ key: bytes("a") });
     watch("a");
     watch("b");
-    sink.room = 1;
+    sink.capacity = 1;
     for (let i = 1; i <= 5; i++) {
       put("a", String(i));
       deliver();
@@ -314,7 +314,7 @@ describe("a full sink", () => {
     assert.deepEqual(sink.take(), ["0: 2 [put a=1@2]"]);
     assert.deepEqual(hub.counts, { streams: 2, watchers: 3, slow: 1, events: 6 });
     put("b", "1");
-    sink.room = 10;
+    sink.capacity = 10;
     stream.drained();
     assert.equal(hub.hasWork, true);
     deliver();
@@ -330,7 +330,7 @@ describe("a full sink", () => {
     const { hub, watch, put, sink, stream, deliver } = setUp();
     for (let count = 0; count < 3; count++) watch("a");
     watch("a", "b");
-    sink.room = 1;
+    sink.capacity = 1;
     put("a", "1");
     deliver();
     assert.deepEqual(
@@ -341,7 +341,7 @@ describe("a full sink", () => {
     deliver();
     assert.deepEqual(sink.take(), []);
     assert.equal(hub.counts.slow, 4);
-    sink.room = 10;
+    sink.capacity = 10;
     stream.drained();
     deliver();
     assert.deepEqual(sink.take().sort(), [
@@ -356,13 +356,13 @@ describe("a full sink", () => {
     const { watch, put, sink, stream, deliver, compact } = setUp();
     watch("a");
     watch("z");
-    sink.room = 1;
+    sink.capacity = 1;
     for (let i = 1; i <= 3; i++) put("a", String(i));
     deliver();
     for (let i = 4; i <= 6; i++) put("a", String(i));
     deliver();
     compact(6);
-    sink.room = 10;
+    sink.capacity = 10;
     stream.drained();
     deliver();
     assert.deepEqual(sink.take(), ["0: 4 [put a=1@2, put a=2@3, put a=3@4]", "0: compacted 6"]);
@@ -424,14 +424,14 @@ describe("progress", () => {
   it("does not overtake events that a full sink has not received", () => {
     const { watch, put, sink, stream, deliver } = setUp();
     watch("a");
-    sink.room = 1;
+    sink.capacity = 1;
     put("a", "1");
     deliver();
     put("a", "2");
     deliver();
     stream.requestProgress();
     assert.deepEqual(sink.take(), ["0: 2 [put a=1@2]"]);
-    sink.room = 10;
+    sink.capacity = 10;
     stream.drained();
     deliver();
     assert.deepEqual(sink.take(), ["0: 3 [put a=2@3]", "-1: progress 3"]);
@@ -510,12 +510,12 @@ describe("the history that watchers need", () => {
       hub.restore(other.store);
       stream.requestProgress();
       deliverAll(hub);
-      const told = sink.take();
+      const lines = sink.take();
       for (const id of [0, 1]) {
-        const mine = told.filter((line) => line.startsWith(`${id}: `)).join(" ");
-        const revisions = [...mine.matchAll(/put a=(\d)@(\d+)/g)].map(([, value, at]) => [value, at]);
-        const wanted = [1, 2, 3, 4, 5].map((i) => [String(i), String(i + 1)]);
-        assert.deepEqual(revisions, wanted, `watcher ${id}, pause ${pause}: ${told}`);
+        const watcherLines = lines.filter((line) => line.startsWith(`${id}: `)).join(" ");
+        const revisions = [...watcherLines.matchAll(/put a=(\d)@(\d+)/g)].map(([, value, at]) => [value, at]);
+        const expected = [1, 2, 3, 4, 5].map((i) => [String(i), String(i + 1)]);
+        assert.deepEqual(revisions, expected, `watcher ${id}, pause ${pause}: ${lines}`);
       }
       assert.equal(hub.hasWork, false);
       assert.equal(other.store.oldestReadRevision, 1);

@@ -9,12 +9,12 @@ const firstSeed = Number(process.env["WATCH_SEED"] ?? 1);
 const runs = Number(process.env["WATCH_RUNS"] ?? 12);
 const stepsPerRun = Number(process.env["WATCH_STEPS"] ?? 300);
 
-for (const [name, make] of Object.entries(backendsUnderTest)) {
+for (const [name, createBackend] of Object.entries(backendsUnderTest)) {
   describe(`watchers on the ${name} backend receive exactly the model's events`, () => {
     for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
       it(`seed ${seed}`, async () => {
-        const { backend, dispose } = await make();
-        await new WatchRun(seed, backend).go(stepsPerRun);
+        const { backend, dispose } = await createBackend();
+        await new WatchRun(seed, backend).run(stepsPerRun);
         await dispose();
       });
     }

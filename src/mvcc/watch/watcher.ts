@@ -110,9 +110,9 @@ export class WatcherGroup {
   delete(watcher: Watcher): boolean {
     const before = this.#watchers;
     if (before instanceof Set) {
-      const wasThere = before.delete(watcher);
+      const wasMember = before.delete(watcher);
       if (before.size === 0) this.#watchers = undefined;
-      return wasThere;
+      return wasMember;
     }
     if (before !== watcher) return false;
     this.#watchers = undefined;

@@ -34,8 +34,8 @@ export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): 
 
 function deleteOne(layers: Layers, key: string, request: DeleteRangeRequest): DeleteRangeResponse {
   const previous = request.prevKv ? layers.latestWritten(key) : undefined;
-  const newest = request.prevKv ? previous : layers.headWritten(key);
-  if (newest === undefined || newest.version === 0) return { deleted: 0, prevKvs: [] };
+  const latest = request.prevKv ? previous : layers.headWritten(key);
+  if (latest === undefined || latest.version === 0) return { deleted: 0, prevKvs: [] };
   layers.remove(key, request.key);
   return { deleted: 1, prevKvs: previous ? [toKeyValue(previous, request.key)] : [] };
 }

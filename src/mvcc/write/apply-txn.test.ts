@@ -79,8 +79,8 @@ describe("a transaction", () => {
     const nested = response.responses[3]!;
     assert.ok(nested.kind === "txn");
     assert.equal(nested.txn.revision, 0);
-    const places = store.seal()!.versions.map((v) => `${v.key} ${v.modRevision}.${v.sub} ${v.version}`);
-    assert.deepEqual(places, ["b 3.0 1", "c 3.1 1", "a 3.2 0"]);
+    const positions = store.seal()!.versions.map((v) => `${v.key} ${v.modRevision}.${v.sub} ${v.version}`);
+    assert.deepEqual(positions, ["b 3.0 1", "c 3.1 1", "a 3.2 0"]);
   });
 
   it("reads its own writes, but evaluates nested comparisons against the initial state", () => {
@@ -116,17 +116,17 @@ describe("a transaction", () => {
     const { store, put, txn, compact } = storeFixture();
     for (let i = 0; i < 5; i++) put("a", String(i));
     compact(4);
-    const refused = (...success: Parameters<typeof txnRequest>[0]["success"] & object) => {
+    const assertRejected = (...success: Parameters<typeof txnRequest>[0]["success"] & object) => {
       const before = store.position;
       assert.throws(() => txn({ success: [ops.put("x"), ...success] }), { name: "EtcdError" });
       assert.deepEqual(store.position, { ...before, appliedIndex: before.appliedIndex + 1 });
       return "rejected";
     };
-    refused(ops.range("a", "", { revision: 3 }));
-    refused(ops.range("a", "", { revision: 7 }));
-    refused(ops.range("a", "", { revision: -1 }));
-    refused(ops.put("b", "", { lease: leaseId(1) }));
-    refused(ops.txn({ success: [ops.put("b", "", { ignoreValue: true })] }));
+    assertRejected(ops.range("a", "", { revision: 3 }));
+    assertRejected(ops.range("a", "", { revision: 7 }));
+    assertRejected(ops.range("a", "", { revision: -1 }));
+    assertRejected(ops.put("b", "", { lease: leaseId(1) }));
+    assertRejected(ops.txn({ success: [ops.put("b", "", { ignoreValue: true })] }));
     assert.equal(txn({ success: [ops.put("x"), ops.range("a", "", { revision: 4 })] }).revision, 7);
   });
 

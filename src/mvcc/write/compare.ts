@@ -39,29 +39,29 @@ export function* comparesHold(view: ReadView, compares: readonly Compare[]): Ste
 function holdsForKey(view: ReadView, compare: Compare): boolean {
   const key = toBinaryKey(compare.key);
   const version = compare.target === CompareTarget.value ? view.versionAt(key) : view.keyAt(key);
-  if (version === undefined || version.version === 0) return holdsForNothing(compare);
+  if (version === undefined || version.version === 0) return holdsForMissingKey(compare);
   return holdsFor(compare, version);
 }
 
 /** A range comparison holds if it holds for every key. An empty range is compared like a missing key. */
 function* holdsForSpan(view: ReadView, compare: Compare): Steps<boolean> {
   const span = spanOf(toBinaryKey(compare.key), toBinaryKey(compare.rangeEnd));
-  if (isEmpty(span)) return holdsForNothing(compare);
+  if (isEmpty(span)) return holdsForMissingKey(compare);
   const scan = new MergedScan(view, span, { keysOnly: compare.target !== CompareTarget.value });
-  let met = false;
+  let hasRows = false;
   for (;;) {
     const rows: Version[] = [];
     scan.fill(rows, keysPerStep);
     for (const row of rows) {
       if (!holdsFor(compare, row)) return false;
     }
-    met ||= rows.length > 0;
-    if (scan.done) return met || holdsForNothing(compare);
+    hasRows ||= rows.length > 0;
+    if (scan.done) return hasRows || holdsForMissingKey(compare);
     yield;
   }
 }
 
-function holdsForNothing(compare: Compare): boolean {
+function holdsForMissingKey(compare: Compare): boolean {
   return compare.target !== CompareTarget.value && holdsFor(compare, missing);
 }
 

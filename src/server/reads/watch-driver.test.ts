@@ -92,10 +92,10 @@ describe("Watch delivery", () => {
     const test = await start();
     const { sink, stream } = watch(test, 1);
     const value = new Uint8Array(300_000);
-    sink.room = 1;
+    sink.capacity = 1;
     for (let i = 0; i < 20; i++) put(test, () => {}, value);
     await iterationsUntil(test, () => test.server.store.revision === 21 && !test.server.watchHub.hasWork);
-    sink.room = Number.POSITIVE_INFINITY;
+    sink.capacity = Number.POSITIVE_INFINITY;
     sink.onReceived = () => test.clock.pause(1);
     stream.drained();
     // Ten writers are faster than this watcher unless they are slowed.
@@ -107,11 +107,11 @@ describe("Watch delivery", () => {
   it("does not slow writers for a watcher that is behind because of its client", async () => {
     const test = await start();
     const { sink, stream } = watch(test, 1);
-    sink.room = 1;
+    sink.capacity = 1;
     for (let i = 0; i < 100; i++) put(test, () => {}, new Uint8Array(300_000));
     await iterationsUntil(test, () => test.server.store.revision === 101 && !test.server.watchHub.hasWork);
     await test.pass(1000);
-    sink.room = Number.POSITIVE_INFINITY;
+    sink.capacity = Number.POSITIVE_INFINITY;
     sink.onReceived = () => test.clock.pause(2);
     stream.drained();
     await iterationsUntil(test, () => sink.received.length > 10);
@@ -124,7 +124,7 @@ describe("Watch delivery", () => {
     const iterations: number[] = [];
     for (const watchers of [0, 500]) {
       const test = await start();
-      watch(test, watchers).sink.room = 1;
+      watch(test, watchers).sink.capacity = 1;
       await test.put("a", "");
       let acknowledged = 0;
       for (let i = 0; i < 600; i++) put(test, () => acknowledged++);

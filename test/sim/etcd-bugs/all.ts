@@ -32,7 +32,7 @@ const progressOvertakesEvents: EtcdBug = {
   run: (seed) =>
     new WatchRun(seed, new MemoryBackend(), (hub) => {
       hub.scheduleProgress = (stream) => stream.sendProgress();
-    }).go(300),
+    }).run(300),
 };
 
 /** Sorted like etcd's list, which is chronological. */
