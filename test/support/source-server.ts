@@ -10,12 +10,14 @@ const denoArgs = process.versions["deno"] === undefined ? [] : ["run", "-A", "--
 const program = process.env["ETCLITE_PROGRAM"];
 
 /** Returns the command that starts the server. */
-export function sourceCommand(): Pick<ServerOptions, "program" | "words"> {
+export function sourceCommand(): Pick<ServerOptions, "binary" | "leadingArgs"> {
   if (program !== undefined) return { program };
   return { program: process.execPath, leadingArgs: [...denoArgs, join(repository, "src/cmd/main.ts")] };
 }
 
 /** Starts a server and waits until it is healthy. */
-export function startFromSource(options: Omit<ServerOptions, "program" | "words">): Promise<ServerProcess> {
+export function startFromSource(
+  options: Omit<ServerOptions, "binary" | "leadingArgs">,
+): Promise<ServerProcess> {
   return ServerProcess.ready({ ...options, ...sourceCommand() });
 }

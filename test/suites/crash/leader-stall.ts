@@ -14,10 +14,7 @@ const leaseId = 77n;
 const ttlSeconds = 5;
 const writers = 12;
 
-export async function leaderStalls(
-  options: Pick<KillOptions, "program" | "folder">,
-  ms: number,
-): Promise<void> {
+export async function leaderStalls(options: Pick<KillOptions, "binary" | "dir">, ms: number): Promise<void> {
   const dir = join(options.dir, "three");
   const cluster = await ProcessCluster.start({ program: options.program, dir, size: 3 });
   try {
