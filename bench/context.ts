@@ -45,7 +45,7 @@ export async function withServer<T>(
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
   const server = await ServerProcess.ready({
-    program: subject.binary,
+    binary: subject.binary,
     dir: folder,
     flags,
     ...(clientPort !== undefined && { clientPort }),

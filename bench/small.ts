@@ -51,7 +51,7 @@ export async function smallStore(context: Context): Promise<void> {
 async function listenerMiB(dir: string): Promise<number> {
   const binary = await compileHelper("listener", dir);
   const clientPort = await freePort();
-  const listener = await ServerProcess.ready({ program: binary, dir: join(dir, "listening"), clientPort });
+  const listener = await ServerProcess.ready({ binary, dir: join(dir, "listening"), clientPort });
   await sleep(quiesceMs);
   const bytes = listener.residentBytes();
   await listener.kill();

@@ -11,7 +11,7 @@ export async function startup(context: Context): Promise<void> {
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
     for (const subject of orderForRound(context, round)) {
       const dir = join(context.dir, subject.name);
-      const server = await ServerProcess.start({ program: subject.binary, dir });
+      const server = await ServerProcess.start({ binary: subject.binary, dir });
       context.results.add(startEmpty, subject.name, await server.ready());
       context.results.add(stopIdle, subject.name, await server.stop());
       rmSync(dir, { recursive: true, force: true });

@@ -20,7 +20,7 @@ export async function createsUpperBound({ dir, rounds, results }: Context): Prom
     ["only responds", []],
     ["only logs and responds", ["--log"]],
   ] as const) {
-    const server = await ServerProcess.ready({ program: binary, dir: join(dir, "bare-data"), flags });
+    const server = await ServerProcess.ready({ binary, dir: join(dir, "bare-data"), flags });
     for (let round = 0; round < rounds; round++) {
       const { stdout } = await mustExec(load, ["creates", "-endpoint", `127.0.0.1:${server.clientPort}`]);
       const { createsPerSecond } = JSON.parse(stdout) as { createsPerSecond: number };

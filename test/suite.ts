@@ -17,8 +17,8 @@ const programs = new Map(
 
 // Remove the name from argv; the suite parses the remaining options.
 const [name = ""] = process.argv.splice(2, 1);
-const program = programs.get(name);
-if (program === undefined) {
+const binary = programs.get(name);
+if (binary === undefined) {
   console.error(
     `usage: npm run suite -- NAME [options]\n  NAME is one of ${[...programs.keys()].toSorted().join(", ")}`,
   );
@@ -27,4 +27,4 @@ if (program === undefined) {
   );
   process.exit(2);
 }
-await import(pathToFileURL(program).href);
+await import(pathToFileURL(binary).href);

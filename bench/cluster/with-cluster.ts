@@ -17,7 +17,7 @@ export async function withCluster<T>(
   const folder = join(context.dir, subject.name);
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  const cluster = await ProcessCluster.start({ program: subject.binary, dir: folder, size, settings });
+  const cluster = await ProcessCluster.start({ binary: subject.binary, dir: folder, size, settings });
   try {
     return await body(cluster, folder);
   } finally {

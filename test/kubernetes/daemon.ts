@@ -11,10 +11,10 @@ export class Daemon {
   readonly #child: ChildProcess;
   readonly #exited: Promise<void>;
 
-  constructor(program: string, args: readonly string[], logFile: string) {
+  constructor(binary: string, args: readonly string[], logFile: string) {
     this.logFile = logFile;
     const log = openSync(logFile, "a");
-    this.#child = spawn(program, args, { stdio: ["ignore", log, log], env: cleanEnvironment() });
+    this.#child = spawn(binary, args, { stdio: ["ignore", log, log], env: cleanEnvironment() });
     closeSync(log);
     killOnExit(this.#child);
     this.#exited = new Promise((resolve) => {

@@ -87,16 +87,16 @@ async function kubeadm(
   verb: "init" | "join" | "reset",
   api?: ApiServer,
 ): Promise<void> {
-  const program = await tool("kubeadm-etcd-member");
+  const binary = await tool("kubeadm-etcd-member");
   const access = api === undefined ? [] : [`-kubeconfig=${api.kubeconfig}`];
   const args = [`-name=${name}`, `-address=${address}`, `-folder=${dir}`, "-v=5", ...access, verb];
-  const { status, stdout, stderr } = await exec(program, args, { timeoutMs: 200_000 });
+  const { status, stdout, stderr } = await exec(binary, args, { timeoutMs: 200_000 });
   assert.equal(status, 0, `${verb}: ${stdout}\n${stderr}`);
 }
 
 async function startPod(world: World, node: Node): Promise<void> {
   const manifest = join(node.folder, "manifests", "etcd.yaml");
-  node.pod = await StaticPod.start({ manifest, program: world.store, node: node.name, folder: node.folder });
+  node.pod = await StaticPod.start({ manifest, binary: world.store, node: node.name, folder: node.folder });
 }
 
 /** The authority's files are copied first, as kubeadm asks for; the rest is kubeadm's. */

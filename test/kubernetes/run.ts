@@ -42,7 +42,7 @@ ${commonHelp}
 }
 const only = options.only.split(",");
 for (const name of only) if (!parts.includes(name)) throw new Error(`--only has no part ${name}`);
-const program = serverBinary(options.server);
+const binary = serverBinary(options.server);
 const dir = scratchDir("kubernetes", options);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const reports: Report[] = [];
@@ -56,15 +56,15 @@ const go = await exec("go", ["version"]).catch(() => undefined);
 if (go?.status !== 0) leave("there is no Go on the path to build Kubernetes with");
 const programs = await kubePrograms().catch(leaveWithoutModules);
 if (only.includes("storage") && !options.figures) await buildStorageTests().catch(leaveWithoutModules);
-console.log(`Kubernetes ${kubernetesVersion()} on ${program}`);
+console.log(`Kubernetes ${kubernetesVersion()} on ${binary}`);
 if (options.figures) {
   const etcd = await World.make(join(dir, "etcd"), await tool("etcd"), programs);
-  const etclite = await World.make(join(dir, "ours"), program, programs);
+  const etclite = await World.make(join(dir, "ours"), binary, programs);
   await compareFigures({ etcd, etclite }, Number(options.rounds));
   process.exit(0);
 }
 
-const world = await World.make(dir, program, programs);
+const world = await World.make(dir, binary, programs);
 if (only.includes("api")) {
   const members = await world.startStore();
   const api = await world.startApi(members, [...hastyFlags, "--disable-admission-plugins=ServiceAccount"]);
@@ -92,7 +92,7 @@ if (only.includes("encryption")) await encryptionChecks(world, newReport("encryp
 if (only.includes("cluster")) await clusterChecks(world, newReport("cluster"));
 if (only.includes("joins")) await joinChecks(world, newReport("joins"));
 if (only.includes("controllers")) await controllerChecks(world, newReport("controllers"));
-if (only.includes("storage")) await storageTests({ program, newReport, run: options.run });
+if (only.includes("storage")) await storageTests({ binary, newReport, run: options.run });
 
 const total = new Report();
 total.addAll(reports);

@@ -15,7 +15,7 @@ const pods = "/api/v1/namespaces/kube-system/pods";
 export interface StaticPodOptions {
   readonly manifest: string;
   /** Runs in the place of the image's. */
-  readonly program: string;
+  readonly binary: string;
   readonly node: string;
   /** Gets the log. */
   readonly folder: string;
@@ -26,11 +26,11 @@ export class StaticPod {
   readonly #pod: KubeObject;
   readonly #name: string;
 
-  private constructor(pod: KubeObject, { node, program, folder: dir }: StaticPodOptions) {
+  private constructor(pod: KubeObject, { node, binary, folder: dir }: StaticPodOptions) {
     this.#name = `${pod.metadata.name}-${node}`;
     const spec = { ...pod["spec"], nodeName: node };
     this.#pod = { ...pod, metadata: { ...pod.metadata, name: this.#name }, spec };
-    this.process = new Daemon(program, this.#container.command.slice(1), join(dir, "log"));
+    this.process = new Daemon(binary, this.#container.command.slice(1), join(dir, "log"));
   }
 
   /** Waits for the manifest, and starts what it says. */

@@ -22,7 +22,7 @@ export async function buildStorageTests(): Promise<void> {
 const triesMax = 3;
 
 export interface StorageTestOptions {
-  readonly program: string;
+  readonly binary: string;
   readonly newReport: (prefix: string) => Report;
   /** Which tests, for Go's -test.run. */
   readonly run: string | undefined;
@@ -35,12 +35,12 @@ interface Run {
   readonly failed: readonly string[];
 }
 
-export async function storageTests({ program, newReport, run }: StorageTestOptions): Promise<void> {
+export async function storageTests({ binary, newReport, run }: StorageTestOptions): Promise<void> {
   for (const [name, pkg] of Object.entries(packages)) {
     const report = newReport(`storage ${name}`);
     const tests = await kubernetesStorageTests(name, pkg);
     const start = (pattern: string | undefined, to: Report | undefined): Promise<Run> =>
-      runTests({ ...tests, server: program, pattern, report: to });
+      runTests({ ...tests, server: binary, pattern, report: to });
     const { result, isWhole, failed } = await start(run, report);
     if (!isWhole) report.fail("ends", `${result.stdout.slice(-3000)}\n${result.stderr.slice(-5000)}`);
     for (const test of failed) await again(test, report, (pattern) => start(pattern, undefined));
@@ -57,14 +57,14 @@ async function again(test: string, report: Report, start: (pattern: string) => P
 }
 
 async function runTests(options: {
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
   readonly server: string;
   readonly pattern: string | undefined;
   /** Gets all verdicts but failures. */
   readonly report: Report | undefined;
 }): Promise<Run> {
-  const { program, dir, server, pattern, report } = options;
+  const { binary, dir, server, pattern, report } = options;
   const args = ["-test.v", "-test.timeout=20m", ...(pattern === undefined ? [] : [`-test.run=${pattern}`])];
   const failed: string[] = [];
   let isWhole = false;
@@ -78,7 +78,7 @@ async function runTests(options: {
     else failed.push(test);
   };
   const env = { ...cleanEnvironment(), ETCD_PROGRAM: server };
-  const result = await exec(program, args, { cwd: dir, env, onLine, timeoutMs: 1_300_000 });
+  const result = await exec(binary, args, { cwd: dir, env, onLine, timeoutMs: 1_300_000 });
   return { result, isWhole: isWhole && !result.timedOut, failed };
 }
 

@@ -114,7 +114,7 @@ export class World {
     const { path } = this.files;
     const peer = `https://127.0.0.1:${place.peerPort}`;
     return ServerProcess.start({
-      program: this.store,
+      binary: this.store,
       dir: place.folder,
       clientPort: place.clientPort,
       peerPort: place.peerPort,

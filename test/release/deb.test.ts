@@ -42,9 +42,9 @@ describe("the Debian package", () => {
   it("contains the binary that its service starts", async () => {
     const { data } = await parts();
     const unit = text(data.get("usr/lib/systemd/system/etclite.service"));
-    const [, program = "", settings = ""] = /^ExecStart=\/(\S+) --config-file=\/(\S+)$/m.exec(unit) ?? [];
-    assert.equal(text(data.get(program)), "the program");
-    assert.equal(data.get(program)?.mode, 0o755);
+    const [, binary = "", settings = ""] = /^ExecStart=\/(\S+) --config-file=\/(\S+)$/m.exec(unit) ?? [];
+    assert.equal(text(data.get(binary)), "the program");
+    assert.equal(data.get(binary)?.mode, 0o755);
     assert.ok(data.has(settings));
   });
 

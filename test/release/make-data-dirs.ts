@@ -19,7 +19,7 @@ import { Caller, type Login } from "./caller.ts";
 import { agreedState, storedState } from "./state.ts";
 
 const version = process.argv[2] as Released;
-const program = await releasedBinary(version);
+const binary = await releasedBinary(version);
 const scratch = scratchDir("data-folders");
 const fixtures = join(repository, "test", "fixtures", version);
 mkdirSync(fixtures, { recursive: true });
@@ -102,7 +102,7 @@ async function saveFixture(name: string, cluster: ProcessCluster, login?: Login)
 }
 
 async function alone(): Promise<void> {
-  const cluster = await ProcessCluster.start({ program, dir: join(scratch, "alone"), size: 1, settings });
+  const cluster = await ProcessCluster.start({ binary, dir: join(scratch, "alone"), size: 1, settings });
   const [url] = cluster.urls as [string];
   const caller = new Caller(url);
   await fill(caller, [7n, 8n]);
@@ -111,13 +111,13 @@ async function alone(): Promise<void> {
   const backup = join(scratch, "backup.db");
   const [{ name, password }] = logins;
   const args = ["ctl", "--endpoints", url, "--user", `${name}:${password}`, "snapshot", "save", backup];
-  await mustExec(program, args);
+  await mustExec(binary, args);
   writeFileSync(join(fixtures, "backup.db.gz"), gzipSync(readFileSync(backup), { level: 9 }));
   await saveFixture("alone", cluster, logins[0]);
 }
 
 async function three(): Promise<void> {
-  const cluster = await ProcessCluster.start({ program, dir: join(scratch, "three"), size: 3, settings });
+  const cluster = await ProcessCluster.start({ binary, dir: join(scratch, "three"), size: 3, settings });
   for (const [at, url] of cluster.urls.entries()) {
     const caller = new Caller(url);
     await fill(caller, [BigInt(at * 2 + 1), BigInt(at * 2 + 2)]);

@@ -32,7 +32,7 @@ function check(dir: string): { isGood: boolean; output: string } {
   return { isGood: status === 0, output: stdout + stderr };
 }
 
-const runs = (program: string): boolean => spawnSync(program, ["--version"]).error === undefined;
+const runs = (binary: string): boolean => spawnSync(binary, ["--version"]).error === undefined;
 
 it("reports an unreadable signing key", () => {
   const missing = join(scratch, "missing");

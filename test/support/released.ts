@@ -15,8 +15,8 @@ export const releasedVersions = Object.keys(commits) as readonly Released[];
 export async function releasedBinary(version: Released): Promise<string> {
   const commit = await commitOf(version);
   const dir = join(toolsDir, `etclite-${version}-${commit.slice(0, 12)}`);
-  const program = join(dir, "etclite");
-  if (existsSync(program)) return program;
+  const binary = join(dir, "etclite");
+  if (existsSync(binary)) return binary;
   console.error(`building etclite ${version} from ${commit}`);
   const source = `${dir}.${process.pid}`;
   mkdirSync(dir, { recursive: true });
@@ -24,11 +24,11 @@ export async function releasedBinary(version: Released): Promise<string> {
     await mustExec("git", ["clone", "--quiet", "--no-checkout", repository, source]);
     await mustExec("git", ["checkout", "--quiet", commit], { cwd: source });
     await mustExec("npm", ["run", "compile"], { cwd: source, timeoutMs: 600_000 });
-    renameSync(join(source, "dist", "etclite"), program);
+    renameSync(join(source, "dist", "etclite"), binary);
   } finally {
     rmSync(source, { recursive: true, force: true });
   }
-  return program;
+  return binary;
 }
 
 /** Rejects if the repository has neither the tag nor the commit. */

@@ -20,8 +20,8 @@ export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.8.0" };
 /** Returns the path of the executable, installing it if necessary. */
 export async function fetchBinary({ name, version }: NpmBinary): Promise<string> {
   const dir = join(toolsDir, `${name}-${version}`);
-  const program = join(dir, "node_modules", ".bin", name);
-  if (existsSync(program)) return program;
+  const binary = join(dir, "node_modules", ".bin", name);
+  if (existsSync(binary)) return binary;
   mkdirSync(dir, { recursive: true });
   const wanted = {
     private: true,
@@ -32,5 +32,5 @@ export async function fetchBinary({ name, version }: NpmBinary): Promise<string>
   console.error(`fetching ${name} ${version}`);
   const args = ["install", "--no-audit", "--no-fund", "--loglevel=error"];
   await mustExec("npm", args, { cwd: dir, timeoutMs: 300_000 });
-  return program;
+  return binary;
 }

@@ -17,9 +17,9 @@ export const commonHelp = `  --server PATH   the server binary (default: dist/et
 
 /** Returns the path of the binary under test. Prints an error and exits if it does not exist. */
 export function serverBinary(option: string | undefined): string {
-  const program = resolve(option ?? compiledBinary);
-  if (existsSync(program)) return program;
-  console.error(`${program} not found: run npm run compile, or pass --server`);
+  const binary = resolve(option ?? compiledBinary);
+  if (existsSync(binary)) return binary;
+  console.error(`${binary} not found: run npm run compile, or pass --server`);
   process.exit(2);
 }
 

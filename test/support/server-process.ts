@@ -10,7 +10,7 @@ import { httpGet } from "./http.ts";
 import { freePort } from "./ports.ts";
 
 export interface ServerOptions {
-  readonly program: string;
+  readonly binary: string;
   /** Arguments that precede the flags, such as the script for a JavaScript runtime. */
   readonly leadingArgs?: readonly string[];
   /** Directory for `data` and `log`. Created if missing. */
@@ -50,7 +50,7 @@ export class ServerProcess {
     mkdirSync(options.dir, { recursive: true });
     const log = openSync(this.logFile, "a");
     this.startedAt = performance.now();
-    this.#child = spawn(options.program, this.#arguments(options), {
+    this.#child = spawn(options.binary, this.#arguments(options), {
       stdio: ["ignore", log, log],
       env: options.env ?? cleanEnvironment(),
     });

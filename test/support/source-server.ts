@@ -7,11 +7,11 @@ import { repository } from "./paths.ts";
 import { type ServerOptions, ServerProcess } from "./server-process.ts";
 
 const denoArgs = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
-const program = process.env["ETCLITE_PROGRAM"];
+const binary = process.env["ETCLITE_PROGRAM"];
 
 /** Returns the command that starts the server. */
 export function sourceCommand(): Pick<ServerOptions, "binary" | "leadingArgs"> {
-  if (program !== undefined) return { program };
+  if (binary !== undefined) return { program: binary };
   return { program: process.execPath, leadingArgs: [...denoArgs, join(repository, "src/cmd/main.ts")] };
 }
 

@@ -12,7 +12,7 @@ type Values<Own extends Options> = ReturnType<
 export interface Suite<Own extends Options> {
   readonly options: Values<Own>;
   /** The path of the server binary. */
-  readonly program: string;
+  readonly binary: string;
   /** Temporary directory, removed on exit unless `--keep` is given. */
   readonly dir: string;
 }
@@ -34,6 +34,6 @@ export function setUpSuite<const Own extends Options = Record<never, never>>(
     console.log(`usage: npm run suite -- ${name} [options]\n${commonHelp}${help === "" ? "" : `\n${help}`}`);
     process.exit(0);
   }
-  const program = serverBinary(server);
-  return { options: values as Values<Own>, program, dir: scratchDir(name, { dir, keep }) };
+  const binary = serverBinary(server);
+  return { options: values as Values<Own>, binary, dir: scratchDir(name, { dir, keep }) };
 }

@@ -70,19 +70,19 @@ function linkFlags(set: string): string[] {
 export async function kubernetesStorageTests(
   name: string,
   pkg: string,
-): Promise<{ program: string; dir: string }> {
+): Promise<{ binary: string; dir: string }> {
   const source = join(repository, "test", "tools", "kubernetes-storage");
-  const program = join(toolsDir, `kubernetes-storage-${hashOf(source)}`, `${name}.test`);
-  if (!existsSync(program)) {
-    mkdirSync(join(program, ".."), { recursive: true });
+  const binary = join(toolsDir, `kubernetes-storage-${hashOf(source)}`, `${name}.test`);
+  if (!existsSync(binary)) {
+    mkdirSync(join(binary, ".."), { recursive: true });
     console.error(`building the tests of k8s.io/apiserver/${pkg}`);
-    const part = `${program}.${process.pid}`;
+    const part = `${binary}.${process.pid}`;
     const args = ["test", "-c", "-trimpath", "-o", part, `k8s.io/apiserver/${pkg}`];
     await mustExec("go", args, { cwd: source, timeoutMs: 3_600_000 });
-    renameSync(part, program);
+    renameSync(part, binary);
   }
   const list = await mustExec("go", ["list", "-m", "-f", "{{.Dir}}", "k8s.io/apiserver"], { cwd: source });
-  return { program, dir: join(list.stdout.trim(), pkg) };
+  return { binary, dir: join(list.stdout.trim(), pkg) };
 }
 
 /** Downloads a module required by the go.mod in `test/tools/SET` and returns its directory. */
@@ -99,15 +99,15 @@ export async function goModule(set: string, module: string): Promise<string> {
 export async function adya(): Promise<string> {
   const version = "0.1.0";
   const dir = join(toolsDir, `adya-${version}`);
-  const program = join(dir, "bin", "adya");
-  if (!existsSync(program)) {
+  const binary = join(dir, "bin", "adya");
+  if (!existsSync(binary)) {
     console.error(`building adya ${version}`);
     const part = `${dir}.${process.pid}`;
     const args = ["install", "adya", "--version", version, "--locked", "--no-default-features"];
     await mustExec("cargo", [...args, "--root", part], { timeoutMs: 1_800_000 });
     renameSync(part, dir); // atomic, so other processes never see a partial directory
   }
-  return program;
+  return binary;
 }
 
 /**
@@ -176,20 +176,20 @@ export type EtcdSuite = "common" | "e2e";
 /**
  * Builds one of etcd's test packages. Returns the test binary and the directory of its certificate fixtures.
  */
-export async function etcdTests(suite: EtcdSuite): Promise<{ program: string; fixtures: string }> {
+export async function etcdTests(suite: EtcdSuite): Promise<{ binary: string; fixtures: string }> {
   const source = join(repository, "test", "tools", "etcd");
-  const program = join(toolsDir, `etcd-${hashOf(source)}`, `${suite}.test`);
-  if (!existsSync(program)) {
-    mkdirSync(join(program, ".."), { recursive: true });
-    const part = `${program}.${process.pid}`;
+  const binary = join(toolsDir, `etcd-${hashOf(source)}`, `${suite}.test`);
+  if (!existsSync(binary)) {
+    mkdirSync(join(binary, ".."), { recursive: true });
+    const part = `${binary}.${process.pid}`;
     const args = ["test", "-c", "-tags=e2e", "-o", part, `go.etcd.io/etcd/tests/v3/${suite}`];
     await mustExec("go", args, { cwd: source, timeoutMs: 900_000 });
-    renameSync(part, program);
+    renameSync(part, binary);
   }
   const list = await mustExec("go", ["list", "-m", "-f", "{{.Dir}}", "go.etcd.io/etcd/tests/v3"], {
     cwd: source,
   });
-  return { program, fixtures: join(list.stdout.trim(), "fixtures") };
+  return { binary, fixtures: join(list.stdout.trim(), "fixtures") };
 }
 
 /** Builds that have been started, keyed by output path. */

@@ -5,9 +5,9 @@ import { describe, it } from "node:test";
 import { type ExecResult, exec, killOnExit, lineSplitter } from "../../support/exec.ts";
 import { sourceCommand } from "../../support/source-server.ts";
 
-const { program, leadingArgs = [] } = sourceCommand();
-const main = [program, ...leadingArgs] as const;
-const run = (...args: string[]): Promise<ExecResult> => exec(program, [...leadingArgs, "run", ...args]);
+const { program: binary, leadingArgs = [] } = sourceCommand();
+const main = [binary, ...leadingArgs] as const;
+const run = (...args: string[]): Promise<ExecResult> => exec(binary, [...leadingArgs, "run", ...args]);
 
 describe("etclite run", () => {
   it("provides a server to the command and exits with the command's status", {
@@ -53,7 +53,7 @@ describe("etclite run", () => {
 
   it("forwards signals", { timeout: 120_000 }, async () => {
     const script = "trap 'exit 3' TERM; echo up; while :; do sleep 0.02; done";
-    const child = spawn(program, [...leadingArgs, "run", "sh", "-c", script], {
+    const child = spawn(binary, [...leadingArgs, "run", "sh", "-c", script], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     killOnExit(child);

@@ -36,9 +36,9 @@ describe("invalid UTF-8 bytes", () => {
       ]),
     });
     try {
-      const { program, leadingArgs = [] } = sourceCommand();
+      const { program: binary, leadingArgs = [] } = sourceCommand();
       const env = { ...process.env, ETCDCTL_ENDPOINTS: `127.0.0.1:${server.port}` };
-      const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...leadingArgs, "ctl"], {
+      const { status, stderr } = await exec("sh", ["-c", script, "sh", binary, ...leadingArgs, "ctl"], {
         env,
       });
       return { status, stderr, put };
@@ -78,9 +78,9 @@ describe("invalid UTF-8 bytes", () => {
 it("reports an output write error without a stack trace", slow, async () => {
   // Only Linux has /dev/full.
   if (process.platform !== "linux") return;
-  const { program, leadingArgs = [] } = sourceCommand();
+  const { program: binary, leadingArgs = [] } = sourceCommand();
   const script = '"$@" ctl help > /dev/full';
-  const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...leadingArgs]);
+  const { status, stderr } = await exec("sh", ["-c", script, "sh", binary, ...leadingArgs]);
   assert.equal(status, 1);
   // The text after the colon comes from the runtime.
   assert.match(stderr, /^Error: cannot write output: (ENOSPC: no|No) space left on device[^\n]*\n$/);

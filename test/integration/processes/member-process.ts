@@ -21,7 +21,7 @@ export interface MemberOptions {
   /** Directory for the member's data and server log. */
   readonly dir: string;
   /** An alternative server binary that accepts etcd's flags. */
-  readonly program?: string | undefined;
+  readonly binary?: string | undefined;
   readonly clientPort: number;
   readonly peerPort: number;
 }
@@ -37,9 +37,9 @@ export class MemberProcess {
   #child: ChildProcess | undefined;
   #ended: Promise<number | null> = Promise.resolve(null);
 
-  constructor({ name, dir, program, clientPort, peerPort }: MemberOptions) {
+  constructor({ name, dir, binary, clientPort, peerPort }: MemberOptions) {
     this.name = name;
-    this.#program = program;
+    this.#program = binary;
     this.url = `http://127.0.0.1:${clientPort}`;
     this.peerUrl = `http://127.0.0.1:${peerPort}`;
     this.dataDir = join(dir, name);

@@ -108,7 +108,7 @@ export class Host {
   async #supervise(): Promise<void> {
     while (this.#isOn) {
       this.server = await ServerProcess.start({
-        program: "ip",
+        binary: "ip",
         leadingArgs: ["netns", "exec", this.#namespace, this.#options.binary],
         dir: this.dir,
         clientPort,

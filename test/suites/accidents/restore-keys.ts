@@ -28,7 +28,7 @@ export async function restoreKeys({ world, binary, revision, dir, writers }: Los
     timeoutMs: 60_000,
     intervalMs: 1_000,
   });
-  const restored = await ServerProcess.ready({ program: binary, dir });
+  const restored = await ServerProcess.ready({ binary, dir });
   const [host] = world.hosts;
   const args = ["--endpoints", restored.url, "--user", `root:${password}`, "make-mirror", "--prefix", prefix];
   const to = ["--dest-user", `root:${password}`, ...certificateFlags(host!.dir), host!.clientUrl];

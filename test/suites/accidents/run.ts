@@ -16,11 +16,7 @@ import { restoreKeys } from "./restore-keys.ts";
 import { World } from "./world.ts";
 import { Writers } from "./writers.ts";
 
-const {
-  options,
-  program: binary,
-  dir,
-} = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "accidents",
   {
     accidents: { type: "string", default: "20" },

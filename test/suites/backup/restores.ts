@@ -29,13 +29,13 @@ export interface ListedBackups {
   readonly branches: readonly { readonly id: string; readonly parent?: object }[];
 }
 
-export async function listBackups(program: string, target: string): Promise<ListedBackups> {
-  const { stdout } = await mustExec(program, ["utl", "backups", "--from", target, "-w", "json"]);
+export async function listBackups(binary: string, target: string): Promise<ListedBackups> {
+  const { stdout } = await mustExec(binary, ["utl", "backups", "--from", target, "-w", "json"]);
   return JSON.parse(stdout);
 }
 
 export interface RestoresOptions {
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
   readonly target: string;
   readonly history: History;
@@ -58,8 +58,8 @@ export class Restores {
 
   /** Restores to a random revision or time and verifies the result. */
   async one(): Promise<void> {
-    const { program, target, random, history } = this.#options;
-    const { windows } = await listBackups(program, target);
+    const { binary, target, random, history } = this.#options;
+    const { windows } = await listBackups(binary, target);
     const { from, to } = random.pick(windows);
     if (random.chance(0.5)) {
       const wanted = random.between(from.revision, to.revision);
@@ -75,10 +75,10 @@ export class Restores {
 
   /** Restores, compares all keys and returns the restored revision. */
   async #restore(...pointArgs: readonly string[]): Promise<number> {
-    const { program, dir: baseDir, target, history } = this.#options;
+    const { binary, dir: baseDir, target, history } = this.#options;
     const dir = join(baseDir, `restored-${this.#count++}`);
     const args = ["utl", "restore", "--from", target, "--keep-revisions", "--data-dir", dir, ...pointArgs];
-    const { stdout } = await mustExec(program, args, { timeoutMs: 120_000 });
+    const { stdout } = await mustExec(binary, args, { timeoutMs: 120_000 });
     const revision = Number(/, revision (\d+) /.exec(stdout)?.[1]);
     await history.reaches(revision);
     const expected = history.at(revision);

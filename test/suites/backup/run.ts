@@ -22,7 +22,7 @@ import { checkClientSettings, checkLocalStack, checkServer } from "./s3-checks.t
 import { checkScale } from "./scale.ts";
 import { Writers } from "./writers.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
@@ -53,13 +53,13 @@ const delayMs = 2_000;
 const report = new Report();
 console.log(`seed ${seed}`);
 const selected = options.only.split(",");
-if (selected.includes("localstack")) await checkLocalStack(report, program, join(dir, "localstack"));
-if (selected.includes("s3-settings")) await checkClientSettings(report, program, join(dir, "s3-settings"));
+if (selected.includes("localstack")) await checkLocalStack(report, binary, join(dir, "localstack"));
+if (selected.includes("s3-settings")) await checkClientSettings(report, binary, join(dir, "s3-settings"));
 if (selected.includes("scale")) {
   const size = { files: Number(options.files), timelineFiles: Number(options["timeline-files"]) };
   const check = () =>
     process.platform === "linux"
-      ? checkScale({ program, dir: join(dir, "scale"), ...size })
+      ? checkScale({ binary, dir: join(dir, "scale"), ...size })
       : skip("needs Linux");
   await report.check(`uploads, retention and restore work beside ${size.files} files`, check, 7_200_000);
 }
@@ -72,7 +72,7 @@ for (const kind of selected.filter(
     continue;
   }
   const target = await openFaultyTarget(kind, join(dir, kind));
-  if (kind === "s3") await checkServer(report, "SeaweedFS", program, join(dir, "seaweedfs"), target.name);
+  if (kind === "s3") await checkServer(report, "SeaweedFS", binary, join(dir, "seaweedfs"), target.name);
   await report.check(name, () => checkTarget(kind, target), 300_000 + restores * 20_000);
   await target.close();
 }
@@ -92,7 +92,7 @@ async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void
     "backup-snapshot-interval": "20s",
   };
   const cluster = await ProcessCluster.start({
-    program,
+    binary,
     dir: join(dir, `${kind}-members`),
     size: Number(options.members),
     settings,
@@ -102,14 +102,14 @@ async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void
   // Wait for entries first: a member killed before uploading any leaves a snapshot that no other member can
   // continue from.
   const hasEntries = async () => {
-    const latest = (await listBackups(program, target.name)).windows.at(-1);
+    const latest = (await listBackups(binary, target.name)).windows.at(-1);
     return latest !== undefined && latest.to.revision > latest.from.revision;
   };
   await eventually("there is a backup", hasEntries, { intervalMs: 500 });
 
   const nemesis = new Nemesis(cluster, target, random.fork(), log);
   const run = new Restores({
-    program,
+    binary,
     dir,
     target: target.name,
     history,
@@ -125,15 +125,15 @@ async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void
   await writers.stop();
   const latest = Math.max(...writers.writes.map(({ revision }) => revision));
 
-  let backups = await listBackups(program, target.name);
+  let backups = await listBackups(binary, target.name);
   const isComplete = async () => {
-    backups = await listBackups(program, target.name);
+    backups = await listBackups(binary, target.name);
     // A snapshot may arrive before the entries that precede it.
     const { from, to } = backups.windows.at(-1)!;
     return to.revision >= latest && to.revision > from.revision;
   };
   await eventually("everything is in the backup", isComplete, { intervalMs: 500 });
-  const { stderr } = await mustExec(program, ["utl", "backups", "--from", target.name, "--verify"]);
+  const { stderr } = await mustExec(binary, ["utl", "backups", "--from", target.name, "--verify"]);
   assert.match(stderr, /^All \d+ files are intact\.$/m);
   assert.equal(backups.windows.length, 1, "the backup has a gap");
   const counts = Object.entries(nemesis.counts).map(([what, count]) => `${count} ${what}`);
@@ -164,7 +164,7 @@ async function killAllMembers(
   const endMs = Date.now();
   await Promise.all(cluster.members.map((member) => member.kill()));
   await writers.stop();
-  const { windows } = await listBackups(program, target.name);
+  const { windows } = await listBackups(binary, target.name);
   const latest = Math.max(...windows.map(({ to }) => to.revision));
   const lost = writers.writes.filter(({ revision }) => revision > latest);
   return Math.max(0, ...lost.map((write) => endMs - write.endMs));
@@ -178,10 +178,10 @@ async function restoreCluster(cluster: ProcessCluster, target: FaultyTarget): Pr
     rmSync(dataDir, { recursive: true });
     const memberArgs = ["--name", name, "--initial-advertise-peer-urls", peerUrl];
     const args = ["--from", target.name, "--data-dir", dataDir, "--initial-cluster", cluster.initialCluster];
-    await mustExec(program, ["utl", "restore", ...args, ...memberArgs]);
+    await mustExec(binary, ["utl", "restore", ...args, ...memberArgs]);
   }
   // Before the start: the restored cluster adds its own revisions to the backup.
-  const latest = Math.max(...(await listBackups(program, target.name)).windows.map(({ to }) => to.revision));
+  const latest = Math.max(...(await listBackups(binary, target.name)).windows.map(({ to }) => to.revision));
   await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
   await cluster.ready();
   const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));

@@ -81,7 +81,7 @@ async function put(server: ServerProcess, key: string, value: string): Promise<n
 async function backUpAndRestore(binary: string, dir: string, url: string): Promise<void> {
   const values = Array.from({ length: 20 }, () => randomBytes(1_000_000).toString("base64"));
   const source = {
-    program: binary,
+    binary,
     dir: join(dir, "source"),
     clientPort: await freePort(),
     peerPort: await freePort(),
@@ -169,7 +169,7 @@ export async function checkClientSettings(report: Report, binary: string, dir: s
       const flags = [`--backup-to=${url}`, "--backup-delay=1s", "--log-level=debug"];
       rotateTo("HIDDEN1");
       const server = await ServerProcess.ready({
-        program: binary,
+        binary,
         dir: join(dir, `${index}`),
         flags,
         env,

@@ -10,7 +10,7 @@ import { eventually } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 
 export interface ScaleOptions {
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
   /** The number of entries files; 4,380,000 are one year. */
   readonly files: number;
@@ -61,11 +61,11 @@ function peakMiB(pid: number): number {
   return Math.round(Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024);
 }
 
-async function measureUtl(program: string, ...args: string[]): Promise<string> {
+async function measureUtl(binary: string, ...args: string[]): Promise<string> {
   const startMs = performance.now();
   const run =
     "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True); print(resource.getrusage(-1).ru_maxrss)";
-  const { stdout } = await mustExec("python3", ["-c", run, program, "utl", ...args], { timeoutMs });
+  const { stdout } = await mustExec("python3", ["-c", run, binary, "utl", ...args], { timeoutMs });
   const peak = Math.round(Number(stdout.trimEnd().split("\n").at(-1)) / 1024);
   console.log(`     utl ${args[0]}: ${seconds(startMs)}, ${peak} MiB`);
   return stdout;
@@ -80,16 +80,16 @@ function delayText(metrics: string): string {
 }
 
 export async function checkScale(options: ScaleOptions): Promise<void> {
-  const { program, dir, files } = options;
+  const { binary, dir, files } = options;
   const target = join(dir, "target");
   mkdirSync(target, { recursive: true });
   const expiring = createHistory(target, options);
   assert.notEqual(expiring, "", "--files is too small for anything to expire");
-  const listed = await measureUtl(program, "backups", "--from", target);
+  const listed = await measureUtl(binary, "backups", "--from", target);
   assert.match(listed, new RegExp(`revisions ${firstRevision} to ${firstRevision + files - 1},`));
 
   const flags = [`--backup-to=${target}`, "--backup-delay=1s", "--backup-retention=1h"];
-  const server = await ServerProcess.ready({ program, dir: join(dir, "server"), flags });
+  const server = await ServerProcess.ready({ binary, dir: join(dir, "server"), flags });
   const metrics = async () => (await fetch(`${server.url}/metrics`)).text();
   const startMs = performance.now();
   let [lagMsMax, revision] = [0, 0];
@@ -111,5 +111,5 @@ export async function checkScale(options: ScaleOptions): Promise<void> {
   }
   assert.ok(lagMsMax < 10_000, "an upload waited for retention");
   const goal = ["--to-revision", String(Math.min(revision, firstRevision - 1))];
-  await measureUtl(program, "restore", "--from", target, "--data-dir", join(dir, "restored"), ...goal);
+  await measureUtl(binary, "restore", "--from", target, "--data-dir", join(dir, "restored"), ...goal);
 }

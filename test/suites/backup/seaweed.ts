@@ -17,10 +17,10 @@ export class Seaweed {
   readonly #arguments: readonly string[];
   #child: ChildProcess | undefined;
 
-  private constructor(program: string, dir: string, ports: readonly number[]) {
+  private constructor(binary: string, dir: string, ports: readonly number[]) {
     const [s3Port, master, volume, filer] = ports as [number, number, number, number];
     this.s3Port = s3Port;
-    this.#program = program;
+    this.#program = binary;
     this.#dir = dir;
     mkdirSync(join(dir, "data"), { recursive: true });
     const config = join(dir, "s3.json");

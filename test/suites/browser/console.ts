@@ -25,9 +25,9 @@ import { checkValues } from "./values.ts";
 
 export async function checkConsole(suite: ConsoleSuite): Promise<void> {
   mkdirSync(suite.pictures, { recursive: true });
-  const { program, dir, report } = suite;
+  const { binary, dir, report } = suite;
   const server = await ServerProcess.ready({
-    program,
+    binary,
     dir: join(dir, "console"),
     flags: [`--audit-log=${join(dir, "audit.log")}`],
   });

@@ -19,7 +19,7 @@ const protocols: readonly Trial["protocol"][] = ["gRPC-web", "Connect", "Connect
 
 export interface BrowserSuite {
   readonly browser: Browser;
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
   readonly report: Report;
 }
@@ -124,8 +124,8 @@ export async function createRootUser(port: number): Promise<void> {
   await postJson(port, "/v3/auth/user/grant", { user: "root", role: "root" });
 }
 
-async function startPlain({ program, dir }: BrowserSuite) {
-  const server = await ServerProcess.ready({ program, dir: join(dir, "plain") });
+async function startPlain({ binary, dir }: BrowserSuite) {
+  const server = await ServerProcess.ready({ binary, dir: join(dir, "plain") });
   return {
     baseUrl: server.url,
     port: server.clientPort,
@@ -135,11 +135,11 @@ async function startPlain({ program, dir }: BrowserSuite) {
 }
 
 /** Starts a server with a self-signed certificate, which the browser is configured to accept. */
-async function startSecure({ program, dir }: BrowserSuite) {
+async function startSecure({ binary, dir }: BrowserSuite) {
   const clientPort = await freePort();
   const baseUrl = `https://127.0.0.1:${clientPort}`;
   const flags = ["--auto-tls", `--listen-client-urls=${baseUrl}`, `--advertise-client-urls=${baseUrl}`];
-  const server = await ServerProcess.start({ program, dir: join(dir, "secure"), clientPort, flags });
+  const server = await ServerProcess.start({ binary, dir: join(dir, "secure"), clientPort, flags });
   await eventually("the server is ready", () => server.log().includes("ready to serve client requests"), {
     timeoutMs: 60_000,
   });

@@ -8,7 +8,7 @@ import { checkConsole } from "./console.ts";
 import { checkProtocols } from "./protocols.ts";
 import { checkWithoutQuorum } from "./without-quorum.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "browser",
   { only: { type: "string" }, pictures: { type: "string" } },
   `  --only REGEX    run the checks whose names match
@@ -17,7 +17,7 @@ const { options, program, dir } = setUpSuite(
 
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 const browser = await launchChromium();
-const suite = { browser, program, dir, report };
+const suite = { browser, binary, dir, report };
 await checkProtocols(suite);
 const pictures = options.pictures ?? join(dir, "pictures");
 await checkConsole({ ...suite, pictures });

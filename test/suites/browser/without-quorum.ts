@@ -27,12 +27,12 @@ const longestCallMs = (page: Page): Promise<number> =>
   page.evaluate(`Math.max(...performance.getEntriesByType("resource").map(({ duration }) => duration))`);
 
 export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
-  const { program, dir, report } = suite;
+  const { binary, dir, report } = suite;
   const backups = join(dir, "backups");
   mkdirSync(backups);
   // Advertise a host name that the browser cannot resolve.
   const settings = { "advertise-client-urls": "http://member.invalid:2379", "backup-to": backups };
-  const cluster = await ProcessCluster.start({ program, dir: join(dir, "quorum"), size: 3, settings });
+  const cluster = await ProcessCluster.start({ binary, dir: join(dir, "quorum"), size: 3, settings });
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   await writeSampleData(first.address.clientPort);
   const tunnel = await openTunnel(first.address.clientPort);

@@ -17,11 +17,7 @@ import { renderingChecks } from "./rendering.ts";
 import { valueChecks } from "./values.ts";
 
 const parts = ["values", "pods", "kubernetes"];
-const {
-  options,
-  program: binary,
-  dir,
-} = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "chart",
   {
     only: { type: "string", default: "values,pods" },

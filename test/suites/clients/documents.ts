@@ -8,7 +8,7 @@ import { ServerProcess } from "../../support/server-process.ts";
 import { etcdDir } from "../../support/tools.ts";
 
 export interface DocumentSuite {
-  readonly program: string;
+  readonly binary: string;
   readonly folder: string;
   readonly report: Report;
 }
@@ -24,14 +24,14 @@ const expected: Readonly<Record<string, readonly RegExp[]>> = {
   ],
 };
 
-export async function documentChecks({ program, folder: dir, report }: DocumentSuite): Promise<void> {
+export async function documentChecks({ binary, folder: dir, report }: DocumentSuite): Promise<void> {
   const bin = join(dir, "bin");
   mkdirSync(bin, { recursive: true });
-  const isEtcd = basename(program) === "etcd";
+  const isEtcd = basename(binary) === "etcd";
   for (const name of ["etcdctl", "etcdutl"]) {
-    symlinkSync(isEtcd ? join(await etcdDir(), name) : program, join(bin, name));
+    symlinkSync(isEtcd ? join(await etcdDir(), name) : binary, join(bin, name));
   }
-  const server = await ServerProcess.ready({ program, dir: join(dir, "server") });
+  const server = await ServerProcess.ready({ binary, dir: join(dir, "server") });
   const env = { PATH: `${bin}:${process.env["PATH"]}`, ETCDCTL_ENDPOINTS: `127.0.0.1:${server.clientPort}` };
   for (const [path, patterns] of Object.entries(expected)) {
     await report.check(`the commands of ${path}`, async () => {

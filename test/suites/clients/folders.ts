@@ -13,12 +13,12 @@ import { Ctl } from "./etcdctl/ctl.ts";
 import type { MoveSuite } from "./moves.ts";
 import { fill, stateOf } from "./store-state.ts";
 
-export async function dirChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
+export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
   const [etcd, etcdctl, etcdutl] = [await tool("etcd"), await tool("etcdctl"), await tool("etcdutl")];
   const etcds = [etcd, await tool("etcd-3.5")];
   const ports = { clientPort: await freePort(), peerPort: await freePort() };
   const start = (by: string, name: string, flags: readonly string[] = []): Promise<ServerProcess> =>
-    ServerProcess.start({ program: by, dir: join(dir, name), flags, ...ports });
+    ServerProcess.start({ binary: by, dir: join(dir, name), flags, ...ports });
   const ready = async (by: string, name: string, flags?: readonly string[]): Promise<ServerProcess> => {
     const server = await start(by, name, flags);
     await server.ready();
@@ -29,7 +29,7 @@ export async function dirChecks({ program, folder: dir, report }: MoveSuite): Pr
 
   /** Every etcd that is started on the folder ends, and ours goes on as if nothing had happened. */
   const turnsEtcdAway = async (name: string, flags: readonly string[] = []): Promise<void> => {
-    const server = await ready(program, name, flags);
+    const server = await ready(binary, name, flags);
     const expected = await state(server);
     await server.stop();
     const before = filesIn(join(dir, name));
@@ -40,13 +40,13 @@ export async function dirChecks({ program, folder: dir, report }: MoveSuite): Pr
         assert.deepEqual(filesIn(join(dir, name)), before);
       }
     }
-    const again = await ready(program, name, flags);
+    const again = await ready(binary, name, flags);
     assert.deepEqual(await state(again), expected);
     await again.stop();
   };
 
   await report.check("etcd refuses a folder that ours made", async () => {
-    const server = await ready(program, "fresh");
+    const server = await ready(binary, "fresh");
     await fill(server, 1);
     await server.stop();
     await turnsEtcdAway("fresh");
@@ -90,8 +90,8 @@ export async function dirChecks({ program, folder: dir, report }: MoveSuite): Pr
     for (const name of ["snap", "wal"]) assert.ok(statSync(join(disk, name, "etclite")).isDirectory());
     assert.deepEqual(readdirSync(join(data("linked"), "member")).sort(), ["lock", "snap", "wal"]);
     const to = data("linked-back");
-    await mustExec(program, ["utl", "check", `--data-dir=${data("linked")}`], {});
-    await mustExec(program, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${data("linked")}`], {});
+    await mustExec(binary, ["utl", "check", `--data-dir=${data("linked")}`], {});
+    await mustExec(binary, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${data("linked")}`], {});
     const back = await ready(etcd, "linked-back");
     await back.stop();
   });

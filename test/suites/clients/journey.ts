@@ -21,7 +21,7 @@ const everyMs = 5;
  */
 const snapshotCount = 100;
 
-export async function journeyChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
+export async function journeyChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
   await report.check(
     "a cluster of etcd 3.4 comes by way of 3.5 and 3.6, and moves on to 3.7, with all that it acknowledged",
     async () => {
@@ -31,9 +31,9 @@ export async function journeyChecks({ program, folder: dir, report }: MoveSuite)
       const flags = () => [`--snapshot-count=${snapshotCount}`];
       const members = await ThreeMembers.start(old[0]!, dir, flags);
       const journey = new Journey(members);
-      for (const by of [...old.slice(1), program]) await journey.moveTo(by);
+      for (const by of [...old.slice(1), binary]) await journey.moveTo(by);
       // etcd 3.7 has a log and a database of its own again.
-      await journey.moveTo(await tool("etcd"), (data) => exportInPlace(program, data));
+      await journey.moveTo(await tool("etcd"), (data) => exportInPlace(binary, data));
       await journey.end();
     },
     300_000,
@@ -41,8 +41,8 @@ export async function journeyChecks({ program, folder: dir, report }: MoveSuite)
 }
 
 /** Puts a folder for etcd in the place of ours. */
-export async function exportInPlace(program: string, data: string): Promise<void> {
-  await mustExec(program, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
+export async function exportInPlace(binary: string, data: string): Promise<void> {
+  await mustExec(binary, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
   renameSync(data, `${data}.ours`);
   renameSync(`${data}.back`, data);
 }
@@ -59,9 +59,9 @@ class Journey {
   }
 
   /** Changes the program of one member after the other. */
-  async moveTo(program: string, between?: (data: string) => Promise<void>): Promise<void> {
+  async moveTo(binary: string, between?: (data: string) => Promise<void>): Promise<void> {
     for (const at of this.#members.servers.keys()) {
-      await this.#members.restart(at, program, between);
+      await this.#members.restart(at, binary, between);
       await this.#checkAll();
     }
     // Enough for a snapshot on each.

@@ -15,24 +15,24 @@ import { goClient } from "./programs.ts";
 import { ThreeMembers } from "./three-members.ts";
 
 interface LoginSuite {
-  readonly program: string;
+  readonly binary: string;
   readonly folder: string;
   readonly report: Report;
 }
 
-export async function loginChecks({ program, folder: dir, report }: LoginSuite): Promise<void> {
-  if (basename(program) === "etcd") {
+export async function loginChecks({ binary, folder: dir, report }: LoginSuite): Promise<void> {
+  if (basename(binary) === "etcd") {
     report.skipped("all", "it is about a flag of ours");
     return;
   }
   await report.check(
     "a login outlives restarts and changes of others, and ends with its password",
-    async () => outlives(program, await startMembers(program, join(dir, "outlives"))),
+    async () => outlives(binary, await startMembers(binary, join(dir, "outlives"))),
     120_000,
   );
   await report.check(
     "members and an etcd with the same key know each other's logins",
-    async () => besideEtcd(program, await startMembers(await tool("etcd"), join(dir, "beside"))),
+    async () => besideEtcd(binary, await startMembers(await tool("etcd"), join(dir, "beside"))),
     120_000,
   );
 }
@@ -44,11 +44,11 @@ interface Secured {
 }
 
 /** Three members with users and roles: `alice` may do everything with the keys under `login/`. */
-async function startMembers(program: string, dir: string): Promise<Secured> {
+async function startMembers(binary: string, dir: string): Promise<Secured> {
   mkdirSync(dir, { recursive: true });
   const key = join(dir, "token.key");
   writeFileSync(key, randomBytes(32), { mode: 0o600 });
-  const members = await ThreeMembers.start(program, dir, (by) => [
+  const members = await ThreeMembers.start(binary, dir, (by) => [
     `--auth-token=jwt,sign-method=HS256,priv-key=${key}`,
     "--bcrypt-cost=4",
     ...(basename(by) === "etcd" ? [] : ["--auth-token-persistent"]),
@@ -59,14 +59,14 @@ async function startMembers(program: string, dir: string): Promise<Secured> {
   };
 }
 
-async function outlives(program: string, { members, ctl }: Secured): Promise<void> {
+async function outlives(binary: string, { members, ctl }: Secured): Promise<void> {
   const endpoints = members.servers.map(({ url }) => url).join();
-  const { program: client } = await goClient();
+  const { binary: client } = await goClient();
   const login = new RunningCtl(client, ["login", endpoints, "alice", "hers"]);
   await login.has(1);
   for (const at of [0, 1, 2]) {
     await ctl.ok(["user", "add", `other${at}`, "--no-password"]);
-    await members.restart(at, program);
+    await members.restart(at, binary);
     await ctl.ok(["role", "grant-permission", "writer", "readwrite", `more${at}`]);
   }
   login.type("\n");
@@ -77,9 +77,9 @@ async function outlives(program: string, { members, ctl }: Secured): Promise<voi
   await members.stop();
 }
 
-async function besideEtcd(program: string, { members, ctl }: Secured): Promise<void> {
-  await members.restart(1, program);
-  const ours = await members.restart(0, program);
+async function besideEtcd(binary: string, { members, ctl }: Secured): Promise<void> {
+  await members.restart(1, binary);
+  const ours = await members.restart(0, binary);
   const etcd = members.servers[2]!;
   const [mine, its] = [await tokenOf(ours), await tokenOf(etcd)];
   for (const token of [mine, its]) {

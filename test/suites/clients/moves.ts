@@ -14,7 +14,7 @@ import { Ctl } from "./etcdctl/ctl.ts";
 import { fill, put, stateOf } from "./store-state.ts";
 
 export interface MoveSuite {
-  readonly program: string;
+  readonly binary: string;
   readonly folder: string;
   readonly report: Report;
 }
@@ -27,7 +27,7 @@ interface Place {
   readonly flags?: readonly string[];
 }
 
-export async function moveChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
+export async function moveChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
   const etcd = await tool("etcd");
   const etcdctl = await tool("etcdctl");
   const ctl = (server: ServerProcess) => new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
@@ -39,10 +39,10 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
   let state: unknown;
 
   await report.check("ours starts on the folder of an etcd that was killed", async () => {
-    const theirs = await ServerProcess.ready({ program: etcd, ...place });
+    const theirs = await ServerProcess.ready({ binary: etcd, ...place });
     await fill(theirs, 1);
     state = await stateOf(ctl(theirs));
-    const ours = await exec(program, [
+    const ours = await exec(binary, [
       "utl",
       "import",
       `--from-etcd=${theirs.dataDir}`,
@@ -52,7 +52,7 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
     assert.match(ours.stderr, /is in use: stop the etcd that runs on it first/);
     await theirs.kill();
     cpSync(join(place.dir, "data"), join(dir, "copy"), { recursive: true });
-    const server = await ServerProcess.ready({ program, ...place });
+    const server = await ServerProcess.ready({ binary, ...place });
     assert.match(server.log(), /imported the data of an etcd/);
     assert.deepEqual(await stateOf(ctl(server)), state);
     assert.ok(existsSync(join(server.dataDir, "member/snap/db.etcd")));
@@ -63,42 +63,42 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
 
   await report.check("etcd starts on what is exported", async () => {
     const to = join(dir, "exported", "data");
-    await mustExec(program, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${place.dir}/data`], {});
-    const theirs = await ServerProcess.ready({ program: etcd, ...place, dir: join(dir, "exported") });
+    await mustExec(binary, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${place.dir}/data`], {});
+    const theirs = await ServerProcess.ready({ binary: etcd, ...place, dir: join(dir, "exported") });
     assert.deepEqual(await stateOf(ctl(theirs)), state);
     await fill(theirs, 3);
     await theirs.stop();
-    const again = await ServerProcess.ready({ program: etcd, ...place, dir: join(dir, "exported") });
+    const again = await ServerProcess.ready({ binary: etcd, ...place, dir: join(dir, "exported") });
     await again.stop();
   });
 
   await report.check("utl import leaves etcd's folder as it is", async () => {
     const to = join(dir, "imported", "data");
     const arguments_ = ["utl", "import", `--from-etcd=${dir}/copy`, `--data-dir=${to}`];
-    await mustExec(program, arguments_, {});
+    await mustExec(binary, arguments_, {});
     assert.ok(existsSync(join(dir, "copy/member/snap/db")));
-    const server = await ServerProcess.ready({ program, ...place, dir: join(dir, "imported") });
+    const server = await ServerProcess.ready({ binary, ...place, dir: join(dir, "imported") });
     await server.stop();
-    const second = await exec(program, arguments_);
+    const second = await exec(binary, arguments_);
     assert.equal(second.status, 1);
     assert.match(second.stderr, /exists already/);
   });
 
   await report.check(
     "a cluster of three moves member by member, and back, while it serves",
-    () => moveCluster({ program, etcd, folder: join(dir, "three"), ctl }),
+    () => moveCluster({ binary, etcd, folder: join(dir, "three"), ctl }),
     180_000,
   );
 }
 
 interface ClusterMove {
-  readonly program: string;
+  readonly binary: string;
   readonly etcd: string;
   readonly folder: string;
   readonly ctl: (server: ServerProcess) => Ctl;
 }
 
-async function moveCluster({ program, etcd, folder: dir, ctl }: ClusterMove): Promise<void> {
+async function moveCluster({ binary, etcd, folder: dir, ctl }: ClusterMove): Promise<void> {
   const ports = await Promise.all(Array.from({ length: 6 }, () => freePort()));
   const peer = (at: number) => `http://127.0.0.1:${ports[at + 3]}`;
   const initial = [0, 1, 2].map((at) => `m${at}=${peer(at)}`).join(",");
@@ -107,23 +107,23 @@ async function moveCluster({ program, etcd, folder: dir, ctl }: ClusterMove): Pr
     const flags = [`--name=m${at}`, `--initial-cluster=${initial}`];
     return { dir: join(dir, `m${at}`), clientPort: ports[at]!, peerPort: ports[at + 3]!, flags };
   });
-  const servers = await Promise.all(places.map((place) => ServerProcess.start({ program: etcd, ...place })));
+  const servers = await Promise.all(places.map((place) => ServerProcess.start({ binary: etcd, ...place })));
   await Promise.all(servers.map((server) => server.ready()));
   await fill(servers[0]!, 4);
   const restart = async (at: number, by: string, between = () => Promise.resolve()): Promise<void> => {
     await servers[at]!.stop();
     await put(servers[(at + 1) % 3]!, `while ${at} moves`, by);
     await between();
-    servers[at] = await ServerProcess.ready({ program: by, ...places[at]! });
+    servers[at] = await ServerProcess.ready({ binary: by, ...places[at]! });
     await put(servers[at]!, `after ${at} moved`, by);
     await agree(servers, ctl);
   };
-  for (const at of [0, 1, 2]) await restart(at, program);
+  for (const at of [0, 1, 2]) await restart(at, binary);
   await fill(servers[1]!, 5);
   for (const at of [0, 1, 2]) {
     const data = join(places[at]!.dir, "data");
     await restart(at, etcd, async () => {
-      await mustExec(program, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
+      await mustExec(binary, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
       await mustExec("mv", [data, `${data}.ours`], {});
       await mustExec("mv", [`${data}.back`, data], {});
     });

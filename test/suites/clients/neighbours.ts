@@ -17,7 +17,7 @@ import { ThreeMembers } from "./three-members.ts";
 /** More than a leader keeps for those who lag behind. */
 const manyWrites = 60;
 
-export async function neighbourChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
+export async function neighbourChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
   const olds = [
     ["etcd-3.5", "--experimental-snapshot-catchup-entries=5"],
     ["etcd-3.6", "--snapshot-catchup-entries=5"],
@@ -25,22 +25,22 @@ export async function neighbourChecks({ program, folder: dir, report }: MoveSuit
   for (const [name, keepFew] of olds) {
     await report.check(
       `ours and an ${name} give each other snapshots, and ours goes back to it`,
-      () => exchange({ program, folder: join(dir, name), name, keepFew }),
+      () => exchange({ binary, folder: join(dir, name), name, keepFew }),
       120_000,
     );
     await report.check(
       `a token of ours is good at an ${name}, and the other way round`,
-      () => shareTokens(program, name, join(dir, `${name}-tokens`)),
+      () => shareTokens(binary, name, join(dir, `${name}-tokens`)),
       60_000,
     );
   }
 }
 
 /** Each member remembers the tokens that any of them gave out: a client has one, and uses it with all. */
-async function shareTokens(program: string, old: ToolName, dir: string): Promise<void> {
+async function shareTokens(binary: string, old: ToolName, dir: string): Promise<void> {
   const members = await ThreeMembers.start(await tool(old), dir, () => []);
   const { servers } = members;
-  await members.restart(2, program);
+  await members.restart(2, binary);
   const ctl = new Ctl(await tool("etcdctl"), `127.0.0.1:${servers[2]!.clientPort}`);
   for (const words of ["user add root:pass", "user grant-role root root", "auth enable"]) {
     await ctl.ok(words.split(" "));
@@ -60,14 +60,14 @@ async function shareTokens(program: string, old: ToolName, dir: string): Promise
 }
 
 interface Exchange {
-  readonly program: string;
+  readonly binary: string;
   readonly folder: string;
   readonly name: ToolName;
   /** The old program's flag. */
   readonly keepFew: string;
 }
 
-async function exchange({ program, folder: dir, name, keepFew }: Exchange): Promise<void> {
+async function exchange({ binary, folder: dir, name, keepFew }: Exchange): Promise<void> {
   const [old, etcdctl] = await Promise.all([tool(name), tool("etcdctl")]);
   const members = await ThreeMembers.start(old, dir, (by) => [
     "--snapshot-count=10",
@@ -88,21 +88,21 @@ async function exchange({ program, folder: dir, name, keepFew }: Exchange): Prom
   const line = (await ctl(servers[0]!).lines(["member", "list"])).find((text) => text.includes(", b, "));
   await ctl(servers[0]!).ok(["member", "update", line!.split(",")[0]!, `--peer-urls=${moved}`]);
 
-  await members.restart(2, program);
-  const ours = await members.restart(2, program, () => writeMany(servers[0]!));
+  await members.restart(2, binary);
+  const ours = await members.restart(2, binary, () => writeMany(servers[0]!));
   assert.match(ours.log(), /received database snapshot/);
   assert.match(await ctl(ours).ok(["member", "list"]), new RegExp(`, b, ${moved}, ${servers[1]!.url}, `));
   await assertSame();
 
-  await members.restart(0, program);
+  await members.restart(0, binary);
   await members.restart(1, old, () => writeMany(servers[2]!));
   assert.match(servers[0]!.log() + servers[2]!.log(), /sent merged snapshot/);
   await assertSame();
   await members.restart(1, old);
 
   // The store of a snapshot gets its usual name at the next start.
-  await members.restart(2, program);
-  await members.restart(2, old, (data) => exportInPlace(program, data));
+  await members.restart(2, binary);
+  await members.restart(2, old, (data) => exportInPlace(binary, data));
   await members.restart(2, old);
   await assertSame();
   await members.stop();

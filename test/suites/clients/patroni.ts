@@ -15,7 +15,7 @@ import { patroniPrograms } from "./programs.ts";
 import { ThreeMembers } from "./three-members.ts";
 
 interface PatroniSuite {
-  readonly program: string;
+  readonly binary: string;
   readonly folder: string;
   readonly report: Report;
 }
@@ -26,7 +26,7 @@ const isRoot = process.getuid?.() === 0;
 /** For how long a leader that says nothing stays one. The least that Patroni allows. */
 const leaderTtlSeconds = 20;
 
-export async function patroniChecks({ program, folder: dir, report }: PatroniSuite): Promise<void> {
+export async function patroniChecks({ binary, folder: dir, report }: PatroniSuite): Promise<void> {
   const programs = await patroniPrograms();
   if (programs === undefined) {
     report.skipped("all", "micromamba, which fetches PostgreSQL, is not installed");
@@ -35,12 +35,12 @@ export async function patroniChecks({ program, folder: dir, report }: PatroniSui
   await report.check(
     "PostgreSQL keeps its leader over restarts of members, and gets another when it dies",
     async () => {
-      const members = await startMembers(program, dir);
+      const members = await startMembers(binary, dir);
       const home = scratchDir("patroni");
       chmodSync(home, 0o755);
       const hosts = members.servers.map(({ clientPort }) => `127.0.0.1:${clientPort}`);
       const start = (name: string) => Postgres.start({ programs, home, name, hosts });
-      await leads(members, program, await start("one"), () => start("two"));
+      await leads(members, binary, await start("one"), () => start("two"));
       await members.stop();
     },
     300_000,
@@ -49,14 +49,14 @@ export async function patroniChecks({ program, folder: dir, report }: PatroniSui
 
 async function leads(
   members: ThreeMembers,
-  program: string,
+  binary: string,
   one: Postgres,
   startOther: () => Promise<Postgres>,
 ): Promise<void> {
   await one.sees({ one: "leader running 1" });
   const two = await startOther();
   await one.sees({ one: "leader running 1", two: "replica streaming 1" });
-  for (const at of [0, 1, 2]) await members.restart(at, program);
+  for (const at of [0, 1, 2]) await members.restart(at, binary);
   await one.sees({ one: "leader running 1", two: "replica streaming 1" });
 
   const asked = await httpPost(one.restPort, "/switchover", `{"leader": "one", "candidate": "two"}`, 60_000);
@@ -69,9 +69,9 @@ async function leads(
 }
 
 /** Three members, and a user `patroni` who may use the keys below `/service/`. */
-async function startMembers(program: string, dir: string): Promise<ThreeMembers> {
+async function startMembers(binary: string, dir: string): Promise<ThreeMembers> {
   mkdirSync(dir, { recursive: true });
-  const members = await ThreeMembers.start(program, dir, () => ["--bcrypt-cost=4"]);
+  const members = await ThreeMembers.start(binary, dir, () => ["--bcrypt-cost=4"]);
   await members.secure({ name: "patroni", password: "its", role: "patroni", prefix: "/service/" });
   return members;
 }

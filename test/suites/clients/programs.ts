@@ -6,20 +6,20 @@ import { repository, toolsDir } from "../../support/paths.ts";
 import { buildGoBinary, hashOf, prepareOnce, pythonEnvironment } from "../../support/tools.ts";
 
 export interface ClientProgram {
-  readonly program: string;
+  readonly binary: string;
   /** Come before the endpoint and the pattern of the checks to run. */
   readonly args: readonly string[];
 }
 
 export async function goClient(): Promise<ClientProgram> {
-  return { program: await buildGoBinary("test/suites/clients/go"), args: [] };
+  return { binary: await buildGoBinary("test/suites/clients/go"), args: [] };
 }
 
 /** A virtual environment with the packages that requirements.txt pins. */
 export async function pythonClient(): Promise<ClientProgram> {
   const source = join(repository, "test", "suites", "clients", "python");
   const python = await pythonEnvironment("clients-python", source);
-  return { program: python, args: ["-u", join(source, "checks.py")] };
+  return { binary: python, args: ["-u", join(source, "checks.py")] };
 }
 
 /** A folder with Patroni, PostgreSQL and a Python in `bin`; nothing if there is no `micromamba` to fetch them. */
@@ -49,5 +49,5 @@ export async function javaClient(): Promise<ClientProgram> {
     renameSync(part, dir);
   }
   const classPath = [join(dir, "classes"), join(dir, "lib", "*")].join(":");
-  return { program: "java", args: ["-cp", classPath, "etclite.Checks"] };
+  return { binary: "java", args: ["-cp", classPath, "etclite.Checks"] };
 }

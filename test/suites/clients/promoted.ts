@@ -13,14 +13,14 @@ import { tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import type { MoveSuite } from "./moves.ts";
 
-export async function promotedChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
+export async function promotedChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
   await report.check(
     "a member that etcd 3.5 promoted votes and serves after the move, and after the next",
-    () => movePromoted(program, dir),
+    () => movePromoted(binary, dir),
   );
 }
 
-async function movePromoted(program: string, dir: string): Promise<void> {
+async function movePromoted(binary: string, dir: string): Promise<void> {
   const [old, etcd, etcdctl] = await Promise.all([tool("etcd-3.5"), tool("etcd"), tool("etcdctl")]);
   const places = await Promise.all(
     ["first", "second"].map(async (name) => {
@@ -35,7 +35,7 @@ async function movePromoted(program: string, dir: string): Promise<void> {
     const known = places.slice(0, at + 1).map((other, i) => `${other.name}=${urls[i]}`);
     const state = at === 0 ? "new" : "existing";
     const flags = [`--name=${name}`, `--initial-cluster=${known.join()}`, `--initial-cluster-state=${state}`];
-    return ServerProcess.start({ program: by, ...place, flags });
+    return ServerProcess.start({ binary: by, ...place, flags });
   };
 
   const first = await start(old, 0);
@@ -49,8 +49,8 @@ async function movePromoted(program: string, dir: string): Promise<void> {
   await second.ready();
   await Promise.all([first.stop(), second.stop()]);
 
-  for (const by of [program, etcd]) {
-    if (by === etcd) await exportAll(program, dir);
+  for (const by of [binary, etcd]) {
+    if (by === etcd) await exportAll(binary, dir);
     const servers = await Promise.all([start(by, 0), start(by, 1)]);
     await Promise.all(servers.map((server) => server.ready()));
     for (const ctl of ctls) {
@@ -66,10 +66,10 @@ async function movePromoted(program: string, dir: string): Promise<void> {
 }
 
 /** Puts folders for etcd in the places of ours. */
-async function exportAll(program: string, dir: string): Promise<void> {
+async function exportAll(binary: string, dir: string): Promise<void> {
   for (const name of ["first", "second"]) {
     const data = join(dir, name, "data");
-    await mustExec(program, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
+    await mustExec(binary, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
     renameSync(data, `${data}.ours`);
     renameSync(`${data}.back`, data);
   }

@@ -18,7 +18,7 @@ import { goClient } from "./programs.ts";
 
 export interface ProxySuite {
   /** The proxy, and the server before which it stands first. */
-  readonly program: string;
+  readonly binary: string;
   readonly folder: string;
   readonly newReport: (prefix: string) => Report;
   /** Only checks whose name matches. */
@@ -26,18 +26,18 @@ export interface ProxySuite {
 }
 
 export async function proxyChecks(suite: ProxySuite): Promise<void> {
-  await checksBefore("ours", suite.program, suite);
+  await checksBefore("ours", suite.binary, suite);
   await checksBefore("etcd", await tool("etcd"), suite);
 }
 
 async function checksBefore(name: string, serverProgram: string, suite: ProxySuite): Promise<void> {
-  const { program, newReport } = suite;
+  const { binary, newReport } = suite;
   const dir = join(suite.folder, name);
   const flags = ["--watch-progress-notify-interval=500ms"];
-  const server = await ServerProcess.ready({ program: serverProgram, dir, flags });
+  const server = await ServerProcess.ready({ binary: serverProgram, dir, flags });
   // What is too large is for the server to refuse.
-  const proxy = await ProxyProcess.start(program, dir, server, ["--max-send-bytes=4194304"]);
-  const inside = await ProxyProcess.start(program, dir, server, ["--namespace=inside/"]);
+  const proxy = await ProxyProcess.start(binary, dir, server, ["--max-send-bytes=4194304"]);
+  const inside = await ProxyProcess.start(binary, dir, server, ["--namespace=inside/"]);
   try {
     const report = newReport(`proxy before ${name}:`);
     const etcdctl = await tool("etcdctl");
@@ -65,7 +65,7 @@ interface ProxyContext {
 const notOfProxies = ["alarms and members"];
 
 async function goChecks(proxy: ProxyProcess, report: Report, run: string | undefined): Promise<void> {
-  const { program, args } = await goClient();
+  const { binary, args } = await goClient();
   let isDone = false;
   const onLine = (line: string): void => {
     if (line === "DONE") isDone = true;
@@ -73,7 +73,7 @@ async function goChecks(proxy: ProxyProcess, report: Report, run: string | undef
       report.skipped(line.slice(5).split(": ")[0] as string, "the members that a proxy tells are proxies");
     } else report.countLine(line);
   };
-  const result = await exec(program, [...args, proxy.address, ...(run === undefined ? [] : [run])], {
+  const result = await exec(binary, [...args, proxy.address, ...(run === undefined ? [] : [run])], {
     onLine,
     timeoutMs: 300_000,
   });
@@ -189,7 +189,7 @@ class ProxyProcess {
 
   /** Resolves when it is healthy. Rejects with what it said. */
   static async start(
-    program: string,
+    binary: string,
     dir: string,
     server: ServerProcess,
     flags: readonly string[],
@@ -201,7 +201,7 @@ class ProxyProcess {
     const log = openSync(logFile, "a");
     const own = [`--endpoints=127.0.0.1:${server.clientPort}`, `--listen-addr=${address}`];
     const words = ["grpc-proxy", "start", ...own, `--advertise-client-url=${address}`, ...flags];
-    const child = spawn(program, words, { stdio: ["ignore", log, log], env: cleanEnvironment() });
+    const child = spawn(binary, words, { stdio: ["ignore", log, log], env: cleanEnvironment() });
     closeSync(log);
     killOnExit(child);
     const proxy = new ProxyProcess(child, port);

@@ -50,7 +50,7 @@ const clients = [
   "proxy",
   ...suites,
 ];
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "clients",
   {
     only: { type: "string", default: clients.join() },
@@ -94,37 +94,37 @@ if (only.includes("etcdctl-tls")) {
   );
 }
 if (only.includes("snapshots")) {
-  await snapshotChecks({ program, folder: join(dir, "snapshots"), report: newReport("snapshots") });
+  await snapshotChecks({ binary, folder: join(dir, "snapshots"), report: newReport("snapshots") });
 }
 if (only.includes("utl")) {
-  if (basename(program) === "etcd")
+  if (basename(binary) === "etcd")
     newReport("utl").skipped("all", "it is about the program that has utl in it");
-  else await utlChecks({ program, folder: join(dir, "utl"), report: newReport("utl") });
+  else await utlChecks({ binary, folder: join(dir, "utl"), report: newReport("utl") });
 }
 if (only.includes("moves")) {
   const report = newReport("moves");
   // Built here, because a check has less time than that takes.
   for (const name of ["etcd", "etcdctl", "etcd-3.4", "etcd-3.5", "etcd-3.6"] as const) await tool(name);
-  await moveChecks({ program, folder: join(dir, "moves"), report });
-  await promotedChecks({ program, folder: join(dir, "promoted"), report });
-  await dirChecks({ program, folder: join(dir, "folders"), report });
-  await neighbourChecks({ program, folder: join(dir, "neighbours"), report });
-  await journeyChecks({ program, folder: join(dir, "journey"), report });
+  await moveChecks({ binary, folder: join(dir, "moves"), report });
+  await promotedChecks({ binary, folder: join(dir, "promoted"), report });
+  await dirChecks({ binary, folder: join(dir, "folders"), report });
+  await neighbourChecks({ binary, folder: join(dir, "neighbours"), report });
+  await journeyChecks({ binary, folder: join(dir, "journey"), report });
 }
 if (only.includes("logins")) {
-  await loginChecks({ program, folder: join(dir, "logins"), report: newReport("logins") });
+  await loginChecks({ binary, folder: join(dir, "logins"), report: newReport("logins") });
 }
 if (only.includes("docs")) {
-  await documentChecks({ program, folder: join(dir, "docs"), report: newReport("docs") });
+  await documentChecks({ binary, folder: join(dir, "docs"), report: newReport("docs") });
 }
 if (only.includes("go")) await runProgram("go", goClient);
 if (only.includes("python")) await runProgram("python", pythonClient);
 if (only.includes("java")) await runProgram("java", javaClient);
 if (only.includes("patroni")) {
-  await patroniChecks({ program, folder: join(dir, "patroni"), report: newReport("patroni") });
+  await patroniChecks({ binary, folder: join(dir, "patroni"), report: newReport("patroni") });
 }
 if (only.includes("proxy")) {
-  await proxyChecks({ program, folder: join(dir, "proxy"), newReport, run: options.run });
+  await proxyChecks({ binary, folder: join(dir, "proxy"), newReport, run: options.run });
 }
 
 for (const name of suites) if (only.includes(name)) await runSuite(name);
@@ -151,7 +151,7 @@ async function withServer(
   from: { readonly clientPort?: number; readonly flags?: readonly string[] } = {},
 ): Promise<void> {
   const flags = ["--watch-progress-notify-interval=500ms", ...(from.flags ?? [])];
-  const server = await ServerProcess.ready({ ...from, program, dir: join(dir, name), flags });
+  const server = await ServerProcess.ready({ ...from, binary, dir: join(dir, name), flags });
   await body(server);
   const stopped = server.stop(5_000);
   await newReport(name).check("the server ends in time when asked", () => stopped, 10_000);
@@ -169,7 +169,7 @@ async function runProgram(name: string, prepare: () => Promise<ClientProgram>): 
       else report.countLine(line);
     };
     const args = [...client.args, `127.0.0.1:${server.clientPort}`, ...(options.run ? [options.run] : [])];
-    const result = await exec(client.program, args, { onLine, timeoutMs: 300_000 });
+    const result = await exec(client.binary, args, { onLine, timeoutMs: 300_000 });
     if (!done || result.status !== 0 || result.timedOut) {
       const output = `${result.stdout.slice(-3000)}\n${result.stderr.slice(-6000)}`;
       report.fail("ends as it should", `status ${result.status}${done ? "" : ", not done"}\n${output}`);
@@ -180,7 +180,7 @@ async function runProgram(name: string, prepare: () => Promise<ClientProgram>): 
 /** Runs a suite that has a command of its own, and counts the lines of its checks. */
 async function runSuite(name: (typeof suites)[number]): Promise<void> {
   const report = newReport(name);
-  const args = [join(repository, "test", "suites", name, "run.ts"), "--server", program];
+  const args = [join(repository, "test", "suites", name, "run.ts"), "--server", binary];
   if (options.dir !== undefined) args.push("--dir", options.dir);
   if (options.keep) args.push("--keep");
   if (name === "browser" && options.run !== undefined) args.push("--only", options.run);

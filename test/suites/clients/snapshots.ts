@@ -15,7 +15,7 @@ import { fill, hashKv, put, stateOf } from "./store-state.ts";
 
 export interface SnapshotSuite {
   /** The server program under test. */
-  readonly program: string;
+  readonly binary: string;
   readonly folder: string;
   readonly report: Report;
 }
@@ -30,12 +30,12 @@ interface Programs {
 
 export async function snapshotChecks(suite: SnapshotSuite): Promise<void> {
   const etcdutl = await tool("etcdutl");
-  const isEtcd = basename(suite.program) === "etcd";
+  const isEtcd = basename(suite.binary) === "etcd";
   const programs: Programs = {
     etcd: await tool("etcd"),
     etcdctl: await tool("etcdctl"),
     etcdutl: [etcdutl],
-    ours: isEtcd ? [etcdutl] : [suite.program, "utl"],
+    ours: isEtcd ? [etcdutl] : [suite.binary, "utl"],
   };
   await new Crossing(suite, programs).run();
 }
@@ -51,9 +51,9 @@ class Crossing {
   }
 
   async run(): Promise<void> {
-    const { program, folder: dir, report } = this.#suite;
+    const { binary, folder: dir, report } = this.#suite;
     const { etcd, etcdutl, ours } = this.#programs;
-    const server = await ServerProcess.ready({ program, dir: join(dir, "source") });
+    const server = await ServerProcess.ready({ binary, dir: join(dir, "source") });
     await fill(server, 1);
     const first = this.#newFile();
     await report.check("etcdctl snapshot save", () => this.#save(server, first));
@@ -77,7 +77,7 @@ class Crossing {
       const expected = await this.#onRestored(etcdutl, etcd, second, [], (restored) =>
         this.#stateOf(restored),
       );
-      await this.#onRestored(ours, program, second, [], async (restored) => {
+      await this.#onRestored(ours, binary, second, [], async (restored) => {
         assert.deepEqual(await this.#stateOf(restored), expected);
         await fill(restored, 3);
       });
@@ -163,7 +163,7 @@ class Crossing {
   /** Restores a snapshot, serves it, and lets `use` look. */
   async #onRestored<T>(
     utl: readonly string[],
-    program: string,
+    binary: string,
     path: string,
     flags: readonly string[],
     use: (server: ServerProcess) => Promise<T>,
@@ -177,7 +177,7 @@ class Crossing {
       `--initial-advertise-peer-urls=${peer}`,
     ];
     await output(utl, ["snapshot", "restore", path, `--data-dir=${join(dir, "data")}`, ...cluster, ...flags]);
-    const server = await ServerProcess.ready({ program, dir, peerPort });
+    const server = await ServerProcess.ready({ binary, dir, peerPort });
     try {
       return await use(server);
     } finally {
@@ -186,7 +186,7 @@ class Crossing {
   }
 
   async #sameBump(path: string): Promise<void> {
-    const { program } = this.#suite;
+    const { binary } = this.#suite;
     const { etcd, etcdutl, ours } = this.#programs;
     const flags = ["--bump-revision=1000000", "--mark-compacted"];
     const look = async (server: ServerProcess) => {
@@ -208,7 +208,7 @@ class Crossing {
       };
     };
     const theirs = await this.#onRestored(etcdutl, etcd, path, flags, look);
-    const mine = await this.#onRestored(ours, program, path, flags, look);
+    const mine = await this.#onRestored(ours, binary, path, flags, look);
     assert.deepEqual(mine, theirs);
   }
 
@@ -218,14 +218,14 @@ class Crossing {
     const damaged = this.#newFile();
     writeFileSync(damaged, bytes);
     const dir = join(this.#suite.folder, "never");
-    const [program, ...words] = this.#programs.ours as [string, ...string[]];
-    const result = await exec(program, [...words, "snapshot", "restore", damaged, `--data-dir=${dir}`]);
+    const [binary, ...words] = this.#programs.ours as [string, ...string[]];
+    const result = await exec(binary, [...words, "snapshot", "restore", damaged, `--data-dir=${dir}`]);
     assert.equal(result.status, 1);
     assert.match(result.stderr, /Error: expected sha256 \[\d/);
   }
 }
 
-async function output(program: readonly string[], args: readonly string[]): Promise<string> {
-  const [file, ...words] = program as [string, ...string[]];
+async function output(binary: readonly string[], args: readonly string[]): Promise<string> {
+  const [file, ...words] = binary as [string, ...string[]];
   return (await mustExec(file, [...words, ...args], { timeoutMs: 120_000 })).stdout;
 }

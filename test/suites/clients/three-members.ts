@@ -11,11 +11,11 @@ const lookEveryMs = 100;
 
 export class ThreeMembers {
   readonly #servers: ServerProcess[];
-  readonly #start: (at: number, program: string) => Promise<ServerProcess>;
+  readonly #start: (at: number, binary: string) => Promise<ServerProcess>;
 
   private constructor(
     servers: ServerProcess[],
-    start: (at: number, program: string) => Promise<ServerProcess>,
+    start: (at: number, binary: string) => Promise<ServerProcess>,
   ) {
     this.#servers = servers;
     this.#start = start;
@@ -27,9 +27,9 @@ export class ThreeMembers {
 
   /** `flagsFor` gives what else a program is started with. Resolves when all are healthy. */
   static async start(
-    program: string,
+    binary: string,
     dir: string,
-    flagsFor: (program: string) => readonly string[],
+    flagsFor: (binary: string) => readonly string[],
   ): Promise<ThreeMembers> {
     const places = await Promise.all(
       ["a", "b", "c"].map(async (name) => {
@@ -46,9 +46,9 @@ export class ThreeMembers {
     const start = (at: number, by: string) => {
       const { name, place } = places[at]!;
       const flags = [`--name=${name}`, `--initial-cluster=${initial}`, ...flagsFor(by)];
-      return ServerProcess.start({ program: by, ...place, flags });
+      return ServerProcess.start({ binary: by, ...place, flags });
     };
-    const servers = await Promise.all(places.map((_, at) => start(at, program)));
+    const servers = await Promise.all(places.map((_, at) => start(at, binary)));
     await Promise.all(servers.map((server) => server.ready(undefined, lookEveryMs)));
     return new ThreeMembers(servers, start);
   }
@@ -84,12 +84,12 @@ export class ThreeMembers {
   /** Stops a member, and starts it by another program, or the same, after `between`. Resolves when it is healthy. */
   async restart(
     at: number,
-    program: string,
+    binary: string,
     between: (data: string) => Promise<unknown> = async () => {},
   ): Promise<ServerProcess> {
     await this.servers[at]!.stop();
     await between(this.servers[at]!.dataDir);
-    const server = await this.#start(at, program);
+    const server = await this.#start(at, binary);
     this.#servers[at] = server;
     await server.ready(undefined, lookEveryMs);
     return server;

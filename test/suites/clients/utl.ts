@@ -13,22 +13,22 @@ import { Ctl } from "./etcdctl/ctl.ts";
 import { fill, hashKv } from "./store-state.ts";
 
 export interface UtlSuite {
-  readonly program: string;
+  readonly binary: string;
   readonly folder: string;
   readonly report: Report;
 }
 
-export async function utlChecks({ program, folder: dir, report }: UtlSuite): Promise<void> {
+export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Promise<void> {
   mkdirSync(dir, { recursive: true });
   const etcdutl = await tool("etcdutl");
   const etcdctl = await tool("etcdctl");
-  const ours = (...args: string[]) => exec(program, ["utl", ...args], { timeoutMs: 60_000 });
+  const ours = (...args: string[]) => exec(binary, ["utl", ...args], { timeoutMs: 60_000 });
   const theirs = (...args: string[]) => exec(etcdutl, args, { timeoutMs: 60_000 });
   const same = async (...args: string[]): Promise<void> => {
     const [mine, real] = [await ours(...args), await theirs(...args)];
     assert.deepEqual(shown(mine), shown(real), args.join(" "));
   };
-  const saved = await snapshots({ etcd: await tool("etcd"), program }, etcdctl, dir);
+  const saved = await snapshots({ etcd: await tool("etcd"), program: binary }, etcdctl, dir);
 
   await report.check(
     "hashkv says of snapshots what etcdutl says",
@@ -76,7 +76,7 @@ export async function utlChecks({ program, folder: dir, report }: UtlSuite): Pro
       await same(...words.split(" "));
     }
   });
-  await dirChecks({ program, folder: join(dir, "server"), report }, ours, etcdctl);
+  await dirChecks({ binary, folder: join(dir, "server"), report }, ours, etcdctl);
 }
 
 /** Errors end in usages, which both have. */
@@ -95,8 +95,8 @@ async function snapshots(
   dir: string,
 ): Promise<Saved[]> {
   const saved: Saved[] = [];
-  for (const [name, program] of Object.entries(programs)) {
-    const server = await ServerProcess.ready({ program, dir: join(dir, name) });
+  for (const [name, binary] of Object.entries(programs)) {
+    const server = await ServerProcess.ready({ binary, dir: join(dir, name) });
     const ctl = new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
     const save = async (): Promise<void> => {
       const path = join(dir, `${name}-${saved.length}.db`);
@@ -122,11 +122,11 @@ async function snapshots(
 }
 
 async function dirChecks(
-  { program, folder: dir, report }: UtlSuite,
+  { binary, folder: dir, report }: UtlSuite,
   ours: (...args: string[]) => Promise<ExecResult>,
   etcdctl: string,
 ): Promise<void> {
-  const server = await ServerProcess.ready({ program, dir });
+  const server = await ServerProcess.ready({ binary, dir });
   const ctl = new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
   for (const seed of [21, 22, 23]) await fill(server, seed);
   const { hash } = await hashKv(ctl);
@@ -152,7 +152,7 @@ async function dirChecks(
     assert.match(stdout, /no problems found\n$/);
   });
   await report.check("hashkv of a folder is what the server said, and defrag keeps it", async () => {
-    const again = await ServerProcess.ready({ program, dir });
+    const again = await ServerProcess.ready({ binary, dir });
     const before = await hashKv(new Ctl(etcdctl, `127.0.0.1:${again.clientPort}`));
     assert.notEqual(before.hash, hash, "two revisions were written since");
     await again.stop();
@@ -163,7 +163,7 @@ async function dirChecks(
     assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
     const { status: checked, stdout } = await ours("check", ...dataDir);
     assert.equal(checked, 0, stdout);
-    const last = await ServerProcess.ready({ program, dir });
+    const last = await ServerProcess.ready({ binary, dir });
     assert.deepEqual(await hashKv(new Ctl(etcdctl, `127.0.0.1:${last.clientPort}`)), before);
     await last.stop();
   });

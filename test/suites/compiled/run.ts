@@ -15,7 +15,7 @@ import { ServerProcess } from "../../support/server-process.ts";
 import { Stopwatch } from "../../support/stopwatch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 
-const { program: binary, dir } = setUpSuite("compiled");
+const { binary, dir } = setUpSuite("compiled");
 const report = new Report({ prefix: "compiled" });
 const [key, value] = [new TextEncoder().encode("compiled/a"), new TextEncoder().encode("from gRPC")];
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64");
@@ -31,7 +31,7 @@ await report.check("an unknown flag is rejected", async () => {
   assert.match(stderr + stdout, /no-such-flag/);
 });
 
-let server = await ServerProcess.start({ program: binary, dir });
+let server = await ServerProcess.start({ binary, dir });
 await report.check("starts and is healthy", () => server.ready());
 await report.check("logs that it is ready", () => server.logged(/ready to serve client requests/));
 await report.check("/version", async () => {
@@ -63,7 +63,7 @@ await report.check("put and get through JSON", async () => {
   assert.equal(found.kvs[0]?.value, base64(value));
 });
 await report.check("a second server on the same data directory fails to start", async () => {
-  const second = await ServerProcess.start({ program: binary, dir });
+  const second = await ServerProcess.start({ binary, dir });
   const exit = await second.exited;
   assert.notEqual(exit.status, 0);
   assert.equal(exit.signal, null);
@@ -75,7 +75,7 @@ await report.check("exits within two seconds of SIGTERM", async () => {
   assert.ok(ms < 2_000, `${Math.round(ms)} ms`);
 });
 await report.check("data survives a restart", async () => {
-  server = await ServerProcess.ready({ program: binary, dir });
+  server = await ServerProcess.ready({ binary, dir });
   const found = await postJson<{ kvs: { value: string }[] }>(server.clientPort, "/v3/kv/range", {
     key: base64(key),
   });

@@ -26,7 +26,7 @@ const verdictByLabel: Readonly<Record<string, Verdict>> = { PASS: "pass", SKIP: 
 
 interface Options {
   readonly suite: EtcdSuite;
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
   readonly report: Report;
   readonly expectedFile: string;
@@ -41,9 +41,9 @@ interface Options {
 
 export async function runEtcdSuite(options: Options): Promise<void> {
   const { suite } = options;
-  const { program, fixtures } = await etcdTests(suite);
+  const { binary, fixtures } = await etcdTests(suite);
   const layout = await prepare(options, fixtures);
-  const list = await mustExec(program, ["-test.list", "^Test"], layout);
+  const list = await mustExec(binary, ["-test.list", "^Test"], layout);
   const names = list.stdout.split("\n").filter((name) => /^Test\w+$/.test(name) && options.run.test(name));
   const expected = readExpected(options.expectedFile);
   const verdicts = new Map<string, Verdict>();
@@ -56,7 +56,7 @@ export async function runEtcdSuite(options: Options): Promise<void> {
     const args = ["-test.v", `-test.timeout=${testTimeout[suite]}`, `-test.run=^${name}$`];
     // A member started without a data directory leaves default.etcd behind, and the next one would reuse it.
     rmSync(join(layout.cwd, "default.etcd"), { recursive: true, force: true });
-    const run = await exec(program, [...args, "-bin-dir", layout.bin, "-cert-dir", layout.fixtures], {
+    const run = await exec(binary, [...args, "-bin-dir", layout.bin, "-cert-dir", layout.fixtures], {
       ...layout,
       timeoutMs: 1_260_000,
     });
@@ -101,7 +101,7 @@ async function prepare(options: Options, fixtures: string): Promise<TestLayout> 
   await mustExec("chmod", ["-R", "u+w", copy]);
   // One test starts a server with the example configuration file, at its path in etcd's source tree.
   cpSync(join(repository, "etcd-config.example.yml"), join(root, "etcd.conf.yml.sample"));
-  symlinkSync(options.program, join(bin, "etcd"));
+  symlinkSync(options.binary, join(bin, "etcd"));
   symlinkSync(options.etcdctl ?? (await tool("etcdctl")), join(bin, "etcdctl"));
   symlinkSync(options.etcdutl ?? (await tool("etcdutl")), join(bin, "etcdutl"));
   return { bin, cwd, fixtures: copy, env: { ...cleanEnvironment(), TMPDIR: temporary } };

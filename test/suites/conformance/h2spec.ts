@@ -16,7 +16,7 @@ export interface H2specCase {
 }
 
 interface Options {
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
   readonly report: Report;
   /** Cases that may fail: lines of `section: title`. */
@@ -26,7 +26,7 @@ interface Options {
 
 export async function runH2spec(options: Options): Promise<void> {
   const server = await ServerProcess.ready({
-    program: options.program,
+    binary: options.binary,
     dir: join(options.dir, "h2spec"),
   });
   const file = join(options.dir, "h2spec.xml");

@@ -7,7 +7,7 @@ import { setUpSuite } from "../../support/suite.ts";
 import { runEtcdSuite } from "./etcd-suite.ts";
 import { runH2spec } from "./h2spec.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "conformance",
   {
     h2spec: { type: "boolean", default: false },
@@ -33,7 +33,7 @@ const { options, program, dir } = setUpSuite(
 );
 
 const clientProgram = (named: string | undefined) =>
-  named === undefined ? (options["own-ctl"] ? program : undefined) : resolve(named);
+  named === undefined ? (options["own-ctl"] ? binary : undefined) : resolve(named);
 const report = new Report();
 const suites = [
   ...(options["etcd-suite"] ? [{ suite: "common", expected: "expected.txt" } as const] : []),
@@ -42,12 +42,12 @@ const suites = [
 if (options.h2spec || suites.length === 0) {
   const lines = options.allow === undefined ? [] : readFileSync(options.allow, "utf8").split("\n");
   const allowed = new Set(lines.filter((line) => line !== "" && !line.startsWith("#")));
-  await runH2spec({ program, dir, report, allowed, strict: options.strict });
+  await runH2spec({ binary, dir, report, allowed, strict: options.strict });
 }
 for (const { suite, expected } of suites) {
   await runEtcdSuite({
     suite,
-    program,
+    binary,
     dir,
     report,
     expectedFile: join(repository, "test", "suites", "conformance", expected),

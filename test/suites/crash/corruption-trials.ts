@@ -174,7 +174,7 @@ const cells = ({ right, older, rejected, wrong }: Counts): number[] => [right, o
 
 /** Starts the server on a corrupted copy and reads all of its data. */
 async function runOnCopy(options: Options, prepared: Prepared, copy: string): Promise<Outcome> {
-  const server = await ServerProcess.start({ program: options.program, dir: copy, flags: options.flags });
+  const server = await ServerProcess.start({ binary: options.binary, dir: copy, flags: options.flags });
   const halted = server
     .logged(/member halted by corruption/, 20_000)
     .then(() => Promise.reject(new Error("halted")));

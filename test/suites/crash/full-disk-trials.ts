@@ -16,7 +16,7 @@ const big = "x".repeat(700_000);
 const timeoutMs = 240_000;
 
 interface TrialOptions {
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
 }
 
@@ -44,7 +44,7 @@ export async function fullDiskTrials(report: Report, options: TrialOptions): Pro
 }
 
 async function onDisks(
-  { program, dir }: TrialOptions,
+  { binary, dir }: TrialOptions,
   names: readonly string[],
   run: (mounted: readonly MemberOnDisk[]) => Promise<void>,
 ): Promise<void> {
@@ -52,7 +52,7 @@ async function onDisks(
   try {
     for (const name of names) {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name, dir: join(dir, "full"), program, ...ports });
+      const member = new MemberProcess({ name, dir: join(dir, "full"), binary, ...ports });
       membersOnDisks.push({ member, disk: await SmallDisk.mount(member.dataDir, 128 * MiB) });
     }
     await run(membersOnDisks);

@@ -8,7 +8,7 @@ import { type Findings, verify } from "./verify.ts";
 import { Journal, runLoad, writeBarrier } from "./workload.ts";
 
 export interface KillOptions {
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
   readonly random: Random;
   readonly kills: number;
@@ -57,16 +57,16 @@ export class Trial {
 
   /** Starts the server. If `mayBeKilled` is set, some attempts are killed before the server is ready. */
   async start(mayBeKilled: boolean): Promise<ServerProcess> {
-    const { program, dir, random, flags } = this.#options;
+    const { binary, dir, random, flags } = this.#options;
     const ports = this.server && { clientPort: this.server.clientPort, peerPort: this.server.peerPort };
     while (mayBeKilled && random.chance(1 / 7)) {
-      const early = await ServerProcess.start({ program, dir, flags, ...ports });
+      const early = await ServerProcess.start({ binary, dir, flags, ...ports });
       await sleep(random.below(Math.max(20, Math.min(1_000, 1.2 * (this.totals.startMs.at(-1) ?? 100)))));
       await early.kill();
       this.totals.kills++;
       this.totals.killsWhileStarting++;
     }
-    this.server = await ServerProcess.start({ program, dir, flags, ...ports });
+    this.server = await ServerProcess.start({ binary, dir, flags, ...ports });
     this.totals.startMs.push(await this.server.ready());
     return this.server;
   }

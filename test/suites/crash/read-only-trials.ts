@@ -16,16 +16,16 @@ const writers = 16;
 const writesMin = 2_000;
 
 interface TrialOptions {
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
 }
 
-export async function readOnlyTrials(report: Report, { program, dir }: TrialOptions): Promise<void> {
+export async function readOnlyTrials(report: Report, { binary, dir }: TrialOptions): Promise<void> {
   await report.check(
     "the server exits with the cause when its disk becomes read-only, and loses no acknowledged write",
     async () => {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name: "m", dir: join(dir, "read-only"), program, ...ports });
+      const member = new MemberProcess({ name: "m", dir: join(dir, "read-only"), binary, ...ports });
       const image = `${member.dataDir}.image`;
       writeFileSync(image, "");
       truncateSync(image, diskBytes);

@@ -11,7 +11,7 @@ import { readOnlyTrials } from "./read-only-trials.ts";
 import { stallTrials } from "./stall-trials.ts";
 import { sweepStore } from "./sweep.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "crash",
   {
     only: { type: "string", default: "kill,damage,sweep" },
@@ -39,7 +39,7 @@ const random = new Random(seed);
 const parts = options.only.split(",");
 const leaseRestart = options["lease-restart"] === "full" ? "full" : "bounded";
 const common = {
-  program,
+  binary,
   dir,
   workers: Number(options.workers),
   leaseRestart,

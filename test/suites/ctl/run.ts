@@ -13,7 +13,7 @@ import { tool } from "../../support/tools.ts";
 import { Normalizer } from "./normalize.ts";
 import { type Scenario, type Step, scenarios } from "./scenarios.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "ctl",
   { ctl: { type: "string" }, etcdctl: { type: "string" }, run: { type: "string", default: "." } },
   `  --ctl PATH      the etcdctl under test (default: the server binary, linked as etcdctl)
@@ -27,8 +27,8 @@ interface StepResult {
   readonly status: number;
 }
 
-const reference = { program: options.etcdctl ?? (await tool("etcdctl")), first: [] as string[] };
-const subject = { program: options.ctl ?? linkedAs("etcdctl"), first: [] as string[] };
+const reference = { binary: options.etcdctl ?? (await tool("etcdctl")), first: [] as string[] };
+const subject = { binary: options.ctl ?? linkedAs("etcdctl"), first: [] as string[] };
 const report = new Report({ filter: new RegExp(options.run) });
 const filter = new RegExp(options.run);
 const ports = { clientPort: await freePort(), peerPort: await freePort() };
@@ -50,7 +50,7 @@ report.finish();
 /** Symlinks the binary under `name`. It matches etcdctl's output only when invoked under that name. */
 function linkedAs(name: string): string {
   const link = join(dir, name);
-  symlinkSync(resolve(program), link);
+  symlinkSync(resolve(binary), link);
   return link;
 }
 
@@ -63,7 +63,7 @@ type Side = typeof reference;
 async function runScenario(scenario: Scenario, side: Side, label: string): Promise<StepResult[]> {
   const workDir = join(dir, `${scenario.name.replaceAll(/\W+/g, "-")}-${label}`);
   const process = await ServerProcess.ready({
-    program,
+    binary,
     dir: workDir,
     ...ports,
     // Password hashing is slow and is not under test here.
@@ -92,7 +92,7 @@ async function runStep(step: Step, side: Side, workDir: string, normalizer: Norm
     normalizer.expand(arg).replaceAll("$PORT", String(ports.clientPort)).replaceAll("$DIR", workDir),
   );
   const result = await exec(
-    side.program,
+    side.binary,
     [...side.first, ...argv.slice(0, 1), ...endpoint, ...argv.slice(1)],
     {
       env: { ...cleanEnvironment(), ...env },

@@ -78,11 +78,11 @@ export class Pair {
   }
 }
 
-async function startOne(program: string, dir: string, before?: ServerProcess): Promise<ServerProcess> {
+async function startOne(binary: string, dir: string, before?: ServerProcess): Promise<ServerProcess> {
   const [clientPort, peerPort] =
     before === undefined ? [await freePort(), await freePort()] : [before.clientPort, before.peerPort];
   return ServerProcess.ready({
-    program,
+    binary,
     dir,
     clientPort,
     peerPort,

@@ -19,7 +19,7 @@ import { type Outcome, Pair, type Two } from "./pair.ts";
 import { type Call, call, electionLease, numbered, RandomRequests } from "./requests.ts";
 import { RandomWatches } from "./watches.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "differential",
   {
     etcd: { type: "string" },
@@ -33,7 +33,7 @@ const { options, program, dir } = setUpSuite(
   --seed N        seed of the first pair; incremented for each further pair`,
 );
 
-const programs = { etcd: options.etcd ?? (await tool("etcd")), etclite: program };
+const programs = { etcd: options.etcd ?? (await tool("etcd")), etclite: binary };
 const finalChecks = [
   call("KV/Range", rpc.RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }),
   call("Lease/LeaseLeases", rpc.LeaseLeasesRequestSchema, {}),

@@ -16,7 +16,7 @@ import { Revisions, ViolationError } from "./revisions.ts";
 import { Watcher } from "./watcher.ts";
 
 export interface FaultRunOptions {
-  readonly program: string;
+  readonly binary: string;
   readonly dir: string;
   readonly seed: number;
   readonly nemesis: (stage: NemesisContext) => Nemesis;
@@ -76,11 +76,11 @@ export class FaultRun {
   }
 
   async run(): Promise<FaultRunReport> {
-    const { program, dir, snapshotCount = defaultSnapshotCount } = this.#options;
+    const { binary, dir, snapshotCount = defaultSnapshotCount } = this.#options;
     const { settings, hasNetwork = true } = this.#options;
     const network = new PeerNetwork();
     const cluster = await ProcessCluster.start({
-      program,
+      binary,
       dir: join(dir, "members"),
       size: 3,
       ...(hasNetwork && { network }),

@@ -15,8 +15,8 @@ import { ViolationError } from "./revisions.ts";
 
 const keys = 300;
 
-export async function lostMajority(program: string, dir: string): Promise<void> {
-  const cluster = await ProcessCluster.start({ program, dir, size: 3 });
+export async function lostMajority(binary: string, dir: string): Promise<void> {
+  const cluster = await ProcessCluster.start({ binary, dir, size: 3 });
   try {
     for (let i = 0; i < keys; i++) await put(cluster.urls[i % 3]!, `k${i}`, `${i}`);
     const survivor = cluster.members[2]!;

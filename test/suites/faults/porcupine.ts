@@ -31,8 +31,8 @@ export async function checkWithPorcupine(file: string): Promise<void> {
 }
 
 async function verdictsOn(histories: readonly string[]): Promise<string[]> {
-  const program = await buildGoBinary("test/tools/porcupine");
-  const { stdout } = await mustExec(program, [], { input: histories.join("\n"), timeoutMs: 3_600_000 });
+  const binary = await buildGoBinary("test/tools/porcupine");
+  const { stdout } = await mustExec(binary, [], { input: histories.join("\n"), timeoutMs: 3_600_000 });
   return stdout.trimEnd().split("\n");
 }
 

@@ -15,7 +15,7 @@ import { checkWithPorcupine } from "./porcupine.ts";
 import { printReport } from "./print-report.ts";
 import type { OnHistory } from "./register-keys.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "faults",
   {
     minutes: { type: "string", default: "10" },
@@ -40,7 +40,7 @@ console.log(`seed ${seed}`);
 
 if (parts.includes("lost-majority")) {
   const name = "the survivor of a lost majority recovers as a single member and grows back to three";
-  await report.check(name, () => lostMajority(program, join(dir, "lost-majority")), 180_000);
+  await report.check(name, () => lostMajority(binary, join(dir, "lost-majority")), 180_000);
 }
 if (parts.includes("faults")) {
   const minutes = Number(options.minutes);
@@ -49,7 +49,7 @@ if (parts.includes("faults")) {
   const onHistory: OnHistory = (calls) => appendFileSync(histories, `${JSON.stringify(calls)}\n`);
   await report.check(
     `${minutes} minutes of faults violate no guarantee`,
-    async () => printReport(await new FaultRun({ program, dir, seed, nemesis, onHistory, log }).run()),
+    async () => printReport(await new FaultRun({ binary, dir, seed, nemesis, onHistory, log }).run()),
     minutes * 60_000 + 600_000,
   );
   await report.check("porcupine agrees", () => checkWithPorcupine(histories), 3_600_000);

@@ -62,11 +62,11 @@ if (unknown.length > 0 || !(seconds >= 0) || !(quietSeconds >= 0) || !(jobs >= 1
 const seed = seedFrom(values.seed);
 const dir = join(repository, ".scratch", "fuzz");
 mkdirSync(dir, { recursive: true });
-const program = fileURLToPath(new URL("./one-target.ts", import.meta.url));
+const binary = fileURLToPath(new URL("./one-target.ts", import.meta.url));
 const report = new Report({ prefix: "fuzz" });
 
 if (values.replay !== undefined) {
-  const args = [program, "--target", targets[0]!, "--replay", values.replay];
+  const args = [binary, "--target", targets[0]!, "--replay", values.replay];
   const child = spawn(process.execPath, args, { stdio: "inherit" });
   killOnExit(child);
   process.exit(await new Promise<number>((resolve) => child.once("exit", (code) => resolve(code ?? 1))));
@@ -125,7 +125,7 @@ async function fuzz(target: string): Promise<void> {
     ...(before && { earlier: JSON.stringify(before) }),
   };
   const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
-  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(process.execPath, [binary, ...args], { stdio: ["ignore", "pipe", "pipe"] });
   killOnExit(child);
   const failures: string[] = [];
   let last: Progress | undefined;

@@ -11,11 +11,7 @@ import { tool } from "../../support/tools.ts";
 import { type Case, cases, laterCases } from "./cases.ts";
 import { randomCases } from "./random-cases.ts";
 
-const {
-  options,
-  program: binary,
-  dir,
-} = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "gateway",
   { etcd: { type: "string" }, seed: { type: "string" }, random: { type: "string", default: "2000" } },
   `  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)
@@ -68,11 +64,11 @@ export function normalized({ status, type, body }: GatewayResponse, server: Serv
 
 const seed = seedFrom(options.seed);
 const etclite = await ServerProcess.ready({
-  program: binary,
+  binary,
   dir: join(dir, "ours"),
 });
 const etcd = await ServerProcess.ready({
-  program: options.etcd ?? (await tool("etcd")),
+  binary: options.etcd ?? (await tool("etcd")),
   dir: join(dir, "theirs"),
 });
 let different = 0;

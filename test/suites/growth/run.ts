@@ -12,11 +12,7 @@ import { setUpSuite } from "../../support/suite.ts";
 import { bytesOf } from "../faults/requests.ts";
 import { Owner } from "./owner.ts";
 
-const {
-  options,
-  program: binary,
-  dir,
-} = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "growth",
   { keys: { type: "string", default: "1000000" }, seed: { type: "string" } },
   `  --keys N        number of keys to create (1,000,000)
@@ -34,7 +30,7 @@ const random = new Random(seed);
 const report = new Report();
 console.log(`seed ${seed}`);
 
-let server = await ServerProcess.ready({ program: binary, dir });
+let server = await ServerProcess.ready({ binary, dir });
 const clients = Array.from({ length: connections }, () => new Client({ endpoints: [server.url] }));
 const all = Array.from(
   { length: owners },
@@ -85,6 +81,6 @@ async function grow(): Promise<void> {
 async function afterKill(): Promise<void> {
   await server.kill();
   const { clientPort, peerPort } = server;
-  server = await ServerProcess.ready({ program: binary, dir, clientPort, peerPort });
+  server = await ServerProcess.ready({ binary, dir, clientPort, peerPort });
   for (const owner of all) await owner.checkAll();
 }

@@ -33,11 +33,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   "etcd-follower": { leases: 200, streams: 20, etcdMember: "n2", restarts: false },
 };
 
-const {
-  options,
-  program: binary,
-  dir,
-} = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "leases",
   {
     only: { type: "string", default: Object.keys(scenarios).join() },
@@ -75,7 +71,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
   if (etcdMember) otherPrograms.set(etcdMember, options.etcd ?? (await tool("etcd")));
   const network = new PeerNetwork(25);
   const cluster = await ProcessCluster.start({
-    program: binary,
+    binary,
     dir: join(dir, name),
     size: 3,
     network,
@@ -88,7 +84,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
     if (leader !== first) await moveLeader(leader.url, (await status(first.url)).memberId);
     const endpoint = proxy ? await startProxy(proxy, follower, children) : follower.url;
     const args = ["leases", endpoint, leases, ttlSeconds, streams].map(String);
-    const child = spawn(client.program, args, { stdio: ["pipe", "pipe", "inherit"] });
+    const child = spawn(client.binary, args, { stdio: ["pipe", "pipe", "inherit"] });
     children.push(child);
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     assert.equal((await lines.next()).value, "READY");

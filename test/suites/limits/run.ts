@@ -16,11 +16,7 @@ import { Fixture, methods } from "./fixture.ts";
 import type { Sample } from "./probe.ts";
 import { type Protocol, protocols } from "./protocols.ts";
 
-const {
-  options,
-  program: binary,
-  dir,
-} = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "limits",
   {
     only: { type: "string" },
@@ -44,7 +40,7 @@ await report.check("every method has a case", () => {
 });
 
 const flags = ["--bcrypt-cost=4", "--auth-token-ttl=86400", `--audit-log=${join(dir, "audit.log")}`];
-const server = await ServerProcess.ready({ program: binary, dir, flags });
+const server = await ServerProcess.ready({ binary, dir, flags });
 const fixture = new Fixture(server.url);
 await fixture.populate();
 console.log(`populated after ${Math.round(performance.now() - server.startedAt)} ms`);

@@ -102,7 +102,7 @@ export class MembershipChurn implements Nemesis {
     await eventually(
       `${member.name} has left`,
       () =>
-        mustExec(member.program, leave).then(
+        mustExec(member.binary, leave).then(
           () => true,
           () => false,
         ),

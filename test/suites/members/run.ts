@@ -13,11 +13,7 @@ import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
 import { MembershipChurn, type Step, steps } from "./membership-churn.ts";
 
-const {
-  options,
-  program: binary,
-  dir,
-} = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "members",
   {
     only: { type: "string", default: steps.join() },
@@ -46,7 +42,7 @@ await report.check(
     const nemesis = (context: NemesisContext) => new MembershipChurn(context, chosen, rounds);
     const settings = { "initial-cluster-state": "auto" };
     const run = {
-      program: binary,
+      binary,
       folder: join(dir, "cluster"),
       seed,
       nemesis,

@@ -15,7 +15,7 @@ import { tool } from "../../support/tools.ts";
 import { type Call, calls, services } from "./calls.ts";
 import { isCompared, nameOf } from "./compared.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "metrics",
   { etcd: { type: "string" } },
   "  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)",
@@ -78,7 +78,7 @@ class Server {
 
 async function start(name: string, binary: string): Promise<Server> {
   const flags = ["--metrics=extensive", "--bcrypt-cost=4", "--strict-reconfig-check=false"];
-  const process = await ServerProcess.ready({ program: binary, dir: join(dir, name), flags });
+  const process = await ServerProcess.ready({ binary, dir: join(dir, name), flags });
   while ((await httpGet(process.clientPort, "/version")).body.match(/not_decided|unknown/)) await delay(50);
   return new Server(process);
 }
@@ -90,7 +90,7 @@ async function differences(call: Call): Promise<string[]> {
     .map((series) => `${series}: etcd ${expected.get(series) ?? 0}, etclite ${actual.get(series) ?? 0}`);
 }
 
-const etclite = await start("etclite", program);
+const etclite = await start("etclite", binary);
 const etcd = await start("etcd", options.etcd ?? (await tool("etcd")));
 const report = new Report({ prefix: "metrics" });
 

@@ -63,7 +63,7 @@ class EtcdMember {
       ...snapshotFlags,
     ];
     this.process = await ServerProcess.start({
-      program: await tool("etcd"),
+      binary: await tool("etcd"),
       dir,
       clientPort,
       peerPort,

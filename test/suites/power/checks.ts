@@ -20,8 +20,8 @@ export async function checkData(trial: Trial, journal: Journal): Promise<void> {
  * Runs `utl check` on a data directory.
  * @throws WrongDataError if the check fails with an error that does not match `allowed`.
  */
-export async function checkDir(program: string, dataDir: string, allowed?: RegExp): Promise<void> {
-  const { status, stdout, stderr } = await exec(program, ["utl", "check", "--data-dir", dataDir]);
+export async function checkDir(binary: string, dataDir: string, allowed?: RegExp): Promise<void> {
+  const { status, stdout, stderr } = await exec(binary, ["utl", "check", "--data-dir", dataDir]);
   if (status !== 0 && !allowed?.test(stderr))
     throw new WrongDataError(`utl check of ${dataDir}: ${stdout}${stderr}`);
 }

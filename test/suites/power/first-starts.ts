@@ -29,7 +29,7 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
     const trialDir = join(dir, `${++totals.dataDirs}`);
     mkdirSync(trialDir, { recursive: true });
     const disk = new PowerDisk({ ...options, dir: trialDir, from, lossStats });
-    const first = new FirstStart(disk, await serverOptions(options.program, trialDir, random.chance(0.5)));
+    const first = new FirstStart(disk, await serverOptions(options.binary, trialDir, random.chance(0.5)));
     try {
       while (changes > 0 && disk.losses < 3 && random.chance(0.8)) {
         // Favour the first few operations, which create the directories.
@@ -55,13 +55,9 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
 }
 
 /** With `withCertificates`, the first start also generates peer TLS certificates. */
-async function serverOptions(
-  program: string,
-  dir: string,
-  withCertificates: boolean,
-): Promise<ServerOptions> {
+async function serverOptions(binary: string, dir: string, withCertificates: boolean): Promise<ServerOptions> {
   const [clientPort, peerPort] = [await freePort(), await freePort()];
-  if (!withCertificates) return { program, dir, clientPort, peerPort };
+  if (!withCertificates) return { binary, dir, clientPort, peerPort };
   const peerUrl = `https://127.0.0.1:${peerPort}`;
   const flags = [
     "--peer-auto-tls",
@@ -69,7 +65,7 @@ async function serverOptions(
     `--initial-advertise-peer-urls=${peerUrl}`,
     `--initial-cluster=suite=${peerUrl}`,
   ];
-  return { program, dir, clientPort, peerPort, flags };
+  return { binary, dir, clientPort, peerPort, flags };
 }
 
 class FirstStart {
@@ -118,7 +114,7 @@ class FirstStart {
       await api.change([{ key: "new", value, lease: 0n }]);
     });
     const changeCount = await this.#disk.cutPower(server, { changes: 0, ms: 0 });
-    await checkDir(this.#options.program, this.#disk.left);
+    await checkDir(this.#options.binary, this.#disk.left);
     await (await this.#start()).ready();
     const found = await this.#withApi((api) => api.get("new"));
     if (found?.value !== value)

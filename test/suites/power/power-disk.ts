@@ -69,13 +69,13 @@ export class PowerDisk {
   async on(): Promise<void> {
     if (this.#process !== undefined) return;
     const { dir, ignoreSyncs } = this.#options;
-    const program = await buildGoBinary("test/suites/power/disk");
+    const binary = await buildGoBinary("test/suites/power/disk");
     const args = [
       ...(this.#left === undefined ? [] : ["--from", this.#left]),
       ...(ignoreSyncs === undefined ? [] : ["--ignore-syncs", ignoreSyncs]),
     ];
     // The child exits when its stdin closes, so it also exits if this process is killed.
-    this.#process = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
+    this.#process = spawn(binary, args, { stdio: ["pipe", "pipe", "inherit"] });
     this.#replies = createInterface({ input: this.#process.stdout! })[Symbol.asyncIterator]();
     const mountPoint = await this.#readReply(/^on (.+)$/);
     const link = join(dir, "data");

@@ -43,7 +43,7 @@ const ignoredSyncCases = [
 ];
 const lossesUntilFound = 20;
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "power",
   {
     only: { type: "string", default: [...Object.keys(parts), "lies"].join() },
@@ -66,7 +66,7 @@ console.log(`seed ${seed}`);
 const report = new Report();
 const why = powerDiskUnsupportedReason();
 const optionsFor = (name: string, losses: number): TrialOptions => ({
-  program,
+  binary,
   dir: join(dir, name),
   random: random.fork(),
   workers: Number(options.workers),

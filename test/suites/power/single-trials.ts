@@ -17,7 +17,7 @@ export interface SingleOptions extends TrialOptions {
 
 /** Returns a one-line summary. Throws on the first violation. */
 export async function singleTrials(options: SingleOptions): Promise<string> {
-  const { program, dir, random, flags, loadMs, fillsLog = false } = options;
+  const { binary, dir, random, flags, loadMs, fillsLog = false } = options;
   mkdirSync(dir, { recursive: true });
   const lossStats = createLossStats();
   const disk = new PowerDisk({ ...options, lossStats });
@@ -33,14 +33,14 @@ export async function singleTrials(options: SingleOptions): Promise<string> {
         const point = { changes: random.below(100), ms: 300 };
         return random.chance(0.25) ? disk.killOnly(server, point) : disk.cutPower(server, point);
       });
-      if (!disk.isOn) await checkDir(program, disk.left);
+      if (!disk.isOn) await checkDir(binary, disk.left);
       while (random.chance(0.25)) {
         await disk.on();
         const { clientPort, peerPort } = trial.server!;
-        const early = await ServerProcess.start({ program, dir, flags, clientPort, peerPort });
+        const early = await ServerProcess.start({ binary, dir, flags, clientPort, peerPort });
         await disk.cutPower(early, { changes: random.below(60), ms: 2_000 });
         whileStarting++;
-        await checkDir(program, disk.left);
+        await checkDir(binary, disk.left);
       }
       await disk.on();
       await trial.start(false);

@@ -84,7 +84,7 @@ class Member {
   /** Cuts the power and, unless the member was lagging, checks the surviving data directory. */
   async cutPower(point: FailurePoint, { isBehind } = { isBehind: false }): Promise<void> {
     await this.disk.cutPower(this.server!, point);
-    if (!isBehind) await checkDir(this.#options.program, this.disk.left, /snapshot is being installed/);
+    if (!isBehind) await checkDir(this.#options.binary, this.disk.left, /snapshot is being installed/);
   }
 
   /** Returns the number of snapshots received from peers. */
@@ -111,6 +111,6 @@ async function createMembers(
     mkdirSync(dir, { recursive: true });
     const flags = [`--name=${name}`, `--initial-cluster=${cluster}`, ...logFlags];
     const disk = new PowerDisk({ ...options, dir });
-    return new Member({ program: options.program, dir, clientPort, peerPort, flags }, disk);
+    return new Member({ binary: options.binary, dir, clientPort, peerPort, flags }, disk);
   });
 }

@@ -24,10 +24,10 @@ export async function takeoverTrials(options: TrialOptions): Promise<string> {
 async function killedEtcd({ dir, random, workers }: TrialOptions) {
   const trialDir = join(dir, "etcd");
   mkdirSync(trialDir, { recursive: true });
-  const program = await tool("etcd");
+  const binary = await tool("etcd");
   const flags = ["--snapshot-count=500"];
   const trial = new Trial({
-    program,
+    binary,
     dir: trialDir,
     random,
     workers,

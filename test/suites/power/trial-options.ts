@@ -2,7 +2,7 @@ import type { Random } from "../../support/random.ts";
 
 /** Options common to all scenarios of the suite. */
 export interface TrialOptions {
-  readonly program: string;
+  readonly binary: string;
   /** Scratch directory; created by the scenario. */
   readonly dir: string;
   readonly random: Random;

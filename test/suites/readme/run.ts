@@ -116,7 +116,7 @@ async function copyRepository(target: string): Promise<void> {
 function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
   const dir = join(scratch, `server-${client}`);
   const [clientPort, peerPort] = [Number(client), Number(peer)];
-  return ServerProcess.ready({ program: join(binaryDir, "etclite"), dir, clientPort, peerPort });
+  return ServerProcess.ready({ binary: join(binaryDir, "etclite"), dir, clientPort, peerPort });
 }
 
 async function rejectsAnonymousClients({ client }: PortNames): Promise<void> {

@@ -144,7 +144,7 @@ export async function certificateChecks(world: World, report: Report): Promise<v
     const trustedCaFile = world.put(`group-${i}.crt`, together(...group.authorities));
     await report.check(`clients and members, when ${group.name} is trusted`, async () => {
       const flags = (ports: Ports) => mutualFlags(world, trustedCaFile, ports);
-      const theirs = await world.start(flags, { program: etcd });
+      const theirs = await world.start(flags, { binary: etcd });
       const ours = await world.start(flags);
       for (const kind of group.kinds) {
         for (const port of ["clientPort", "peerPort"] as const) {
@@ -173,7 +173,7 @@ async function serversOf(world: World, { kinds }: Group, trustedCaFile: string):
       `--listen-client-urls=https://${client}`,
       `--advertise-client-urls=https://${client}`,
     ],
-    { program: await tool("etcd") },
+    { binary: await tool("etcd") },
   );
   const flags = [`--endpoints=https://127.0.0.1:${server.clientPort}`, `--cacert=${trustedCaFile}`];
   const get = [...flags, "--command-timeout=2s", "--dial-timeout=2s", "get", "a"];
@@ -181,7 +181,7 @@ async function serversOf(world: World, { kinds }: Group, trustedCaFile: string):
     world.putPair("shown", kind.shown);
     const [theirs, ours] = await Promise.all([
       exec(await tool("etcdctl"), get, { env: cleanEnvironment() }),
-      exec(world.program, ["ctl", ...get], { env: cleanEnvironment() }),
+      exec(world.binary, ["ctl", ...get], { env: cleanEnvironment() }),
     ]);
     const isGood = kind.isGoodServer ?? kind.isGood;
     assert.equal(theirs.status === 0, isGood, `etcdctl: ${kind.name}: ${theirs.stderr}`);

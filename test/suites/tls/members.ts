@@ -9,7 +9,7 @@ import { host, linesOf, type World } from "./world.ts";
 
 interface Plan {
   readonly name: string;
-  readonly program: string | undefined;
+  readonly binary: string | undefined;
   readonly port: number;
 }
 
@@ -18,7 +18,7 @@ async function startCluster(world: World, kinds: string, security: readonly stri
   const etcd = kinds.includes("e") ? await tool("etcd") : undefined;
   const plans: Plan[] = [];
   for (const [i, kind] of [...kinds].entries()) {
-    plans.push({ name: `m${i}`, program: kind === "e" ? etcd : undefined, port: await freePort() });
+    plans.push({ name: `m${i}`, binary: kind === "e" ? etcd : undefined, port: await freePort() });
   }
   const initial = plans.map(({ name, port }) => `${name}=https://127.0.0.1:${port}`).join(",");
   const servers = await Promise.all(plans.map((plan) => startMember(world, plan, initial, security)));
@@ -36,7 +36,7 @@ function startMember(world: World, plan: Plan, initial: string, security: readon
       `--initial-advertise-peer-urls=${peer}`,
       `--initial-cluster=${initial}`,
     ],
-    plan.program === undefined ? {} : { program: plan.program },
+    plan.binary === undefined ? {} : { binary: plan.binary },
   );
 }
 

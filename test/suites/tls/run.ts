@@ -9,13 +9,13 @@ import { clientChecks } from "./clients.ts";
 import { memberChecks } from "./members.ts";
 import { World } from "./world.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "tls",
   { run: { type: "string" } },
   `  --run REGEX     only checks whose name matches`,
 );
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
-const world = await World.make(dir, program);
+const world = await World.make(dir, binary);
 const [certificates, clients, members] = ["certificates", "clients", "members"].map(
   (prefix) => new Report({ prefix, filter }),
 );

@@ -11,20 +11,20 @@ export const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
 export class World {
   readonly folder: string;
-  readonly program: string;
+  readonly binary: string;
   readonly authority: TestAuthority;
   readonly #etcdctl: string;
   #servers = 0;
 
-  private constructor(dir: string, program: string, authority: TestAuthority, etcdctl: string) {
+  private constructor(dir: string, binary: string, authority: TestAuthority, etcdctl: string) {
     this.folder = dir;
-    this.program = program;
+    this.binary = binary;
     this.authority = authority;
     this.#etcdctl = etcdctl;
   }
 
-  static async make(dir: string, program: string): Promise<World> {
-    const world = new World(dir, program, await TestAuthority.make(), await tool("etcdctl"));
+  static async make(dir: string, binary: string): Promise<World> {
+    const world = new World(dir, binary, await TestAuthority.make(), await tool("etcdctl"));
     world.put("ca.crt", world.authority.cert);
     world.putPair("server", await world.authority.issue({ organization: "server", ...host }));
     world.putPair("client", await world.authority.issue({ commonName: "client", usage: "client" }));
@@ -49,7 +49,7 @@ export class World {
   /** Starts a server and waits until it says that it is ready. Later flags win over the usual ones. */
   async start(
     flags: (ports: { client: string; peer: string }) => readonly string[],
-    options: { readonly program?: string; readonly like?: ServerProcess; readonly folder?: string } = {},
+    options: { readonly binary?: string; readonly like?: ServerProcess; readonly folder?: string } = {},
   ): Promise<ServerProcess> {
     const server = await this.launch(flags, options);
     await this.untilReady(server);
@@ -58,7 +58,7 @@ export class World {
 
   async launch(
     flags: (ports: { client: string; peer: string }) => readonly string[],
-    options: { readonly program?: string; readonly like?: ServerProcess; readonly folder?: string } = {},
+    options: { readonly binary?: string; readonly like?: ServerProcess; readonly folder?: string } = {},
   ): Promise<ServerProcess> {
     const { freePort } = await import("../../support/ports.ts");
     const clientPort = options.like?.clientPort ?? (await freePort());
@@ -66,7 +66,7 @@ export class World {
     const dir = options.folder ?? join(this.folder, `server-${++this.#servers}`);
     mkdirSync(dir, { recursive: true });
     return ServerProcess.start({
-      program: options.program ?? this.program,
+      binary: options.binary ?? this.binary,
       dir,
       clientPort,
       peerPort,

@@ -18,14 +18,14 @@ const searchTimeoutMs = 60_000;
 
 /** Whether a history is strictly serializable. Writes it to `file`, and leaves it there. */
 export async function judge(
-  program: string,
+  binary: string,
   operations: readonly Operation[],
   file: string,
 ): Promise<Verdict> {
   await writeHistory(file, operations);
   const timeout = `--cycle-search-timeout=${searchTimeoutMs}`;
   const args = ["check", "--model=list-append", "--consistency-models=strict-serializable", timeout, file];
-  const { status, stdout, stderr } = await exec(program, args, { timeoutMs: 10 * searchTimeoutMs });
+  const { status, stdout, stderr } = await exec(binary, args, { timeoutMs: 10 * searchTimeoutMs });
   if (status > 1 || status < 0) throw new Error(`the judge gave no verdict on ${file}:\n${stderr}${stdout}`);
   return { isAccepted: status === 0, text: stdout, found: /^Found (.*)\.$/m.exec(stdout)?.[1] ?? "" };
 }

@@ -12,7 +12,7 @@ import { judge, writeHistory } from "./judge.ts";
 import { withLostAppend, withStaleRead } from "./planted.ts";
 import { type TransactionRunResult, transactionRun } from "./transaction-run.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "transactions",
   {
     minutes: { type: "string", default: "4" },
@@ -85,7 +85,7 @@ async function check(run: number, { members, hasEtcd }: Kind): Promise<void> {
     `${who}: transactions are strictly serializable under faults`,
     async () => {
       const running = transactionRun({
-        program,
+        binary,
         etcd: hasEtcd ? etcd : undefined,
         members,
         folder: join(runDir, "members"),

@@ -10,7 +10,7 @@ import type { History, MicroOp } from "./history.ts";
 import { ListKeys } from "./list-keys.ts";
 
 export interface TransactionRunOptions {
-  readonly program: string;
+  readonly binary: string;
   /** A real etcd, if one of three members is to be one. */
   readonly etcd: string | undefined;
   readonly members: number;
@@ -40,11 +40,11 @@ const calmMs = 90_000;
 const keysInOneRead = 100;
 
 export async function transactionRun(options: TransactionRunOptions): Promise<TransactionRunResult> {
-  const { program, etcd, folder: dir, members, disksFill } = options;
+  const { binary, etcd, folder: dir, members, disksFill } = options;
   const network = new PeerNetwork();
   const random = new Random(options.seed);
   const cluster = await ProcessCluster.start({
-    program,
+    binary,
     dir,
     size: members,
     network,

@@ -38,12 +38,12 @@ export class Roll implements Nemesis {
   async run(): Promise<void> {
     const { cluster, log } = this.#stage;
     await this.#everyKind();
-    for (const [version, program] of this.#programs) {
+    for (const [version, binary] of this.#programs) {
       for (const member of cluster.members) {
         if (this.#stopped) return;
         await pause(pauseMs);
         log(`${member.name} goes to ${version}`);
-        await this.#restart(member, program);
+        await this.#restart(member, binary);
         await this.#everyKind();
         this.#count(`to ${version}`);
       }
@@ -61,7 +61,7 @@ export class Roll implements Nemesis {
    * It stays away until it needs a snapshot, which another version may have to send. The others let go of what it missed when
    * they come to it: if they had not yet, it stays away for longer.
    */
-  async #restart(member: ClusterMember, program: string): Promise<void> {
+  async #restart(member: ClusterMember, binary: string): Promise<void> {
     const { cluster } = this.#stage;
     const other = cluster.members.find((one) => one !== member)!;
     const before = snapshotsOf(member);
@@ -73,7 +73,7 @@ export class Roll implements Nemesis {
       await pause(2_500);
       const newest = (await revisionOf(other.url)) + entries;
       await eventually(`the others are at ${newest}`, async () => (await revisionOf(other.url)) > newest);
-      member.program = program;
+      member.binary = binary;
       await cluster.startMember(member);
       await member.server!.ready();
       await this.#caughtUp(member);

@@ -17,7 +17,7 @@ import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
 import { Roll, snapshotCount } from "./roll.ts";
 
-const { options, program, dir } = setUpSuite(
+const { options, binary, dir } = setUpSuite(
   "upgrade",
   { seed: { type: "string" }, verbose: { type: "boolean", short: "v", default: false } },
   `  --seed S        repeats what clients do, though not its timing
@@ -44,14 +44,14 @@ await report.check(
 for (const version of releasedVersions) {
   const released = await releasedBinary(version);
   const programs = new Map([
-    ["today's program", program],
+    ["today's program", binary],
     [version, released],
   ]);
   const nemesis = (stage: NemesisContext) => new Roll(stage, programs);
   await report.check(
     `three members go from ${version} to today's program and back, and lose nothing`,
     async () => {
-      const paths = { program: released, folder: join(dir, version) };
+      const paths = { binary: released, folder: join(dir, version) };
       printReport(await new FaultRun({ ...paths, seed, nemesis, snapshotCount, log }).run());
     },
     900_000,

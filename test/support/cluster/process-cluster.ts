@@ -11,7 +11,7 @@ import { SmallDisk } from "./small-disk.ts";
 export type Settings = Readonly<Record<string, string | number | boolean>>;
 
 export interface ClusterOptions {
-  readonly program: string;
+  readonly binary: string;
   /** Parent of the members' directories. */
   readonly dir: string;
   readonly size: number;
@@ -37,15 +37,15 @@ export interface MemberAddress {
 export class ClusterMember {
   address: MemberAddress;
   /** The binary that the next start runs. */
-  program: string;
+  binary: string;
   readonly #dir: string;
   server: ServerProcess | undefined;
   isPaused = false;
   /** The dedicated file system for the member's data, if any. */
   readonly disk: SmallDisk | undefined;
 
-  constructor(program: string, dir: string, address: MemberAddress, disk?: SmallDisk) {
-    this.program = program;
+  constructor(binary: string, dir: string, address: MemberAddress, disk?: SmallDisk) {
+    this.binary = binary;
     this.#dir = dir;
     this.address = address;
     this.disk = disk;
@@ -95,7 +95,7 @@ export class ClusterMember {
     const lines = Object.entries(values).map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`);
     writeFileSync(configFile, lines.join(""));
     const { clientPort, peerPort } = this.address;
-    const options = { program: this.program, dir: this.#dir, clientPort, peerPort, configFile };
+    const options = { binary: this.binary, dir: this.#dir, clientPort, peerPort, configFile };
     this.isPaused = false;
     this.server = await ServerProcess.start(options);
   }
@@ -149,7 +149,7 @@ export class ProcessCluster {
       diskBytes === undefined || other !== undefined
         ? undefined
         : await SmallDisk.mount(join(dir, name, "data"), diskBytes);
-    return new ClusterMember(other ?? this.#options.program, join(dir, name), address, disk);
+    return new ClusterMember(other ?? this.#options.binary, join(dir, name), address, disk);
   }
 
   get initialCluster(): string {

@@ -40,8 +40,8 @@ export class Ctl {
   readonly #flags: readonly string[];
 
   /** `flags` go with every call: those for TLS. */
-  constructor(program: string, endpoint: string, flags: readonly string[] = []) {
-    this.#program = program;
+  constructor(binary: string, endpoint: string, flags: readonly string[] = []) {
+    this.#program = binary;
     this.#endpoint = endpoint;
     this.#flags = [`--endpoints=${endpoint}`, ...flags];
   }
@@ -117,8 +117,8 @@ export class RunningCtl {
   readonly ended: Promise<number | null>;
   readonly #child: ChildProcessWithoutNullStreams;
 
-  constructor(program: string, args: readonly string[]) {
-    this.#child = spawn(program, args, { env: cleanEnvironment() });
+  constructor(binary: string, args: readonly string[]) {
+    this.#child = spawn(binary, args, { env: cleanEnvironment() });
     killOnExit(this.#child);
     const splitter = lineSplitter((line) => this.lines.push(line));
     this.#child.stdout.on("data", (chunk: Buffer) => splitter.push(chunk));
