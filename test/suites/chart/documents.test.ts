@@ -17,12 +17,12 @@ interface Setting {
   readonly comment: string;
 }
 
-/** Each key that has a comment, and those inside the others. */
+/** Lists the keys that have a comment, descending into maps that have none. */
 function settingsOf(map: YAMLMap, prefix = "", inherited = ""): Setting[] {
   return map.items.flatMap(({ key, value }, at) => {
     const name = key as Scalar<string>;
     const path = prefix + name.value;
-    // The library gives the comment before a map's first key to the map.
+    // The YAML library attaches the comment before a map's first key to the map itself.
     const comment = (name.commentBefore ?? (at === 0 ? inherited : "")).split("\n\n").at(-1)!;
     const isGroup = isMap(value) && value.items.length > 0;
     if (comment === "" && isGroup) return settingsOf(value, `${path}.`, value.commentBefore ?? "");
@@ -71,7 +71,7 @@ describe("the Helm chart", () => {
       if (properties === undefined) return;
       const known = Object.keys(properties).filter((name) => name !== "global" && path + name !== "enabled"); // set by a parent chart
       const given = values as Record<string, unknown>;
-      // What a map holds is for its users to say, if it is empty by default.
+      // A map that is empty by default has user-defined keys.
       if (Object.keys(given).length === 0) return;
       for (const name of Object.keys(given))
         assert.ok(known.includes(name), `the schema has no ${path}${name}`);

@@ -1,4 +1,4 @@
-/** Which certificates are good: the same ones for ours and for a real etcd, shown by clients, by members and by servers. */
+/** Compares which certificates etclite and a real etcd accept from clients, peers and servers. */
 import assert from "node:assert/strict";
 import { request } from "node:https";
 import {
@@ -24,15 +24,18 @@ interface Pem {
 interface Kind {
   readonly name: string;
   readonly shown: Issued;
-  /** Whether etcd takes it: a comparison of two that take nothing would say nothing. */
+  /**
+   * Whether etcd accepts the certificate. Stated explicitly, because the comparison would also pass if both
+   * rejected everything.
+   */
   readonly isGood: boolean;
-  /** The same of a server's, if that is another matter. */
+  /** Overrides `isValid` when the certificate is presented by a server. */
   readonly isGoodServer?: boolean;
-  /** BoringSSL ends the handshake by itself, which nothing can be done about. */
+  /** BoringSSL aborts the handshake itself, and etclite cannot prevent that. */
   readonly failsOnBun?: boolean;
 }
 
-/** A file of authorities, and what is shown to those who have it. */
+/** A CA bundle and the certificates to present to an endpoint that trusts it. */
 interface Group {
   readonly name: string;
   readonly authorities: readonly Pem[];
@@ -135,7 +138,7 @@ async function groups(): Promise<Group[]> {
   ];
 }
 
-/** What a log or an error says of a certificate that BoringSSL does not take. */
+/** The hint in a log line or error about a certificate that BoringSSL rejects. */
 const cure = /lacks \\*"digital signature\\*".*issue it again/;
 
 export async function certificateChecks(world: World, report: Report): Promise<void> {
@@ -163,7 +166,7 @@ export async function certificateChecks(world: World, report: Report): Promise<v
   }
 }
 
-/** A real etcd shows the certificates: it reads them at each handshake. */
+/** A real etcd presents the certificates, because it reloads them for every handshake. */
 async function serversOf(world: World, { kinds }: Group, trustedCaFile: string): Promise<void> {
   world.putPair("shown", kinds[0]!.shown);
   const server = await world.start(
@@ -203,7 +206,7 @@ function isLetIn(port: number, { cert, key }: Issued): Promise<boolean> {
   });
 }
 
-/** For both ports; the member is alone, and shows a certificate that everybody takes. */
+/** Flags for mutual TLS on both ports of a single member, with a valid server certificate. */
 function mutualFlags(world: World, trustedCaFile: string, { client, peer }: Ports): string[] {
   const [cert, key] = [world.path("server.crt"), world.path("server.key")];
   return [

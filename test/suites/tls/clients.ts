@@ -90,7 +90,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     ]);
     const secure = `https://127.0.0.1:${server.clientPort}`;
     assert.equal((await world.ctl(secure, ...world.as("client"), "put", "a", "1")).stdout, "OK\n");
-    // A client that writes before it reads what the server said may only find the connection closed.
+    // A client that writes before reading the server's alert may see only a closed connection.
     await eventually("a client that was told why", async () => {
       const bare = await world.ctl(secure, ...world.trusting, "put", "a", "2");
       assert.notEqual(bare.status, 0);
@@ -131,7 +131,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
   });
 }
 
-/** The log is written a moment later. */
+/** Waits for the log line about a rejected connection, which is written asynchronously. */
 async function rejection(server: ServerProcess): Promise<Record<string, unknown>> {
   const find = () => linesOf(server, "rejected connection on client endpoint")[0];
   await eventually("a line in the log", async () => find() !== undefined);
@@ -245,10 +245,10 @@ async function unixSockets(world: World): Promise<void> {
   const dir = world.path("unix");
   const server = await world.start(flags, { folder: dir });
   assert.equal((await world.ctl(`unix://${plain}`, "put", "a", "1")).stdout, "OK\n");
-  // etcdctl would look for the name of the file in the certificate.
+  // etcdctl would otherwise verify the socket's file name against the certificate.
   const named = await world.ctl(`unixs://${secure}`, "--insecure-skip-tls-verify", "get", "a");
   assert.equal(named.stdout, "a\n1\n", named.stderr);
-  // Its socket files stay behind, and are in nobody's way.
+  // Stale socket files left by a killed server must not prevent a restart.
   await server.kill();
   assert.ok(existsSync(plain));
   const again = await world.start(flags, { folder: dir, like: server });

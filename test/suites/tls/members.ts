@@ -1,4 +1,4 @@
-/** TLS between members: ours, and ours with real etcds. */
+/** Peer TLS in etclite clusters and in mixed clusters with etcd. */
 import assert from "node:assert/strict";
 import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
 import { freePort } from "../../support/ports.ts";
@@ -13,7 +13,7 @@ interface Plan {
   readonly port: number;
 }
 
-/** Three members; which of them are etcd's is said by their letters: "o" ours, "e" etcd. */
+/** Starts a cluster with one member per letter of `kinds`: "o" for etclite, "e" for etcd. */
 async function startCluster(world: World, kinds: string, security: readonly string[]) {
   const etcd = kinds.includes("e") ? await tool("etcd") : undefined;
   const plans: Plan[] = [];
@@ -40,7 +40,7 @@ function startMember(world: World, plan: Plan, initial: string, security: readon
   );
 }
 
-/** What is put through each member is there on each of the others. */
+/** Asserts that a put through any member is readable on all members. */
 async function replicates(world: World, servers: readonly ServerProcess[]): Promise<void> {
   for (const [i, server] of servers.entries()) {
     const put = await world.ctl(server.url, "put", `from-${i}`, String(i));

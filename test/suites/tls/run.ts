@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- tls [--server PATH] [--run REGEX]`: the compiled program with TLS, asked by etcdctl, and in clusters
- * with real etcds. Needs go the first time, to build etcd.
+ * `npm run suite -- tls [--server PATH] [--run REGEX]`: tests the compiled binary's TLS with etcdctl and in
+ * mixed clusters with etcd. The first run needs Go to build etcd.
  */
 import { Report } from "../../support/report.ts";
 import { setUpSuite } from "../../support/suite.ts";

@@ -1,4 +1,4 @@
-/** Servers and etcdctl over TLS, with certificates of the run's own. */
+/** Runs servers and etcdctl over TLS, with certificates generated for the run. */
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Issued, TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
@@ -46,7 +46,7 @@ export class World {
     this.put(`${name}.crt`, cert);
   }
 
-  /** Starts a server and waits until it says that it is ready. Later flags win over the usual ones. */
+  /** Starts a server and waits until it logs that it is ready. `flags` override the defaults. */
   async start(
     flags: (ports: { client: string; peer: string }) => readonly string[],
     options: { readonly binary?: string; readonly like?: ServerProcess; readonly folder?: string } = {},
@@ -90,7 +90,7 @@ export class World {
     return exec(this.#etcdctl, [...common, ...args], { env: cleanEnvironment(), cwd: this.folder });
   }
 
-  /** Flags of etcdctl. */
+  /** etcdctl flags that trust the test CA. */
   get trusting(): string[] {
     return [`--cacert=${this.path("ca.crt")}`];
   }
@@ -100,7 +100,7 @@ export class World {
   }
 }
 
-/** Lines of a server's log with this message. */
+/** Returns the parsed server log lines that contain `message`. */
 export function linesOf(server: ServerProcess, message: string): Record<string, unknown>[] {
   return server
     .log()

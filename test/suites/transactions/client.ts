@@ -1,4 +1,4 @@
-/** A client that does transactions on lists, one after the other, and records them. */
+/** A client that runs list-append transactions sequentially and records them in the history. */
 import type { Random } from "../../support/random.ts";
 import { EndpointClient } from "../faults/endpoint-client.ts";
 import type { History, MicroOp, Outcome } from "./history.ts";
@@ -13,7 +13,7 @@ export interface ClientOptions {
 }
 
 const microOpsMax = 5;
-/** So often a transaction is tried whose keys others change meanwhile. */
+/** Maximum attempts for a transaction that conflicts with concurrent writes. */
 const attemptsMax = 10;
 const thinkMsMax = 8;
 
@@ -53,7 +53,7 @@ export class TransactionClient {
     this.#endpoint.close();
   }
 
-  /** Does one transaction and records it. */
+  /** Runs one transaction and records it. */
   async transact(ops: readonly MicroOp[]): Promise<Outcome> {
     const { history } = this.#options;
     history.invoke(this.#process, ops);
@@ -63,7 +63,10 @@ export class TransactionClient {
     return type;
   }
 
-  /** Reads and appends to several keys, at most one append to each: etcd takes one put for a key. */
+  /**
+   * Chooses reads and appends on several keys. Each key gets at most one append, because etcd allows only one
+   * put per key in a transaction.
+   */
   #choose(): MicroOp[] {
     const { random, keys } = this.#options;
     const isReadOnly = random.chance(0.3);
@@ -90,7 +93,10 @@ export class TransactionClient {
     return failed;
   }
 
-  /** What keys hold, or held a while ago: the transaction will tell. Undefined if a member did not say. */
+  /**
+   * Reads the keys' states. They may be stale, which the transaction's compares detect. Resolves to undefined
+   * if a read fails.
+   */
   async #read(keys: readonly number[]): Promise<ReadonlyMap<number, Held> | undefined> {
     const held = new Map<number, Held>();
     for (const key of keys) {

@@ -1,29 +1,29 @@
-/** What clients asked for and were told, in the form of Jepsen's histories: one operation a line, as JSON. */
+/** Records the clients' invocations and results in Jepsen's history format, one JSON operation per line. */
 
-/** Appends a value to the list of a key, or reads that list; `null` until it is known what was there. */
+/** An append to a key's list, or a read of the list. A read's list is `null` until the result is known. */
 export type MicroOp =
   | readonly ["append", key: number, value: number]
   | readonly ["r", key: number, list: readonly number[] | null];
 
-/** `fail` has certainly had no effect; after `info` nobody knows. */
+/** `fail` means that the transaction had no effect; `info` means that its outcome is unknown. */
 export type Outcome = "ok" | "fail" | "info";
 
 export interface Operation {
   readonly index: number;
   readonly type: "invoke" | Outcome;
   readonly process: number;
-  /** Nanoseconds of one monotonic clock. */
+  /** Nanoseconds on a monotonic clock. */
   readonly time: number;
   readonly f: "txn";
   readonly value: readonly MicroOp[];
 }
 
-/** Operations lie in the order of their time: all clients are in this process, and its event loop is their clock. */
+/** Operations are in real-time order, because all clients share this process's event loop. */
 export class History {
   readonly operations: Operation[] = [];
   #processes = 0;
 
-  /** The number of a process that has done nothing yet. One whose transaction ended as `info` must not go on. */
+  /** Returns an unused process number. A process must not be reused after an `info` outcome. */
   newProcess(): number {
     return this.#processes++;
   }

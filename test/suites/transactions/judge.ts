@@ -1,4 +1,6 @@
-/** The judge of a history: `adya`, which searches it for cycles between transactions, as Jepsen's Elle does. */
+/**
+ * Checks a history with `adya`, which searches for dependency cycles between transactions like Jepsen's Elle.
+ */
 
 import { once } from "node:events";
 import { createWriteStream } from "node:fs";
@@ -7,16 +9,16 @@ import type { Operation } from "./history.ts";
 
 export interface Verdict {
   readonly isAccepted: boolean;
-  /** What the judge said: of a refused history the kinds of anomalies, each with an example. */
+  /** The checker's output. For a rejected history it lists each anomaly type with an example. */
   readonly text: string;
-  /** How many anomalies of which kinds; empty if there are none. */
+  /** The number of anomalies by type; empty if there are none. */
   readonly found: string;
 }
 
-/** A search that ends early says nothing. */
+/** Generous, because a search that times out is inconclusive. */
 const searchTimeoutMs = 60_000;
 
-/** Whether a history is strictly serializable. Writes it to `file`, and leaves it there. */
+/** Checks whether a history is strictly serializable. The history is written to `file`, which is kept. */
 export async function judge(
   binary: string,
   operations: readonly Operation[],
@@ -30,7 +32,7 @@ export async function judge(
   return { isAccepted: status === 0, text: stdout, found: /^Found (.*)\.$/m.exec(stdout)?.[1] ?? "" };
 }
 
-/** One operation a line. */
+/** Writes one JSON operation per line. */
 export async function writeHistory(file: string, operations: readonly Operation[]): Promise<void> {
   const stream = createWriteStream(file);
   for (const operation of operations) {

@@ -1,15 +1,18 @@
-/** The keys in use, and the values to append: each value once, so that a read tells whose appends it saw. */
+/**
+ * The active keys and the values to append. Values are unique, so that a read identifies the appends that it
+ * observed.
+ */
 import type { Random } from "../../support/random.ts";
 
-/** Few, so that transactions meet. */
+/** Small, so that transactions conflict. */
 const keysInUse = 6;
-/** Then another key takes the place: each append writes the whole list. */
+/** A key is replaced once its list reaches this length, because every append rewrites the entire list. */
 const lengthMax = 40;
 
 export class ListKeys {
   readonly #inUse = Array.from({ length: keysInUse }, (_, key) => key);
   #values = 0;
-  /** Keys are 0, 1, and so on, up to but without this. */
+  /** Number of keys so far. Keys are numbered from 0. */
   count = keysInUse;
 
   pick(random: Random): number {
@@ -20,7 +23,7 @@ export class ListKeys {
     return ++this.#values;
   }
 
-  /** A client has seen a list of this length. */
+  /** Records the list length that a client observed, and replaces the key if the list is full. */
   seen(key: number, length: number): void {
     const at = this.#inUse.indexOf(key);
     if (at >= 0 && length >= lengthMax) this.#inUse[at] = this.count++;

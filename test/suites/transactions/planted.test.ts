@@ -1,11 +1,14 @@
-/** What is planted in a history is a fault. Whether the judge finds it, the suite shows each time. */
+/**
+ * Tests that the injected changes are real anomalies. The suite itself verifies on every run that the checker
+ * detects them.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Random } from "../../support/random.ts";
 import { History, type MicroOp } from "./history.ts";
 import { withLostAppend, withStaleRead } from "./planted.ts";
 
-/** Two appends to key 1, one after the other, then a read of it and one of key 2. */
+/** Two sequential appends to key 1, followed by a read of key 1 and a read of key 2. */
 function history(): History {
   const made = new History();
   const process = made.newProcess();

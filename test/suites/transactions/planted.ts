@@ -1,8 +1,8 @@
-/** Histories with a fault put in, which a judge has to refuse. */
+/** Injects anomalies into histories, which the checker must then reject. */
 import type { Random } from "../../support/random.ts";
 import type { MicroOp, Operation } from "./history.ts";
 
-/** An append that was acknowledged: where the history says so. */
+/** An acknowledged append. `at` is the index of its completion in the history. */
 interface Append {
   readonly key: number;
   readonly value: number;
@@ -10,8 +10,8 @@ interface Append {
 }
 
 /**
- * One transaction does not see the last append to a key, though that had been acknowledged before the transaction began.
- * Throws if the history has no such place.
+ * Makes one transaction miss the last append to a key, although that append was acknowledged before the
+ * transaction started. Throws if the history has no suitable read.
  */
 export function withStaleRead(operations: readonly Operation[], random: Random): Operation[] {
   const appendedAt = new Map(
@@ -34,7 +34,7 @@ export function withStaleRead(operations: readonly Operation[], random: Random):
   );
 }
 
-/** An acknowledged append is in no read. Throws if the history has no append that others saw. */
+/** Removes one acknowledged append from all reads. Throws if the history has no suitable append. */
 export function withLostAppend(operations: readonly Operation[], random: Random): Operation[] {
   const appends = acknowledgedAppends(operations).filter(
     ({ key, at }) => !operations[at]!.value.some((op) => op[0] === "r" && op[1] === key),

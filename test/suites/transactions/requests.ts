@@ -1,14 +1,14 @@
-/** Transactions on lists as calls to etcd. A key holds its list as numbers with spaces between them. */
+/** Maps list-append transactions to etcd requests. A key stores its list as space-separated numbers. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { KeyValue } from "../../../src/gen/mvccpb/kv_pb.ts";
 import { bytesOf, textOf } from "../faults/requests.ts";
 import type { MicroOp } from "./history.ts";
 
-/** What a key held at some time. */
+/** The state of a key at the time of a read. */
 export interface Held {
   readonly list: readonly number[];
-  /** 0 if there was no such key. */
+  /** 0 if the key did not exist. */
   readonly modRevision: bigint;
 }
 
@@ -20,7 +20,7 @@ function heldIn(kvs: readonly KeyValue[]): Held {
   return { list: textOf(kv.value).split(" ").map(Number), modRevision: kv.modRevision };
 }
 
-/** `isSerializable` lets the member answer from what it has, which may be old. */
+/** `isSerializable` lets the member respond from its local state, which may be stale. */
 export function readRequest(key: number, isSerializable: boolean): Uint8Array {
   const message = { key: nameOf(key), serializable: isSerializable };
   return toBinary(rpc.RangeRequestSchema, create(rpc.RangeRequestSchema, message));
@@ -31,8 +31,8 @@ export function readAnswer(bytes: Uint8Array): Held {
 }
 
 /**
- * Does all of it if the keys to append to are still as they were `held`. Otherwise it does nothing, and the answer
- * says what they hold now.
+ * Builds a Txn that performs `ops` if the keys to append to still match `states`. Otherwise the Txn changes
+ * nothing and returns their current states.
  */
 export function txnRequest(ops: readonly MicroOp[], held: ReadonlyMap<number, Held>): Uint8Array {
   const range = (key: number) => ({ case: "requestRange", value: { key: nameOf(key) } }) as const;
@@ -53,7 +53,7 @@ export function txnRequest(ops: readonly MicroOp[], held: ReadonlyMap<number, He
   return toBinary(rpc.TxnRequestSchema, message);
 }
 
-/** Either what the transaction saw, or, if it was not done, what the keys hold now. */
+/** The results of a committed transaction, or the keys' current states if its compares failed. */
 export type TxnAnswer =
   | { readonly isDone: true; readonly value: readonly MicroOp[] }
   | { readonly isDone: false; readonly held: ReadonlyMap<number, Held> };

@@ -1,4 +1,7 @@
-/** `npm run suite -- transactions`: transactions on several keys, under faults, are strictly serializable. DESIGN.md beside this says more. */
+/**
+ * `npm run suite -- transactions`: checks that multi-key transactions are strictly serializable under faults.
+ * See DESIGN.md.
+ */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
@@ -28,7 +31,7 @@ const { options, binary, dir } = setUpSuite(
   --verbose, -v   shows each fault`,
 );
 
-/** A longer history would say little more, and take much memory. */
+/** A longer history would add little coverage and need much more memory. */
 const runMinutesMax = 2;
 
 interface Kind {
@@ -96,7 +99,7 @@ async function check(run: number, { members, hasEtcd }: Kind): Promise<void> {
         log,
       });
       const result = await running.catch(async (error: unknown) => {
-        await writeHistory(join(runDir, "history.jsonl"), history.operations); // for whoever looks into it
+        await writeHistory(join(runDir, "history.jsonl"), history.operations); // for debugging
         throw error;
       });
       printResult(history, result);
@@ -113,7 +116,10 @@ function printResult(history: History, { keys, faults }: TransactionRunResult): 
   console.log(`faults: ${[...faults].map(([what, count]) => `${what} ${count}`).join(", ") || "none"}`);
 }
 
-/** The judge accepts the history. That says something only if it refuses the same history with a fault in it. */
+/**
+ * Requires the checker to accept the history and, to show that it can detect anomalies, to reject the same
+ * history with an injected one.
+ */
 async function judgeAll(history: History, into: string, random: Random): Promise<void> {
   const { operations } = history;
   const verdict = await judge(judgeProgram, operations, join(into, "history.jsonl"));
@@ -128,7 +134,7 @@ async function judgeAll(history: History, into: string, random: Random): Promise
   }
 }
 
-/** Why this process cannot mount a disk; undefined if it can. */
+/** Returns the error from mounting a disk, or undefined if this process can mount one. */
 async function mountFails(): Promise<string | undefined> {
   const place = join(dir, "disk");
   mkdirSync(place);

@@ -1,4 +1,6 @@
-/** One run: a cluster, clients and faults for a while, then calm, and all lists read at each member. */
+/**
+ * One run: clients use a cluster under faults, then the faults stop and all lists are read from every member.
+ */
 import { compact, hashKv, status } from "../../support/cluster/calls.ts";
 import { PeerNetwork } from "../../support/cluster/peer-network.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
@@ -11,15 +13,15 @@ import { ListKeys } from "./list-keys.ts";
 
 export interface TransactionRunOptions {
   readonly binary: string;
-  /** A real etcd, if one of three members is to be one. */
+  /** Path of the etcd binary, if one of the three members should run etcd. */
   readonly etcd: string | undefined;
   readonly members: number;
   readonly folder: string;
   readonly minutes: number;
   readonly seed: number;
-  /** Members have disks of their own, which fill up. */
+  /** Whether each member gets a small disk that faults can fill. */
   readonly disksFill: boolean;
-  /** Gets what clients do. */
+  /** Records the clients' operations. */
   readonly history: History;
   readonly log: (line: string) => void;
 }
@@ -30,13 +32,13 @@ export interface TransactionRunResult {
 }
 
 const clients = 10;
-/** Few, so that members that were away need a snapshot. */
+/** Small, so that a member that was down needs a snapshot. */
 const snapshotCount = 2_000;
 const compactEveryMs = 10_000;
 const keptRevisions = 1_000;
 const diskBytes = 192 * 1024 * 1024;
 const calmMs = 90_000;
-/** etcd takes 128 operations in a transaction. */
+/** etcd allows 128 operations per transaction. */
 const keysInOneRead = 100;
 
 export async function transactionRun(options: TransactionRunOptions): Promise<TransactionRunResult> {
@@ -76,7 +78,7 @@ async function withClients(
   if (disksFill) required.push(/^full disk/);
   const faults = new Faults({ cluster, network, random: random.fork(), log }, minutes, required);
   try {
-    await Promise.race([faults.run(), running]); // clients end early only by an error
+    await Promise.race([faults.run(), running]); // clients stop early only on an error
     log("calm");
     await cluster.ready(calmMs);
   } finally {

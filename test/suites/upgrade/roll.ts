@@ -1,4 +1,4 @@
-/** Takes the members of a cluster from one version to another and back, one by one, while clients use them. */
+/** A nemesis that performs a rolling upgrade and downgrade while clients use the cluster. */
 import { isDeepStrictEqual } from "node:util";
 import { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
 import { Auth, Lease } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
@@ -10,12 +10,12 @@ import { eventually } from "../../support/report.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "../faults/faults.ts";
 import { ViolationError } from "../faults/revisions.ts";
 
-/** Entries between two snapshots of a member. */
+/** Number of entries between snapshots. */
 export const snapshotCount = 40;
-/** What a member logs that finds a request in its log that its version does not have. */
+/** The message that a member logs for a Raft entry with a request that its version does not support. */
 const unknownRequest = "ignored a request that this version does not know";
 const missedMax = 100 * snapshotCount;
-/** Clients write for so long between two steps. */
+/** Time between two steps, during which clients write. */
 const pauseMs = 3_000;
 
 export class Roll implements Nemesis {
@@ -25,7 +25,7 @@ export class Roll implements Nemesis {
   readonly #programs: ReadonlyMap<string, string>;
   #stopped = false;
 
-  /** `programs` are the versions to go to, in this order, each with its path. */
+  /** `binaries` maps each target version to its binary, in the order in which they are rolled out. */
   constructor(stage: NemesisContext, programs: ReadonlyMap<string, string>) {
     this.#stage = stage;
     this.#programs = programs;
@@ -58,8 +58,9 @@ export class Roll implements Nemesis {
   }
 
   /**
-   * It stays away until it needs a snapshot, which another version may have to send. The others let go of what it missed when
-   * they come to it: if they had not yet, it stays away for longer.
+   * Restarts a member with another binary, keeping it down until it needs a snapshot, which a different
+   * version may have to send. If the peers had not yet compacted the entries that it missed, this is repeated
+   * with a longer downtime.
    */
   async #restart(member: ClusterMember, binary: string): Promise<void> {
     const { cluster } = this.#stage;
@@ -69,7 +70,8 @@ export class Roll implements Nemesis {
       if (entries > missedMax)
         throw new Error(`${member.name} missed ${entries / 2} entries and needed no snapshot`);
       await member.server!.stop();
-      // Until the leader takes it for gone, after two election timeouts at most, it keeps what the member misses.
+      // The leader retains the member's missing entries until it considers the member inactive, which takes
+      // at most two election timeouts.
       await pause(2_500);
       const newest = (await revisionOf(other.url)) + entries;
       await eventually(`the others are at ${newest}`, async () => (await revisionOf(other.url)) > newest);
@@ -85,13 +87,16 @@ export class Roll implements Nemesis {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1);
   }
 
-  /** Until it has what the others had when it was asked for. */
+  /** Waits until the member reaches the highest revision that any member has now. */
   async #caughtUp(member: ClusterMember): Promise<void> {
     const newest = Math.max(...(await Promise.all(this.#stage.cluster.urls.map(revisionOf))));
     await eventually(`${member.name} is at ${newest}`, async () => (await revisionOf(member.url)) >= newest);
   }
 
-  /** Requests that the clients of the run do not make, through each member: all members have to make the same of them. */
+  /**
+   * Sends lease and auth requests, which the workload does not cover, through each member, and checks that
+   * all members end up in the same state.
+   */
   async #everyKind(): Promise<void> {
     const callers = this.#stage.cluster.urls.map((url) => new Caller(url));
     try {

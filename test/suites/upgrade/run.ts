@@ -1,6 +1,7 @@
 /**
- * `npm run suite -- upgrade`: three members of a released version go to the program under test and back, one by one, while
- * clients write and watch. The checks are those of a fault run (../faults/DESIGN.md).
+ * `npm run suite -- upgrade`: upgrades three members from a released version to the binary under test and
+ * back, one at a time, while clients write and watch. The checks are those of the faults suite
+ * (../faults/DESIGN.md).
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
