@@ -59,7 +59,7 @@ export const guarantees: readonly Guarantee[] = [
     method:
       "The same faults plus full disks, on one and three members; half of the runs include a real etcd member. adya checks the histories with Elle's method.",
     command: "npm run suite -- transactions",
-    pattern: /^(\d+) transactions were judged in (\d+) runs; (\d+) planted/m,
+    pattern: /^(\d+) transactions were checked in (\d+) runs; (\d+) injected/m,
     summary: "$1 transactions in $2 runs, $3 injected stale reads and lost appends detected",
   },
   {

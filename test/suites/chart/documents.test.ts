@@ -42,7 +42,7 @@ describe("the Helm chart", () => {
     const text = read("README.md");
     const from = text.indexOf(begin) + begin.length;
     const to = text.indexOf(end);
-    assert.ok(from >= begin.length && to >= from, "the marks are missing");
+    assert.ok(from >= begin.length && to >= from, "the table markers are missing");
     if (process.env["WRITE_TABLES"] === "1")
       writeFileSync(join(chartDir, "README.md"), text.slice(0, from) + table + text.slice(to));
     else assert.equal(text.slice(from, to), table);
@@ -59,11 +59,11 @@ describe("the Helm chart", () => {
       writeFileSync(join(chartDir, "values.schema.json"), `${JSON.stringify(schema, null, 2)}\n`);
   });
 
-  it("says what each value is", () => {
+  it("documents every value", () => {
     for (const { path, comment } of settings) assert.notEqual(comment, "", `${path} has no comment`);
   });
 
-  it("has a schema that knows its values, and no others", () => {
+  it("has a schema with exactly the keys of values.yaml", () => {
     interface Schema {
       readonly properties?: Readonly<Record<string, Schema>>;
     }
@@ -84,7 +84,7 @@ describe("the Helm chart", () => {
     compare(parse(read("values.yaml")), JSON.parse(read("values.schema.json")), "");
   });
 
-  it("has the program's version", () => {
+  it("has the version of package.json", () => {
     const { version } = JSON.parse(readFileSync(join(repository, "package.json"), "utf8"));
     const chart = parse(read("Chart.yaml"));
     assert.deepEqual([chart.version, chart.appVersion], [version, version]);

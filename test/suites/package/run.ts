@@ -116,11 +116,11 @@ await report.check(
     );
     assert.equal(status, 1);
     assert.equal(stdout, "");
-    const words = "etclite needs Node 22.18 or newer, and this is Node 20.19.5.";
-    assert.equal(stderr, `${words}\n`);
+    const message = "etclite needs Node 22.18 or newer, and this is Node 20.19.5.";
+    assert.equal(stderr, `${message}\n`);
     const library = await exec(old, ["use.js"], { cwd: dir });
     assert.ok(
-      library.stderr.includes(`\nError: ${words}\n`) && library.stderr.length < 2_000,
+      library.stderr.includes(`\nError: ${message}\n`) && library.stderr.length < 2_000,
       library.stderr,
     );
   },

@@ -48,7 +48,7 @@ const linesMax = options.auto ? 400 : 200;
 
 const dir = scratchDir("specification", { keep: options.keep });
 const checkers: TraceChecker[] = [];
-for (let i = 0; i < jobs; i++) checkers.push(await TraceChecker.prepare(join(dir, `judge-${i + 1}`)));
+for (let i = 0; i < jobs; i++) checkers.push(await TraceChecker.prepare(join(dir, `checker-${i + 1}`)));
 const startedMs = performance.now();
 const report = new Report();
 const kinds = new Map<string, number>();

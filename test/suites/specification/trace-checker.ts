@@ -41,8 +41,8 @@ export class TraceChecker {
     put("etcdraft.tla", read("etcdraft.tla"));
     put("Traceetcdraft.tla", forManyTraces(read("Traceetcdraft.tla")));
     const { settings, invariants } = splitSettings(read("Traceetcdraft.cfg"));
-    put("Judge.tla", checkerModule(invariants));
-    put("Judge.cfg", `${settings}INVARIANTS Reached ${invariants.map(keptName).join(" ")}\n`);
+    put("Checker.tla", checkerModule(invariants));
+    put("Checker.cfg", `${settings}INVARIANTS Reached ${invariants.map(keptName).join(" ")}\n`);
     const own = join(import.meta.dirname, "tla");
     for (const name of readdirSync(own)) copyFileSync(join(own, name), join(dir, name));
     return new TraceChecker(dir, jar);
@@ -81,7 +81,7 @@ export class TraceChecker {
     const java = [`-Djava.io.tmpdir=${this.#dir}`, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
     const memory = ["-Xmx1g", "-Xss64m"];
     const tlc = ["-cp", this.#jar, "tlc2.TLC", "-nowarning", "-workers", "1"];
-    const files = ["-metadir", join(this.#dir, "states"), "-config", "Judge.cfg", "Judge.tla"];
+    const files = ["-metadir", join(this.#dir, "states"), "-config", "Checker.cfg", "Checker.tla"];
     const args = ["-n", "15", "java", ...java, ...memory, ...tlc, ...files];
     const { stdout, timedOut } = await exec("nice", args, { cwd: this.#dir, timeoutMs });
     if (timedOut) throw new Error(`TLC timed out after ${timeoutMs} ms`);
@@ -106,8 +106,8 @@ function splitSettings(text: string): { settings: string; invariants: string[] }
   // Drop the check that every step is a step of the specification. It holds by construction and would double
   // the run time.
   text = patch(text, /^PROPERTIES\s+(?:TraceMatched|etcdSpec)$/gm, 2, "");
-  text = patch(text, /^ +TraceSpec$/gm, 1, "    JudgeSpec");
-  text = patch(text, /^ +TraceView$/gm, 1, "    JudgeView");
+  text = patch(text, /^ +TraceSpec$/gm, 1, "    CheckerSpec");
+  text = patch(text, /^ +TraceView$/gm, 1, "    CheckerView");
   text = patch(text, /(?<=^ +(?:Init)?Server +<- )\w+$/gm, 2, "Servers");
   const [settings, list] = text.split(/^INVARIANTS$/m) as [string, string];
   const invariants = list.trim().split(/\s+/);
@@ -131,12 +131,12 @@ const keptName = (invariant: string) => `Kept_${invariant}`;
  * state.
  */
 function checkerModule(invariants: readonly string[]): string {
-  return `---- MODULE Judge ----
+  return `---- MODULE Checker ----
 EXTENDS Traceetcdraft
-JudgeSpec ==
+CheckerSpec ==
   /\\ which \\in DOMAIN Traces /\\ TraceInit /\\ starts = BootstrapLogIndices
   /\\ [][TraceNext /\\ UNCHANGED <<which, starts>>]_<<which, starts, l, pl, vars>>
-JudgeView == <<which, l, vars>>
+CheckerView == <<which, l, vars>>
 Reached == PrintT(<<"lines matched", which, l - 1>>)
 IsNew == pl > 0 => TraceLog[pl].event.name \\in {"BecomeLeader", "Commit", "ApplyConfChange", "InitState"}
 ${invariants.map((name) => `${keptName(name)} == IsNew => ${name}`).join("\n")}

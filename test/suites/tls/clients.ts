@@ -34,24 +34,27 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
   const mutual = [...own, `--trusted-ca-file=${world.path("ca.crt")}`, "--client-cert-auth"];
   const ca = world.authority.cert;
 
-  await report.check("gRPC, HTTP/1.1, health and metrics over TLS, and plain beside it", async () => {
-    const metrics = `https://127.0.0.1:${await freePort()}`;
-    const server = await world.start(({ client }) => [
-      ...own,
-      ...clientUrls(`https://${client},http://${client}`),
-      `--listen-metrics-urls=${metrics}`,
-    ]);
-    const secure = `https://127.0.0.1:${server.clientPort}`;
-    assert.equal((await world.ctl(secure, ...world.trusting, "put", "a", "1")).stdout, "OK\n");
-    assert.equal((await world.ctl(server.url, "get", "a")).stdout, "a\n1\n");
-    assert.match((await get(`${secure}/health`, ca)).body, /"health":"true"/);
-    assert.match((await get(`${secure}/metrics`, ca)).body, /etcd_server_has_leader 1/);
-    assert.match((await get(`${metrics}/metrics`, ca)).body, /etcd_server_has_leader 1/);
-    assert.match((await get(`${metrics}/health`, ca)).body, /"health":"true"/);
-    await server.stop();
-  });
+  await report.check(
+    "serves gRPC, HTTP/1.1, health and metrics over TLS, and plaintext on the same port",
+    async () => {
+      const metrics = `https://127.0.0.1:${await freePort()}`;
+      const server = await world.start(({ client }) => [
+        ...own,
+        ...clientUrls(`https://${client},http://${client}`),
+        `--listen-metrics-urls=${metrics}`,
+      ]);
+      const secure = `https://127.0.0.1:${server.clientPort}`;
+      assert.equal((await world.ctl(secure, ...world.trusting, "put", "a", "1")).stdout, "OK\n");
+      assert.equal((await world.ctl(server.url, "get", "a")).stdout, "a\n1\n");
+      assert.match((await get(`${secure}/health`, ca)).body, /"health":"true"/);
+      assert.match((await get(`${secure}/metrics`, ca)).body, /etcd_server_has_leader 1/);
+      assert.match((await get(`${metrics}/metrics`, ca)).body, /etcd_server_has_leader 1/);
+      assert.match((await get(`${metrics}/health`, ca)).body, /"health":"true"/);
+      await server.stop();
+    },
+  );
 
-  await report.check("a port for HTTP of its own, over TLS", async () => {
+  await report.check("serves a separate HTTP port over TLS", async () => {
     const http = `https://127.0.0.1:${await freePort()}`;
     const server = await world.start(({ client }) => [
       ...own,
@@ -63,7 +66,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     await server.stop();
   });
 
-  await report.check("HTTP to a TLS port is told so", async () => {
+  await report.check("plain HTTP on a TLS port gets an explanatory error", async () => {
     const server = await world.start(({ client }) => [...own, ...clientUrls(`https://${client}`)]);
     const { status, body } = await get(`${server.url}/health`, ca);
     assert.deepEqual([status, body], [400, "Client sent an HTTP request to an HTTPS server.\n"]);
@@ -72,14 +75,14 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     await server.stop();
   });
 
-  await report.check("TLS to a plain port is logged", async () => {
+  await report.check("TLS on a plaintext port is logged", async () => {
     const server = await world.start(() => []);
     await assert.rejects(get(`https://127.0.0.1:${server.clientPort}/health`, ca));
     assert.equal((await rejection(server))["error"], "tls: this port is without TLS");
     await server.stop();
   });
 
-  await report.check("clients need a certificate that is not revoked", async () => {
+  await report.check("clients must present a certificate that is not revoked", async () => {
     const revoked = await world.authority.issue({ commonName: "revoked", usage: "client" });
     world.putPair("revoked", revoked);
     const list = world.put("revoked.crl", await world.authority.revoke([revoked.serialNumber]));
@@ -91,7 +94,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     const secure = `https://127.0.0.1:${server.clientPort}`;
     assert.equal((await world.ctl(secure, ...world.as("client"), "put", "a", "1")).stdout, "OK\n");
     // A client that writes before reading the server's alert may see only a closed connection.
-    await eventually("a client that was told why", async () => {
+    await eventually("the client receives the TLS alert", async () => {
       const bare = await world.ctl(secure, ...world.trusting, "put", "a", "2");
       assert.notEqual(bare.status, 0);
       return /certificate required/.test(bare.stderr);
@@ -107,12 +110,12 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     await server.stop();
   });
 
-  await report.check("certificates and authorities are exchanged while it serves", () => exchanged(world));
-  await report.check("a certificate of its own making is made once", () => autoTls(world));
-  await report.check("YAML says the same", () => fromYaml(world));
+  await report.check("certificates and CAs are rotated without a restart", () => exchanged(world));
+  await report.check("a self-signed certificate is generated only once", () => autoTls(world));
+  await report.check("TLS can be configured in the YAML file", () => fromYaml(world));
   await report.check("unix and unixs", () => unixSockets(world));
 
-  await report.check("what cannot work is refused at the start", async () => {
+  await report.check("invalid TLS settings are rejected at startup", async () => {
     const refused: [string[], RegExp][] = [
       [
         [],
@@ -124,7 +127,10 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
     ];
     for (const [flags, reason] of refused) {
       const server = await world.launch(({ client }) => [...flags, ...clientUrls(`https://${client}`)]);
-      await Promise.race([server.exited, eventually("an end", async () => reason.test(server.log()))]);
+      await Promise.race([
+        server.exited,
+        eventually("the error is logged", async () => reason.test(server.log())),
+      ]);
       assert.match(server.log(), reason);
       await server.kill();
     }
@@ -134,7 +140,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
 /** Waits for the log line about a rejected connection, which is written asynchronously. */
 async function rejection(server: ServerProcess): Promise<Record<string, unknown>> {
   const find = () => linesOf(server, "rejected connection on client endpoint")[0];
-  await eventually("a line in the log", async () => find() !== undefined);
+  await eventually("the rejection is logged", async () => find() !== undefined);
   return find()!;
 }
 
@@ -253,7 +259,7 @@ async function unixSockets(world: World): Promise<void> {
   assert.ok(existsSync(plain));
   const again = await world.start(flags, { folder: dir, like: server });
   await eventually(
-    "an answer",
+    "the server responds",
     async () => (await world.ctl(`unix://${plain}`, "get", "a")).stdout === "a\n1\n",
   );
   await again.stop();

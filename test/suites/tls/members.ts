@@ -67,24 +67,16 @@ export async function memberChecks(world: World, report: Report): Promise<void> 
   ];
   const mutual = mutualWith("member", "ca");
   const clusters: [string, string, readonly string[]][] = [
-    ["three members, certificates both ways", "ooo", mutual],
-    ["three members, by their common name", "ooo", [...mutual, "--peer-cert-allowed-cn=member"]],
-    ["three members, by their host name", "ooo", [...mutual, "--peer-cert-allowed-hostname=localhost"]],
-    ["three members, certificates of their own making", "ooo", ["--peer-auto-tls"]],
-    ["two of etcd and one of ours, certificates both ways", "eeo", mutual],
+    ["three members, mutual TLS", "ooo", mutual],
+    ["three members, allowed common name", "ooo", [...mutual, "--peer-cert-allowed-cn=member"]],
+    ["three members, allowed host name", "ooo", [...mutual, "--peer-cert-allowed-hostname=localhost"]],
+    ["three members, self-signed certificates", "ooo", ["--peer-auto-tls"]],
+    ["two etcd and one etclite, mutual TLS", "eeo", mutual],
+    ["one etcd and two etclite, allowed common name", "eoo", [...mutual, "--peer-cert-allowed-cn=member"]],
+    ["one etcd and two etclite, any key usage, trusted intermediate CA", "eoo", mutualWith("any", "middle")],
+    ["two etcd and one etclite, self-signed certificates", "eeo", ["--peer-auto-tls"]],
     [
-      "one of etcd and two of ours, by their common name",
-      "eoo",
-      [...mutual, "--peer-cert-allowed-cn=member"],
-    ],
-    [
-      "one of etcd and two of ours, certificates for any use, by an authority that did not sign itself",
-      "eoo",
-      mutualWith("any", "middle"),
-    ],
-    ["two of etcd and one of ours, certificates of their own making", "eeo", ["--peer-auto-tls"]],
-    [
-      "one of etcd and two of ours, TLS 1.2, certificates of their own making",
+      "one etcd and two etclite, TLS 1.2, self-signed certificates",
       "eoo",
       ["--peer-auto-tls", "--tls-max-version=TLS1.2"],
     ],
@@ -97,7 +89,7 @@ export async function memberChecks(world: World, report: Report): Promise<void> 
     });
   }
 
-  await report.check("a member from another address than its certificate's is refused", async () => {
+  await report.check("a peer whose address does not match its certificate is rejected", async () => {
     world.putPair("elsewhere", await world.authority.issue({ commonName: "member", ips: ["10.9.8.7"] }));
     const elsewhere = [
       ...mutual,
@@ -111,7 +103,7 @@ export async function memberChecks(world: World, report: Report): Promise<void> 
       `--initial-advertise-peer-urls=https://${peer}`,
       `--initial-cluster=m0=https://${peer},m1=https://127.0.0.1:1`,
     ]);
-    await eventually("a port", async () => server.log().includes("serving peer traffic"));
+    await eventually("the peer port is listening", async () => server.log().includes("serving peer traffic"));
     const { request } = await import("node:https");
     const { readFileSync } = await import("node:fs");
     const files = {
@@ -127,7 +119,7 @@ export async function memberChecks(world: World, report: Report): Promise<void> 
       }),
     );
     const find = () => linesOf(server, "rejected connection on peer endpoint")[0];
-    await eventually("a line in the log", async () => find() !== undefined);
+    await eventually("the rejection is logged", async () => find() !== undefined);
     const line = find();
     assert.equal(line?.["error"], "x509: certificate is valid for 10.9.8.7, not 127.0.0.1");
     assert.deepEqual(line?.["ip-addresses"], ["10.9.8.7"]);

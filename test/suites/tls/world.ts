@@ -78,7 +78,7 @@ export class World {
     await eventually(
       "the server is ready",
       async () => {
-        if (server.exit !== undefined) throw new Error(`the server ended\n${server.logTail()}`);
+        if (server.exit !== undefined) throw new Error(`the server exited\n${server.logTail()}`);
         return server.log().includes("ready to serve client requests");
       },
       { timeoutMs: 30_000 },

@@ -28,7 +28,8 @@ export async function judge(
   const timeout = `--cycle-search-timeout=${searchTimeoutMs}`;
   const args = ["check", "--model=list-append", "--consistency-models=strict-serializable", timeout, file];
   const { status, stdout, stderr } = await exec(binary, args, { timeoutMs: 10 * searchTimeoutMs });
-  if (status > 1 || status < 0) throw new Error(`the judge gave no verdict on ${file}:\n${stderr}${stdout}`);
+  if (status > 1 || status < 0)
+    throw new Error(`the checker returned no verdict for ${file}:\n${stderr}${stdout}`);
   return { isAccepted: status === 0, text: stdout, found: /^Found (.*)\.$/m.exec(stdout)?.[1] ?? "" };
 }
 

@@ -23,15 +23,15 @@ function history(): History {
   return made;
 }
 
-describe("a planted fault", () => {
-  it("is a read without what had been acknowledged before", () => {
+describe("anomaly injection", () => {
+  it("makes a read miss a previously acknowledged append", () => {
     const { operations } = history();
     const planted = withStaleRead(operations, new Random(1));
     assert.deepEqual(planted[5]!.value, [["r", 1, [10]]]);
     assert.deepEqual(planted.toSpliced(5, 1), operations.toSpliced(5, 1));
   });
 
-  it("is never put into a read that ran beside the append: it might as well not have seen it", () => {
+  it("never changes a read that was concurrent with the append, because missing it would be legal", () => {
     const made = new History();
     const [writer, reader] = [made.newProcess(), made.newProcess()];
     made.invoke(reader, [["r", 1, null]]);
@@ -41,7 +41,7 @@ describe("a planted fault", () => {
     assert.throws(() => withStaleRead(made.operations, new Random(1)), /no read that could be stale/);
   });
 
-  it("is an acknowledged append that nobody sees", () => {
+  it("removes an acknowledged append from all reads", () => {
     const { operations } = history();
     const planted = withLostAppend(operations, new Random(1));
     const [, , list] = planted[5]!.value[0]!;

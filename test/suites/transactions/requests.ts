@@ -66,7 +66,8 @@ export function txnAnswer(
   const { succeeded, responses } = fromBinary(rpc.TxnResponseSchema, bytes);
   const heldAt = (at: number): Held => {
     const response = responses[at]?.response;
-    if (response?.case !== "responseRange") throw new Error(`answer ${at} of a transaction is no range`);
+    if (response?.case !== "responseRange")
+      throw new Error(`response ${at} of the transaction is not a range response`);
     return heldIn(response.value.kvs);
   };
   if (!succeeded)

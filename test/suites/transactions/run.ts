@@ -24,11 +24,11 @@ const { options, binary, dir } = setUpSuite(
     "with-etcd": { type: "boolean", default: false },
     verbose: { type: "boolean", short: "v", default: false },
   },
-  `  --members N     1 or 3 (default: both in turn, half of the runs with a real etcd among three)
+  `  --members N     1 or 3 (default: alternate; half of the runs include a real etcd)
   --with-etcd     one of three members is a real etcd
-  --minutes N     how long things go wrong, in all runs together (default 4)
-  --seed S        repeats the choices of the runs, though not their timing
-  --verbose, -v   shows each fault`,
+  --minutes N     total duration of fault injection across all runs (default 4)
+  --seed S        repeat the random choices of the runs, but not their timing
+  --verbose, -v   log each fault`,
 );
 
 /** A longer history would add little coverage and need much more memory. */
@@ -41,16 +41,16 @@ interface Kind {
 
 function kindsOf(members: string | undefined, hasEtcd: boolean): Kind[] {
   if (members !== undefined && members !== "1" && members !== "3")
-    throw new Error(`--members wants 1 or 3, not ${members}`);
+    throw new Error(`--members must be 1 or 3, got ${members}`);
   if (members === "1" && hasEtcd)
-    throw new Error("--with-etcd wants three members: a single one is the program under test");
+    throw new Error("--with-etcd requires three members: a single member must be the binary under test");
   if (members !== undefined || hasEtcd) return [{ members: Number(members ?? 3), hasEtcd }];
   const mixed = { members: 3, hasEtcd: true };
   return [{ members: 1, hasEtcd: false }, mixed, { members: 3, hasEtcd: false }, mixed];
 }
 
 const minutes = Number(options.minutes);
-if (!(minutes > 0)) throw new Error(`--minutes wants a number above 0, not ${options.minutes}`);
+if (!(minutes > 0)) throw new Error(`--minutes must be greater than 0, got ${options.minutes}`);
 const kinds = kindsOf(options.members, options["with-etcd"]);
 const runs = kinds.length * Math.ceil(minutes / (kinds.length * runMinutesMax));
 const seed = seedFrom(options.seed);
@@ -65,12 +65,14 @@ console.log(`seed ${seed}`);
 const judgeProgram = await adya();
 const etcd = kinds.some(({ hasEtcd }) => hasEtcd) ? await tool("etcd") : undefined;
 const whyNoDisks = await mountFails();
-if (whyNoDisks !== undefined) report.skipped("disks fill up", `a disk cannot be mounted: ${whyNoDisks}`);
+if (whyNoDisks !== undefined) report.skipped("full disks", `cannot mount a disk: ${whyNoDisks}`);
 
 let judged = 0;
 let refused = 0;
 for (let run = 0; run < runs; run++) await check(run, kinds[run % kinds.length]!);
-console.log(`${judged} transactions were judged in ${runs} runs; ${refused} planted faults were refused`);
+console.log(
+  `${judged} transactions were checked in ${runs} runs; ${refused} injected anomalies were rejected`,
+);
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
@@ -112,7 +114,7 @@ async function check(run: number, { members, hasEtcd }: Kind): Promise<void> {
 
 function printResult(history: History, { keys, faults }: TransactionRunResult): void {
   const [ok, fail, info] = [history.count("ok"), history.count("fail"), history.count("info")];
-  console.log(`transactions ${ok}, not done ${fail}, not known ${info}; keys ${keys}`);
+  console.log(`transactions: ${ok} committed, ${fail} failed, ${info} unknown; keys ${keys}`);
   console.log(`faults: ${[...faults].map(([what, count]) => `${what} ${count}`).join(", ") || "none"}`);
 }
 
@@ -128,9 +130,9 @@ async function judgeAll(history: History, into: string, random: Random): Promise
   for (const [name, plant] of Object.entries(planted)) {
     const file = join(into, `${name.replace(" ", "-")}.jsonl`);
     const { isAccepted, found } = await judge(judgeProgram, plant(operations, random), file);
-    if (isAccepted) throw new Error(`the judge accepts a history with a planted ${name}: ${file}`);
+    if (isAccepted) throw new Error(`the checker accepted a history with an injected ${name}: ${file}`);
     refused++;
-    console.log(`refused with a planted ${name}: ${found}`);
+    console.log(`injected ${name} rejected: ${found}`);
   }
 }
 

@@ -79,7 +79,7 @@ async function withClients(
   const faults = new Faults({ cluster, network, random: random.fork(), log }, minutes, required);
   try {
     await Promise.race([faults.run(), running]); // clients stop early only on an error
-    log("calm");
+    log("faults stopped");
     await cluster.ready(calmMs);
   } finally {
     faults.stop();
@@ -105,7 +105,7 @@ async function compactSome(url: string, log: (line: string) => void): Promise<vo
     const revision = (await status(url, 1_000)).revision - keptRevisions;
     if (revision > 0) await compact(url, revision);
   } catch (error) {
-    log(`compaction by ${url}: ${error}`);
+    log(`compaction through ${url} failed: ${error}`);
   }
 }
 
@@ -114,8 +114,9 @@ async function sameHashes(cluster: ProcessCluster): Promise<void> {
   const revision = Math.max(...revisions);
   for (const { name, url } of cluster.members) {
     const isThere = async () => (await status(url)).revision >= revision;
-    await eventually(`${name} is at ${revision}`, isThere, { timeoutMs: calmMs });
+    await eventually(`${name} reaches revision ${revision}`, isThere, { timeoutMs: calmMs });
   }
   const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, revision)));
-  if (new Set(hashes).size > 1) throw new Error(`HashKV of ${revision} differs: ${hashes.join(", ")}`);
+  if (new Set(hashes).size > 1)
+    throw new Error(`HashKV differs at revision ${revision}: ${hashes.join(", ")}`);
 }

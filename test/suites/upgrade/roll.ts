@@ -42,7 +42,7 @@ export class Roll implements Nemesis {
       for (const member of cluster.members) {
         if (this.#stopped) return;
         await pause(pauseMs);
-        log(`${member.name} goes to ${version}`);
+        log(`${member.name} switches to ${version}`);
         await this.#restart(member, binary);
         await this.#everyKind();
         this.#count(`to ${version}`);
@@ -53,7 +53,7 @@ export class Roll implements Nemesis {
         .log()
         .split("\n")
         .find((text) => text.includes(unknownRequest));
-      if (line !== undefined) throw new ViolationError(`${name} said: ${line}`);
+      if (line !== undefined) throw new ViolationError(`${name} logged: ${line}`);
     }
   }
 
@@ -74,7 +74,10 @@ export class Roll implements Nemesis {
       // at most two election timeouts.
       await pause(2_500);
       const newest = (await revisionOf(other.url)) + entries;
-      await eventually(`the others are at ${newest}`, async () => (await revisionOf(other.url)) > newest);
+      await eventually(
+        `the other members reach revision ${newest}`,
+        async () => (await revisionOf(other.url)) > newest,
+      );
       member.binary = binary;
       await cluster.startMember(member);
       await member.server!.ready();
@@ -90,7 +93,10 @@ export class Roll implements Nemesis {
   /** Waits until the member reaches the highest revision that any member has now. */
   async #caughtUp(member: ClusterMember): Promise<void> {
     const newest = Math.max(...(await Promise.all(this.#stage.cluster.urls.map(revisionOf))));
-    await eventually(`${member.name} is at ${newest}`, async () => (await revisionOf(member.url)) >= newest);
+    await eventually(
+      `${member.name} reaches revision ${newest}`,
+      async () => (await revisionOf(member.url)) >= newest,
+    );
   }
 
   /**

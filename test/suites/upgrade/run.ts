@@ -21,8 +21,8 @@ import { Roll, snapshotCount } from "./roll.ts";
 const { options, binary, dir } = setUpSuite(
   "upgrade",
   { seed: { type: "string" }, verbose: { type: "boolean", short: "v", default: false } },
-  `  --seed S        repeats what clients do, though not its timing
-  --verbose, -v   shows each step`,
+  `  --seed S        repeat the clients' operations, but not their timing
+  --verbose, -v   log each step`,
 );
 
 const seed = seedFrom(options.seed);
@@ -33,11 +33,12 @@ const report = new Report();
 console.log(`seed ${seed}`);
 
 await report.check(
-  "etcd 3.7.4 knows in its log what the table of fields says",
+  "log-fields.txt matches the Raft log fields of etcd 3.7.4",
   async () => {
     const { stdout } = await mustExec(await buildGoBinary("test/tools/log-fields"), []);
     const table = readFileSync(join(repository, "test/release/log-fields.txt"), "utf8");
-    if (stdout !== table) throw new Error(`test/release/log-fields.txt is not what etcd says:\n${stdout}`);
+    if (stdout !== table)
+      throw new Error(`test/release/log-fields.txt differs from etcd's fields:\n${stdout}`);
   },
   600_000,
 );
@@ -45,12 +46,12 @@ await report.check(
 for (const version of releasedVersions) {
   const released = await releasedBinary(version);
   const programs = new Map([
-    ["today's program", binary],
+    ["the current build", binary],
     [version, released],
   ]);
   const nemesis = (stage: NemesisContext) => new Roll(stage, programs);
   await report.check(
-    `three members go from ${version} to today's program and back, and lose nothing`,
+    `three members upgrade from ${version} to the current build and back without data loss`,
     async () => {
       const paths = { binary: released, folder: join(dir, version) };
       printReport(await new FaultRun({ ...paths, seed, nemesis, snapshotCount, log }).run());
