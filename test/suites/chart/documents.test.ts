@@ -13,7 +13,7 @@ const end = "<!-- table: end -->";
 
 interface Setting {
   readonly path: string;
-  readonly byDefault: string;
+  readonly defaultValue: string;
   readonly comment: string;
 }
 
@@ -27,7 +27,9 @@ function settingsOf(map: YAMLMap, prefix = "", inherited = ""): Setting[] {
     const isGroup = isMap(value) && value.items.length > 0;
     if (comment === "" && isGroup) return settingsOf(value, `${path}.`, value.commentBefore ?? "");
     const text = comment.replaceAll(/\s*\n\s*/g, " ").trim();
-    return [{ path, byDefault: JSON.stringify((value as YAMLMap | Scalar).toJSON() ?? ""), comment: text }];
+    return [
+      { path, defaultValue: JSON.stringify((value as YAMLMap | Scalar).toJSON() ?? ""), comment: text },
+    ];
   });
 }
 
@@ -36,7 +38,7 @@ const settings = settingsOf(parseDocument(read("values.yaml")).contents as YAMLM
 describe("the Helm chart", () => {
   it("has a table of its values", () => {
     const rows = settings.map(
-      ({ path, byDefault, comment }) => `| \`${path}\` | \`${byDefault}\` | ${comment} |`,
+      ({ path, defaultValue, comment }) => `| \`${path}\` | \`${defaultValue}\` | ${comment} |`,
     );
     const table = `${["| value | default | description |", "| --- | --- | --- |", ...rows].join("\n")}\n`;
     const text = read("README.md");

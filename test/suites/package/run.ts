@@ -88,8 +88,8 @@ for (const { name, module, etclite, path } of runtimes) {
 
 await report.check("`etclite dev` prints its endpoint and exits on SIGINT", async () => {
   // Avoids npx, which does not forward signals when there is no terminal.
-  const words = [join(modules, "etclite", "src/cmd/npm/etclite.cjs"), "dev"];
-  const child = spawn(await fetchBinary(node), words, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
+  const args = [join(modules, "etclite", "src/cmd/npm/etclite.cjs"), "dev"];
+  const child = spawn(await fetchBinary(node), args, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
   killOnExit(child);
   let output = "";
   for await (const chunk of child.stdout) {

@@ -21,16 +21,16 @@ interface Pem {
   readonly cert: string;
 }
 
-interface Kind {
+interface CertificateCase {
   readonly name: string;
-  readonly shown: Issued;
+  readonly presented: Issued;
   /**
    * Whether etcd accepts the certificate. Stated explicitly, because the comparison would also pass if both
    * rejected everything.
    */
-  readonly isGood: boolean;
+  readonly isValid: boolean;
   /** Overrides `isValid` when the certificate is presented by a server. */
-  readonly isGoodServer?: boolean;
+  readonly isValidForServer?: boolean;
   /** BoringSSL aborts the handshake itself, and etclite cannot prevent that. */
   readonly failsOnBun?: boolean;
 }
@@ -38,37 +38,40 @@ interface Kind {
 /** A CA bundle and the certificates to present to an endpoint that trusts it. */
 interface Group {
   readonly name: string;
-  readonly authorities: readonly Pem[];
-  readonly kinds: readonly Kind[];
+  readonly cas: readonly Pem[];
+  readonly cases: readonly CertificateCase[];
 }
 
-const together = (...parts: readonly Pem[]): string => parts.map(({ cert }) => cert.trim()).join("\n");
+const concatPem = (...parts: readonly Pem[]): string => parts.map(({ cert }) => cert.trim()).join("\n");
 const withSigners = (leaf: Issued, ...signers: readonly Pem[]): Issued => ({
   ...leaf,
-  cert: together(leaf, ...signers),
+  cert: concatPem(leaf, ...signers),
 });
 
 async function groups(): Promise<Group[]> {
   const root = await TestAuthority.make("root");
-  const middle = await TestAuthority.make("middle", { signer: root });
+  const intermediate = await TestAuthority.make("middle", { signer: root });
   const expired = { fromDays: -9, untilDays: -1 };
   const issue = (by: TestAuthority, spec: CertificateSpec = {}) =>
     by.issue({ commonName: "shown", ...host, ...spec });
-  const good = async (name: string, shown: Issued | Promise<Issued>): Promise<Kind> => ({
+  const valid = async (name: string, presented: Issued | Promise<Issued>): Promise<CertificateCase> => ({
     name,
-    shown: await shown,
-    isGood: true,
+    presented: await presented,
+    isValid: true,
   });
-  const bad = async (name: string, shown: Issued | Promise<Issued>): Promise<Kind> => ({
+  const invalid = async (name: string, presented: Issued | Promise<Issued>): Promise<CertificateCase> => ({
     name,
-    shown: await shown,
-    isGood: false,
+    presented: await presented,
+    isValid: false,
   });
-  const onlyEtcd = async (name: string, use: "keyEncipherment" | "keyCertSign"): Promise<Kind> => ({
-    ...(await good(name, issue(root, { keyType: "RSA", keyUsage: [use] }))),
+  const onlyEtcd = async (
+    name: string,
+    use: "keyEncipherment" | "keyCertSign",
+  ): Promise<CertificateCase> => ({
+    ...(await valid(name, issue(root, { keyType: "RSA", keyUsage: [use] }))),
     failsOnBun: true,
   });
-  const below = await issue(middle);
+  const below = await issue(intermediate);
   const short = await TestAuthority.make("root", { keysOf: root, pathLength: 0 });
   const other = await TestAuthority.make("root");
   const next = await TestAuthority.make("next");
@@ -78,97 +81,111 @@ async function groups(): Promise<Group[]> {
   return [
     {
       name: "a root",
-      authorities: [root],
-      kinds: [
-        await good("signed by the trusted CA", issue(root)),
-        await good("with a chain", withSigners(below, middle)),
-        await bad("without its chain", below),
-        await good("signed by a cross-signed CA", withSigners(await issue(next), crossed)),
-        await good("any key usage", issue(root, { usage: "any" })),
-        await good("any key usage, with a chain", withSigners(await issue(middle, { usage: "any" }), middle)),
+      cas: [root],
+      cases: [
+        await valid("signed by the trusted CA", issue(root)),
+        await valid("with a chain", withSigners(below, intermediate)),
+        await invalid("without its chain", below),
+        await valid("signed by a cross-signed CA", withSigners(await issue(next), crossed)),
+        await valid("any key usage", issue(root, { usage: "any" })),
+        await valid(
+          "any key usage, with a chain",
+          withSigners(await issue(intermediate, { usage: "any" }), intermediate),
+        ),
         await onlyEtcd("for encipherment only", "keyEncipherment"),
         await onlyEtcd("for signing certificates only", "keyCertSign"),
-        await good("P-384", issue(root, { keyType: "P-384" })),
-        await good("Ed25519", issue(root, { keyType: "Ed25519" })),
+        await valid("P-384", issue(root, { keyType: "P-384" })),
+        await valid("Ed25519", issue(root, { keyType: "Ed25519" })),
         {
-          ...(await good("with a common name only", root.issue({ commonName: "127.0.0.1" }))),
-          isGoodServer: false,
+          ...(await valid("with a common name only", root.issue({ commonName: "127.0.0.1" }))),
+          isValidForServer: false,
         },
-        await bad("expired", issue(root, expired)),
-        await bad("expired, any key usage", issue(root, { usage: "any", ...expired })),
-        await bad("signed by another CA with the same name", issue(other)),
-        await good("within name constraints", withSigners(await issue(narrow), narrow)),
-        await bad("outside name constraints", withSigners(await issue(outside, { usage: "any" }), outside)),
+        await invalid("expired", issue(root, expired)),
+        await invalid("expired, any key usage", issue(root, { usage: "any", ...expired })),
+        await invalid("signed by another CA with the same name", issue(other)),
+        await valid("within name constraints", withSigners(await issue(narrow), narrow)),
+        await invalid(
+          "outside name constraints",
+          withSigners(await issue(outside, { usage: "any" }), outside),
+        ),
       ],
     },
     {
       name: "an intermediate CA",
-      authorities: [middle],
-      kinds: [
-        await good("signed by the trusted CA", below),
-        await good("with a chain", withSigners(below, middle)),
-        await good("any key usage", issue(middle, { usage: "any" })),
-        await bad("expired", issue(middle, expired)),
-        await bad("signed by the intermediate's root", issue(root)),
+      cas: [intermediate],
+      cases: [
+        await valid("signed by the trusted CA", below),
+        await valid("with a chain", withSigners(below, intermediate)),
+        await valid("any key usage", issue(intermediate, { usage: "any" })),
+        await invalid("expired", issue(intermediate, expired)),
+        await invalid("signed by the intermediate's root", issue(root)),
       ],
     },
     {
       name: "the certificate itself",
-      authorities: [below],
-      kinds: [await good("itself", below), await bad("another", issue(middle))],
+      cas: [below],
+      cases: [await valid("itself", below), await invalid("another", issue(intermediate))],
     },
     {
       name: "a pair of roots with the same name, one with path length 0,",
-      authorities: [other, short],
-      kinds: [
-        await good("signed by the first root", issue(other)),
-        await good("signed by the second root", issue(root)),
-        await bad("signed by the second root, with a chain", withSigners(below, middle)),
-        await bad(
+      cas: [other, short],
+      cases: [
+        await valid("signed by the first root", issue(other)),
+        await valid("signed by the second root", issue(root)),
+        await invalid("signed by the second root, with a chain", withSigners(below, intermediate)),
+        await invalid(
           "signed by the second root, with a chain, any key usage",
-          withSigners(await issue(middle, { usage: "any" }), middle),
+          withSigners(await issue(intermediate, { usage: "any" }), intermediate),
         ),
       ],
     },
     {
       name: "an expired root with its intermediate CA",
-      authorities: [await TestAuthority.make("root", { keysOf: root, ...expired }), middle],
-      kinds: [await good("signed by the intermediate", below), await bad("signed by the root", issue(root))],
+      cas: [await TestAuthority.make("root", { keysOf: root, ...expired }), intermediate],
+      cases: [
+        await valid("signed by the intermediate", below),
+        await invalid("signed by the root", issue(root)),
+      ],
     },
   ];
 }
 
 /** The hint in a log line or error about a certificate that BoringSSL rejects. */
-const cure = /lacks \\*"digital signature\\*".*issue it again/;
+const reissueHint = /lacks \\*"digital signature\\*".*issue it again/;
 
 export async function certificateChecks(world: World, report: Report): Promise<void> {
   const etcd = await tool("etcd");
   for (const [i, group] of (await groups()).entries()) {
-    const trustedCaFile = world.put(`group-${i}.crt`, together(...group.authorities));
+    const trustedCaFile = world.put(`group-${i}.crt`, concatPem(...group.cas));
     await report.check(`clients and members, when ${group.name} is trusted`, async () => {
       const flags = (ports: Ports) => mutualFlags(world, trustedCaFile, ports);
-      const theirs = await world.start(flags, { binary: etcd });
-      const ours = await world.start(flags);
-      for (const kind of group.kinds) {
+      const reference = await world.start(flags, { binary: etcd });
+      const etclite = await world.start(flags);
+      for (const testCase of group.cases) {
         for (const port of ["clientPort", "peerPort"] as const) {
-          const what = `${kind.name}, ${port}`;
-          assert.equal(await isLetIn(theirs[port], kind.shown), kind.isGood, `etcd: ${what}`);
-          const isIn = await isLetIn(ours[port], kind.shown);
-          if (kind.failsOnBun && !isIn) await eventually(what, async () => cure.test(ours.log()));
-          else assert.equal(isIn, kind.isGood, what);
+          const what = `${testCase.name}, ${port}`;
+          assert.equal(
+            await isAccepted(reference[port], testCase.presented),
+            testCase.isValid,
+            `etcd: ${what}`,
+          );
+          const accepted = await isAccepted(etclite[port], testCase.presented);
+          if (testCase.failsOnBun && !accepted)
+            await eventually(what, async () => reissueHint.test(etclite.log()));
+          else assert.equal(accepted, testCase.isValid, what);
         }
       }
-      await Promise.all([theirs.stop(), ours.stop()]);
+      await Promise.all([reference.stop(), etclite.stop()]);
     });
     await report.check(`servers, when ${group.name} is trusted`, () =>
-      serversOf(world, group, trustedCaFile),
+      checkServerCertificates(world, group, trustedCaFile),
     );
   }
 }
 
 /** A real etcd presents the certificates, because it reloads them for every handshake. */
-async function serversOf(world: World, { kinds }: Group, trustedCaFile: string): Promise<void> {
-  world.putPair("shown", kinds[0]!.shown);
+async function checkServerCertificates(world: World, { cases }: Group, trustedCaFile: string): Promise<void> {
+  world.putPair("shown", cases[0]!.presented);
   const server = await world.start(
     ({ client }) => [
       `--cert-file=${world.path("shown.crt")}`,
@@ -180,29 +197,29 @@ async function serversOf(world: World, { kinds }: Group, trustedCaFile: string):
   );
   const flags = [`--endpoints=https://127.0.0.1:${server.clientPort}`, `--cacert=${trustedCaFile}`];
   const get = [...flags, "--command-timeout=2s", "--dial-timeout=2s", "get", "a"];
-  for (const kind of kinds) {
-    world.putPair("shown", kind.shown);
-    const [theirs, ours] = await Promise.all([
+  for (const testCase of cases) {
+    world.putPair("shown", testCase.presented);
+    const [reference, etclite] = await Promise.all([
       exec(await tool("etcdctl"), get, { env: cleanEnvironment() }),
       exec(world.binary, ["ctl", ...get], { env: cleanEnvironment() }),
     ]);
-    const isGood = kind.isGoodServer ?? kind.isGood;
-    assert.equal(theirs.status === 0, isGood, `etcdctl: ${kind.name}: ${theirs.stderr}`);
-    if (kind.failsOnBun && ours.status !== 0) assert.match(ours.stderr, cure);
-    else assert.equal(ours.status === 0, isGood, `${kind.name}: ${ours.stderr}`);
+    const isValid = testCase.isValidForServer ?? testCase.isValid;
+    assert.equal(reference.status === 0, isValid, `etcdctl: ${testCase.name}: ${reference.stderr}`);
+    if (testCase.failsOnBun && etclite.status !== 0) assert.match(etclite.stderr, reissueHint);
+    else assert.equal(etclite.status === 0, isValid, `${testCase.name}: ${etclite.stderr}`);
   }
   await server.stop();
 }
 
-function isLetIn(port: number, { cert, key }: Issued): Promise<boolean> {
+function isAccepted(port: number, { cert, key }: Issued): Promise<boolean> {
   return new Promise((resolve) => {
     const options = { cert, key, rejectUnauthorized: false, agent: false };
-    const asking = request(`https://127.0.0.1:${port}/version`, options, (response) => {
+    const pending = request(`https://127.0.0.1:${port}/version`, options, (response) => {
       response.resume();
       response.on("end", () => resolve(response.statusCode === 200));
     });
-    asking.on("error", () => resolve(false));
-    asking.end();
+    pending.on("error", () => resolve(false));
+    pending.end();
   });
 }
 

@@ -19,8 +19,8 @@ function get(url: string, ca: string): Promise<{ status: number; body: string }>
   return new Promise((resolve, reject) => {
     const request = (url.startsWith("https:") ? httpsRequest : httpRequest)(url, { ca }, (response) => {
       let body = "";
-      response.on("data", (piece) => {
-        body += piece;
+      response.on("data", (chunk) => {
+        body += chunk;
       });
       response.on("end", () => resolve({ status: response.statusCode ?? 0, body }));
     });
@@ -32,7 +32,7 @@ function get(url: string, ca: string): Promise<{ status: number; body: string }>
 export async function clientChecks(world: World, report: Report): Promise<void> {
   const own = [`--cert-file=${world.path("server.crt")}`, `--key-file=${world.path("server.key")}`];
   const mutual = [...own, `--trusted-ca-file=${world.path("ca.crt")}`, "--client-cert-auth"];
-  const ca = world.authority.cert;
+  const ca = world.ca.cert;
 
   await report.check(
     "serves gRPC, HTTP/1.1, health and metrics over TLS, and plaintext on the same port",
@@ -44,7 +44,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
         `--listen-metrics-urls=${metrics}`,
       ]);
       const secure = `https://127.0.0.1:${server.clientPort}`;
-      assert.equal((await world.ctl(secure, ...world.trusting, "put", "a", "1")).stdout, "OK\n");
+      assert.equal((await world.ctl(secure, ...world.caFlags, "put", "a", "1")).stdout, "OK\n");
       assert.equal((await world.ctl(server.url, "get", "a")).stdout, "a\n1\n");
       assert.match((await get(`${secure}/health`, ca)).body, /"health":"true"/);
       assert.match((await get(`${secure}/metrics`, ca)).body, /etcd_server_has_leader 1/);
@@ -83,40 +83,40 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
   });
 
   await report.check("clients must present a certificate that is not revoked", async () => {
-    const revoked = await world.authority.issue({ commonName: "revoked", usage: "client" });
+    const revoked = await world.ca.issue({ commonName: "revoked", usage: "client" });
     world.putPair("revoked", revoked);
-    const list = world.put("revoked.crl", await world.authority.revoke([revoked.serialNumber]));
+    const list = world.put("revoked.crl", await world.ca.revoke([revoked.serialNumber]));
     const server = await world.start(({ client }) => [
       ...mutual,
       `--client-crl-file=${list}`,
       ...clientUrls(`https://${client}`),
     ]);
     const secure = `https://127.0.0.1:${server.clientPort}`;
-    assert.equal((await world.ctl(secure, ...world.as("client"), "put", "a", "1")).stdout, "OK\n");
+    assert.equal((await world.ctl(secure, ...world.clientFlags("client"), "put", "a", "1")).stdout, "OK\n");
     // A client that writes before reading the server's alert may see only a closed connection.
     await eventually("the client receives the TLS alert", async () => {
-      const bare = await world.ctl(secure, ...world.trusting, "put", "a", "2");
+      const bare = await world.ctl(secure, ...world.caFlags, "put", "a", "2");
       assert.notEqual(bare.status, 0);
       return /certificate required/.test(bare.stderr);
     });
-    assert.notEqual((await world.ctl(secure, ...world.as("revoked"), "put", "a", "3")).status, 0);
+    assert.notEqual((await world.ctl(secure, ...world.clientFlags("revoked"), "put", "a", "3")).status, 0);
     const errors = linesOf(server, "rejected connection on client endpoint").map(({ error }) => error);
     assert.ok(errors.includes("tls: client didn't provide a certificate"), String(errors));
     assert.ok(
       errors.includes(`transport: certificate serial ${revoked.serialNumber} revoked`),
       String(errors),
     );
-    assert.equal((await world.ctl(secure, ...world.as("client"), "get", "a")).stdout, "a\n1\n");
+    assert.equal((await world.ctl(secure, ...world.clientFlags("client"), "get", "a")).stdout, "a\n1\n");
     await server.stop();
   });
 
-  await report.check("certificates and CAs are rotated without a restart", () => exchanged(world));
+  await report.check("certificates and CAs are rotated without a restart", () => rotation(world));
   await report.check("a self-signed certificate is generated only once", () => autoTls(world));
   await report.check("TLS can be configured in the YAML file", () => fromYaml(world));
   await report.check("unix and unixs", () => unixSockets(world));
 
   await report.check("invalid TLS settings are rejected at startup", async () => {
-    const refused: [string[], RegExp][] = [
+    const invalidSettings: [string[], RegExp][] = [
       [
         [],
         /TLS key\/cert \(--cert-file, --key-file\) must be provided for client url https:.* with HTTPS scheme/,
@@ -125,7 +125,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
       [[own[0]!, `--key-file=${world.path("client.key")}`], /private key does not match public key/],
       [[...own, `--trusted-ca-file=${world.path("none")}`], /open .*none: no such file or directory/],
     ];
-    for (const [flags, reason] of refused) {
+    for (const [flags, reason] of invalidSettings) {
       const server = await world.launch(({ client }) => [...flags, ...clientUrls(`https://${client}`)]);
       await Promise.race([
         server.exited,
@@ -144,14 +144,14 @@ async function rejection(server: ServerProcess): Promise<Record<string, unknown>
   return find()!;
 }
 
-async function exchanged(world: World): Promise<void> {
+async function rotation(world: World): Promise<void> {
   const names = {
     crt: world.path("moving.crt"),
     key: world.path("moving.key"),
     ca: world.path("moving-ca.crt"),
   };
-  world.putPair("moving", await world.authority.issue({ ...host }));
-  world.put("moving-ca.crt", world.authority.cert);
+  world.putPair("moving", await world.ca.issue({ ...host }));
+  world.put("moving-ca.crt", world.ca.cert);
   const server = await world.start(({ client }) => [
     `--cert-file=${names.crt}`,
     `--key-file=${names.key}`,
@@ -161,7 +161,7 @@ async function exchanged(world: World): Promise<void> {
   ]);
   const secure = `https://127.0.0.1:${server.clientPort}`;
   const put = async (...flags: string[]) => (await world.ctl(secure, ...flags, "put", "a", "1")).status;
-  assert.equal(await put(...world.as("client")), 0);
+  assert.equal(await put(...world.clientFlags("client")), 0);
   const next = await TestAuthority.make("next");
   world.put("next-ca.crt", next.cert);
   world.putPair("next", await next.issue({ commonName: "dave", usage: "client" }));
@@ -171,7 +171,7 @@ async function exchanged(world: World): Promise<void> {
   world.putPair("moving", await next.issue({ ...host }));
   world.put("moving-ca.crt", next.cert);
   assert.equal(await put(...nextFlags), 0);
-  assert.notEqual(await put(...world.as("client")), 0);
+  assert.notEqual(await put(...world.clientFlags("client")), 0);
   world.put("moving.crt", "broken");
   assert.equal(await put(...nextFlags), 0);
   assert.equal(linesOf(server, "cannot use changed TLS files").length, 1);
@@ -189,7 +189,7 @@ async function autoTls(world: World): Promise<void> {
     `--initial-cluster=suite=https://${peer}`,
   ];
   const dir = world.path("auto");
-  const server = await world.start(flags, { folder: dir });
+  const server = await world.start(flags, { dir });
   const file = join(server.dataDir, "fixtures", "client", "cert.pem");
   const before = readFileSync(file, "utf8");
   assert.ok(existsSync(join(server.dataDir, "fixtures", "peer", "key.pem")));
@@ -198,7 +198,7 @@ async function autoTls(world: World): Promise<void> {
   assert.equal((await world.ctl(secure, ...insecure, "put", "a", "1")).stdout, "OK\n");
   assert.equal((await world.ctl(secure, `--cacert=${file}`, "get", "a")).stdout, "a\n1\n");
   await server.stop();
-  const again = await world.start(flags, { folder: world.path("auto"), like: server });
+  const again = await world.start(flags, { dir: world.path("auto"), samePortsAs: server });
   assert.equal(readFileSync(file, "utf8"), before);
   assert.equal((await world.ctl(secure, `--cacert=${file}`, "get", "a")).stdout, "a\n1\n");
   assert.equal(linesOf(again, "automatically generate certificates").length, 2);
@@ -230,10 +230,10 @@ ${section("peer-transport-security")}  skip-client-san-verification: true
 `;
   mkdirSync(world.path("yaml"), { recursive: true });
   writeFileSync(world.path("etcd.yml"), yaml);
-  world.putPair("local", await world.authority.issue({ commonName: "local", dns: ["localhost"] }));
+  world.putPair("local", await world.ca.issue({ commonName: "local", dns: ["localhost"] }));
   const server: ServerProcess = await world.start(() => [`--config-file=${world.path("etcd.yml")}`]);
-  assert.equal((await world.ctl(url, ...world.as("local"), "put", "a", "1")).stdout, "OK\n");
-  assert.notEqual((await world.ctl(url, ...world.as("client"), "put", "a", "1")).status, 0);
+  assert.equal((await world.ctl(url, ...world.clientFlags("local"), "put", "a", "1")).stdout, "OK\n");
+  assert.notEqual((await world.ctl(url, ...world.clientFlags("client"), "put", "a", "1")).status, 0);
   const errors = linesOf(server, "rejected connection on client endpoint").map(({ error }) => error);
   assert.ok(errors.includes("client certificate authentication failed"), String(errors));
   await server.stop();
@@ -249,7 +249,7 @@ async function unixSockets(world: World): Promise<void> {
     `--advertise-client-urls=unix://${plain}`,
   ];
   const dir = world.path("unix");
-  const server = await world.start(flags, { folder: dir });
+  const server = await world.start(flags, { dir });
   assert.equal((await world.ctl(`unix://${plain}`, "put", "a", "1")).stdout, "OK\n");
   // etcdctl would otherwise verify the socket's file name against the certificate.
   const named = await world.ctl(`unixs://${secure}`, "--insecure-skip-tls-verify", "get", "a");
@@ -257,7 +257,7 @@ async function unixSockets(world: World): Promise<void> {
   // Stale socket files left by a killed server must not prevent a restart.
   await server.kill();
   assert.ok(existsSync(plain));
-  const again = await world.start(flags, { folder: dir, like: server });
+  const again = await world.start(flags, { dir, samePortsAs: server });
   await eventually(
     "the server responds",
     async () => (await world.ctl(`unix://${plain}`, "get", "a")).stdout === "a\n1\n",

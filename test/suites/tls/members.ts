@@ -55,14 +55,14 @@ async function replicates(world: World, servers: readonly ServerProcess[]): Prom
 const stopAll = (servers: readonly ServerProcess[]) => Promise.all(servers.map((server) => server.stop()));
 
 export async function memberChecks(world: World, report: Report): Promise<void> {
-  world.putPair("member", await world.authority.issue({ commonName: "member", ...host }));
-  const middle = await TestAuthority.make("middle", { signer: world.authority });
-  world.put("middle.crt", middle.cert);
-  world.putPair("any", await middle.issue({ usage: "any", ...host }));
-  const mutualWith = (pair: string, authority: string): string[] => [
+  world.putPair("member", await world.ca.issue({ commonName: "member", ...host }));
+  const intermediate = await TestAuthority.make("middle", { signer: world.ca });
+  world.put("middle.crt", intermediate.cert);
+  world.putPair("any", await intermediate.issue({ usage: "any", ...host }));
+  const mutualWith = (pair: string, ca: string): string[] => [
     `--peer-cert-file=${world.path(`${pair}.crt`)}`,
     `--peer-key-file=${world.path(`${pair}.key`)}`,
-    `--peer-trusted-ca-file=${world.path(`${authority}.crt`)}`,
+    `--peer-trusted-ca-file=${world.path(`${ca}.crt`)}`,
     "--peer-client-cert-auth",
   ];
   const mutual = mutualWith("member", "ca");
@@ -90,7 +90,7 @@ export async function memberChecks(world: World, report: Report): Promise<void> 
   }
 
   await report.check("a peer whose address does not match its certificate is rejected", async () => {
-    world.putPair("elsewhere", await world.authority.issue({ commonName: "member", ips: ["10.9.8.7"] }));
+    world.putPair("elsewhere", await world.ca.issue({ commonName: "member", ips: ["10.9.8.7"] }));
     const elsewhere = [
       ...mutual,
       `--peer-client-cert-file=${world.path("elsewhere.crt")}`,
@@ -113,9 +113,9 @@ export async function memberChecks(world: World, report: Report): Promise<void> 
     await assert.rejects(
       new Promise((resolve, reject) => {
         const url = `https://127.0.0.1:${server.peerPort}/version`;
-        const asking = request(url, { ...files, ca: world.authority.cert, agent: false }, resolve);
-        asking.on("error", reject);
-        asking.end();
+        const pending = request(url, { ...files, ca: world.ca.cert, agent: false }, resolve);
+        pending.on("error", reject);
+        pending.end();
       }),
     );
     const find = () => linesOf(server, "rejected connection on peer endpoint")[0];

@@ -15,7 +15,7 @@ const { options, binary, dir } = setUpSuite(
   `  --run REGEX     only checks whose name matches`,
 );
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
-const world = await World.make(dir, binary);
+const world = await World.create(dir, binary);
 const [certificates, clients, members] = ["certificates", "clients", "members"].map(
   (prefix) => new Report({ prefix, filter }),
 );

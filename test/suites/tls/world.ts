@@ -10,29 +10,29 @@ import { tool } from "../../support/tools.ts";
 export const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
 export class World {
-  readonly folder: string;
+  readonly dir: string;
   readonly binary: string;
-  readonly authority: TestAuthority;
+  readonly ca: TestAuthority;
   readonly #etcdctl: string;
   #servers = 0;
 
-  private constructor(dir: string, binary: string, authority: TestAuthority, etcdctl: string) {
-    this.folder = dir;
+  private constructor(dir: string, binary: string, ca: TestAuthority, etcdctl: string) {
+    this.dir = dir;
     this.binary = binary;
-    this.authority = authority;
+    this.ca = ca;
     this.#etcdctl = etcdctl;
   }
 
-  static async make(dir: string, binary: string): Promise<World> {
+  static async create(dir: string, binary: string): Promise<World> {
     const world = new World(dir, binary, await TestAuthority.make(), await tool("etcdctl"));
-    world.put("ca.crt", world.authority.cert);
-    world.putPair("server", await world.authority.issue({ organization: "server", ...host }));
-    world.putPair("client", await world.authority.issue({ commonName: "client", usage: "client" }));
+    world.put("ca.crt", world.ca.cert);
+    world.putPair("server", await world.ca.issue({ organization: "server", ...host }));
+    world.putPair("client", await world.ca.issue({ commonName: "client", usage: "client" }));
     return world;
   }
 
   path(name: string): string {
-    return join(this.folder, name);
+    return join(this.dir, name);
   }
 
   put(name: string, contents: string | Uint8Array): string {
@@ -49,7 +49,7 @@ export class World {
   /** Starts a server and waits until it logs that it is ready. `flags` override the defaults. */
   async start(
     flags: (ports: { client: string; peer: string }) => readonly string[],
-    options: { readonly binary?: string; readonly like?: ServerProcess; readonly folder?: string } = {},
+    options: { readonly binary?: string; readonly samePortsAs?: ServerProcess; readonly dir?: string } = {},
   ): Promise<ServerProcess> {
     const server = await this.launch(flags, options);
     await this.untilReady(server);
@@ -58,12 +58,12 @@ export class World {
 
   async launch(
     flags: (ports: { client: string; peer: string }) => readonly string[],
-    options: { readonly binary?: string; readonly like?: ServerProcess; readonly folder?: string } = {},
+    options: { readonly binary?: string; readonly samePortsAs?: ServerProcess; readonly dir?: string } = {},
   ): Promise<ServerProcess> {
     const { freePort } = await import("../../support/ports.ts");
-    const clientPort = options.like?.clientPort ?? (await freePort());
-    const peerPort = options.like?.peerPort ?? (await freePort());
-    const dir = options.folder ?? join(this.folder, `server-${++this.#servers}`);
+    const clientPort = options.samePortsAs?.clientPort ?? (await freePort());
+    const peerPort = options.samePortsAs?.peerPort ?? (await freePort());
+    const dir = options.dir ?? join(this.dir, `server-${++this.#servers}`);
     mkdirSync(dir, { recursive: true });
     return ServerProcess.start({
       binary: options.binary ?? this.binary,
@@ -87,16 +87,16 @@ export class World {
 
   ctl(endpoint: string, ...args: string[]): Promise<ExecResult> {
     const common = [`--endpoints=${endpoint}`, "--command-timeout=5s", "--dial-timeout=2s"];
-    return exec(this.#etcdctl, [...common, ...args], { env: cleanEnvironment(), cwd: this.folder });
+    return exec(this.#etcdctl, [...common, ...args], { env: cleanEnvironment(), cwd: this.dir });
   }
 
   /** etcdctl flags that trust the test CA. */
-  get trusting(): string[] {
+  get caFlags(): string[] {
     return [`--cacert=${this.path("ca.crt")}`];
   }
 
-  as(name: string): string[] {
-    return [...this.trusting, `--cert=${this.path(`${name}.crt`)}`, `--key=${this.path(`${name}.key`)}`];
+  clientFlags(name: string): string[] {
+    return [...this.caFlags, `--cert=${this.path(`${name}.crt`)}`, `--key=${this.path(`${name}.key`)}`];
   }
 }
 

@@ -3,7 +3,7 @@ import type { Random } from "../../support/random.ts";
 import { EndpointClient } from "../faults/endpoint-client.ts";
 import type { History, MicroOp, Outcome } from "./history.ts";
 import type { ListKeys } from "./list-keys.ts";
-import { type Held, readAnswer, readRequest, txnAnswer, txnRequest } from "./requests.ts";
+import { decodeRead, decodeTxn, type KeyState, readRequest, txnRequest } from "./requests.ts";
 
 export interface ClientOptions {
   readonly urls: () => readonly string[];
@@ -17,7 +17,7 @@ const microOpsMax = 5;
 const attemptsMax = 10;
 const thinkMsMax = 8;
 
-interface End {
+interface Completion {
   readonly type: Outcome;
   readonly value: readonly MicroOp[];
 }
@@ -79,16 +79,16 @@ export class TransactionClient {
     });
   }
 
-  async #attempt(ops: readonly MicroOp[]): Promise<End> {
-    const failed: End = { type: "fail", value: ops };
-    let held = await this.#read(ops.filter(([kind]) => kind === "append").map(([, key]) => key));
-    for (let attempt = 0; held !== undefined && attempt < attemptsMax; attempt++) {
-      const outcome = await this.#endpoint.call("KV/Txn", txnRequest(ops, held));
+  async #attempt(ops: readonly MicroOp[]): Promise<Completion> {
+    const failed: Completion = { type: "fail", value: ops };
+    let states = await this.#read(ops.filter(([kind]) => kind === "append").map(([, key]) => key));
+    for (let attempt = 0; states !== undefined && attempt < attemptsMax; attempt++) {
+      const outcome = await this.#endpoint.call("KV/Txn", txnRequest(ops, states));
       if (outcome.kind === "refused") return failed;
       if (outcome.kind === "unknown") return { type: "info", value: ops };
-      const answer = txnAnswer(ops, held, outcome.bytes);
-      if (answer.isDone) return { type: "ok", value: answer.value };
-      held = answer.held;
+      const result = decodeTxn(ops, states, outcome.bytes);
+      if (result.isCommitted) return { type: "ok", value: result.value };
+      states = result.states;
     }
     return failed;
   }
@@ -97,16 +97,16 @@ export class TransactionClient {
    * Reads the keys' states. They may be stale, which the transaction's compares detect. Resolves to undefined
    * if a read fails.
    */
-  async #read(keys: readonly number[]): Promise<ReadonlyMap<number, Held> | undefined> {
-    const held = new Map<number, Held>();
+  async #read(keys: readonly number[]): Promise<ReadonlyMap<number, KeyState> | undefined> {
+    const states = new Map<number, KeyState>();
     for (const key of keys) {
       const isSerializable = this.#options.random.chance(0.5);
       const outcome = await this.#endpoint.call("KV/Range", readRequest(key, isSerializable));
       if (outcome.kind !== "answer") return undefined;
-      const now = readAnswer(outcome.bytes);
-      this.#options.keys.seen(key, now.list.length);
-      held.set(key, now);
+      const now = decodeRead(outcome.bytes);
+      this.#options.keys.observe(key, now.list.length);
+      states.set(key, now);
     }
-    return held;
+    return states;
   }
 }

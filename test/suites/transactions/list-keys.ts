@@ -24,7 +24,7 @@ export class ListKeys {
   }
 
   /** Records the list length that a client observed, and replaces the key if the list is full. */
-  seen(key: number, length: number): void {
+  observe(key: number, length: number): void {
     const at = this.#inUse.indexOf(key);
     if (at >= 0 && length >= lengthMax) this.#inUse[at] = this.count++;
   }

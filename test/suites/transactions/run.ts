@@ -10,9 +10,9 @@ import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { adya, tool } from "../../support/tools.ts";
+import { checkHistory, writeHistory } from "./checker.ts";
 import { History } from "./history.ts";
-import { judge, writeHistory } from "./judge.ts";
-import { withLostAppend, withStaleRead } from "./planted.ts";
+import { withLostAppend, withStaleRead } from "./injected-anomalies.ts";
 import { type TransactionRunResult, transactionRun } from "./transaction-run.ts";
 
 const { options, binary, dir } = setUpSuite(
@@ -62,16 +62,16 @@ const log = (line: string): void => {
 const report = new Report();
 console.log(`seed ${seed}`);
 
-const judgeProgram = await adya();
+const checkerBinary = await adya();
 const etcd = kinds.some(({ hasEtcd }) => hasEtcd) ? await tool("etcd") : undefined;
-const whyNoDisks = await mountFails();
-if (whyNoDisks !== undefined) report.skipped("full disks", `cannot mount a disk: ${whyNoDisks}`);
+const mountError = await tryMount();
+if (mountError !== undefined) report.skipped("full disks", `cannot mount a disk: ${mountError}`);
 
-let judged = 0;
-let refused = 0;
+let checked = 0;
+let rejected = 0;
 for (let run = 0; run < runs; run++) await check(run, kinds[run % kinds.length]!);
 console.log(
-  `${judged} transactions were checked in ${runs} runs; ${refused} injected anomalies were rejected`,
+  `${checked} transactions were checked in ${runs} runs; ${rejected} injected anomalies were rejected`,
 );
 report.finish();
 if (report.failures.length > 0) {
@@ -81,22 +81,22 @@ if (report.failures.length > 0) {
 process.exit();
 
 async function check(run: number, { members, hasEtcd }: Kind): Promise<void> {
-  const who =
+  const label =
     members === 1 ? "one member" : hasEtcd ? "three members, one of them a real etcd" : "three members";
   const runDir = join(dir, `${run + 1}`);
   const runRandom = random.fork();
   const history = new History();
   await report.check(
-    `${who}: transactions are strictly serializable under faults`,
+    `${label}: transactions are strictly serializable under faults`,
     async () => {
       const running = transactionRun({
         binary,
         etcd: hasEtcd ? etcd : undefined,
         members,
-        folder: join(runDir, "members"),
+        dir: join(runDir, "members"),
         minutes: minutes / runs,
         seed: runRandom.next(),
-        disksFill: whyNoDisks === undefined,
+        disksFill: mountError === undefined,
         history,
         log,
       });
@@ -105,8 +105,8 @@ async function check(run: number, { members, hasEtcd }: Kind): Promise<void> {
         throw error;
       });
       printResult(history, result);
-      await judgeAll(history, runDir, runRandom);
-      judged += history.count("ok");
+      await verifyHistory(history, runDir, runRandom);
+      checked += history.count("ok");
     },
     minutes * 60_000 + 1_200_000,
   );
@@ -122,26 +122,26 @@ function printResult(history: History, { keys, faults }: TransactionRunResult): 
  * Requires the checker to accept the history and, to show that it can detect anomalies, to reject the same
  * history with an injected one.
  */
-async function judgeAll(history: History, into: string, random: Random): Promise<void> {
+async function verifyHistory(history: History, dir: string, random: Random): Promise<void> {
   const { operations } = history;
-  const verdict = await judge(judgeProgram, operations, join(into, "history.jsonl"));
+  const verdict = await checkHistory(checkerBinary, operations, join(dir, "history.jsonl"));
   if (!verdict.isAccepted) throw new Error(verdict.text);
-  const planted = { "stale read": withStaleRead, "lost append": withLostAppend };
-  for (const [name, plant] of Object.entries(planted)) {
-    const file = join(into, `${name.replace(" ", "-")}.jsonl`);
-    const { isAccepted, found } = await judge(judgeProgram, plant(operations, random), file);
+  const injected = { "stale read": withStaleRead, "lost append": withLostAppend };
+  for (const [name, inject] of Object.entries(injected)) {
+    const file = join(dir, `${name.replace(" ", "-")}.jsonl`);
+    const { isAccepted, found } = await checkHistory(checkerBinary, inject(operations, random), file);
     if (isAccepted) throw new Error(`the checker accepted a history with an injected ${name}: ${file}`);
-    refused++;
+    rejected++;
     console.log(`injected ${name} rejected: ${found}`);
   }
 }
 
 /** Returns the error from mounting a disk, or undefined if this process can mount one. */
-async function mountFails(): Promise<string | undefined> {
-  const place = join(dir, "disk");
-  mkdirSync(place);
+async function tryMount(): Promise<string | undefined> {
+  const mountPoint = join(dir, "disk");
+  mkdirSync(mountPoint);
   try {
-    await (await SmallDisk.mount(place, 4096)).unmount();
+    await (await SmallDisk.mount(mountPoint, 4096)).unmount();
     return undefined;
   } catch (error) {
     return (error as Error).message.replaceAll(/\s+/g, " ");

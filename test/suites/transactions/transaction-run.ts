@@ -16,7 +16,7 @@ export interface TransactionRunOptions {
   /** Path of the etcd binary, if one of the three members should run etcd. */
   readonly etcd: string | undefined;
   readonly members: number;
-  readonly folder: string;
+  readonly dir: string;
   readonly minutes: number;
   readonly seed: number;
   /** Whether each member gets a small disk that faults can fill. */
@@ -37,12 +37,12 @@ const snapshotCount = 2_000;
 const compactEveryMs = 10_000;
 const keptRevisions = 1_000;
 const diskBytes = 192 * 1024 * 1024;
-const calmMs = 90_000;
+const recoveryTimeoutMs = 90_000;
 /** etcd allows 128 operations per transaction. */
 const keysInOneRead = 100;
 
 export async function transactionRun(options: TransactionRunOptions): Promise<TransactionRunResult> {
-  const { binary, etcd, folder: dir, members, disksFill } = options;
+  const { binary, etcd, dir, members, disksFill } = options;
   const network = new PeerNetwork();
   const random = new Random(options.seed);
   const cluster = await ProcessCluster.start({
@@ -80,7 +80,7 @@ async function withClients(
   try {
     await Promise.race([faults.run(), running]); // clients stop early only on an error
     log("faults stopped");
-    await cluster.ready(calmMs);
+    await cluster.ready(recoveryTimeoutMs);
   } finally {
     faults.stop();
     clearInterval(compacting);
@@ -96,7 +96,7 @@ async function withClients(
     }
     reader.close();
   }
-  await sameHashes(cluster);
+  await assertSameHashes(cluster);
   return { keys: keys.count, faults: faults.counts };
 }
 
@@ -109,12 +109,12 @@ async function compactSome(url: string, log: (line: string) => void): Promise<vo
   }
 }
 
-async function sameHashes(cluster: ProcessCluster): Promise<void> {
+async function assertSameHashes(cluster: ProcessCluster): Promise<void> {
   const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
   const revision = Math.max(...revisions);
   for (const { name, url } of cluster.members) {
-    const isThere = async () => (await status(url)).revision >= revision;
-    await eventually(`${name} reaches revision ${revision}`, isThere, { timeoutMs: calmMs });
+    const hasCaughtUp = async () => (await status(url)).revision >= revision;
+    await eventually(`${name} reaches revision ${revision}`, hasCaughtUp, { timeoutMs: recoveryTimeoutMs });
   }
   const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, revision)));
   if (new Set(hashes).size > 1)

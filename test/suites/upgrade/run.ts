@@ -16,7 +16,7 @@ import { buildGoBinary } from "../../support/tools.ts";
 import { FaultRun } from "../faults/fault-run.ts";
 import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
-import { Roll, snapshotCount } from "./roll.ts";
+import { RollingUpgrade, snapshotCount } from "./rolling-upgrade.ts";
 
 const { options, binary, dir } = setUpSuite(
   "upgrade",
@@ -45,11 +45,11 @@ await report.check(
 
 for (const version of releasedVersions) {
   const released = await releasedBinary(version);
-  const programs = new Map([
+  const binaries = new Map([
     ["the current build", binary],
     [version, released],
   ]);
-  const nemesis = (stage: NemesisContext) => new Roll(stage, programs);
+  const nemesis = (context: NemesisContext) => new RollingUpgrade(context, binaries);
   await report.check(
     `three members upgrade from ${version} to the current build and back without data loss`,
     async () => {

@@ -19,7 +19,7 @@ export interface Verdict {
 const searchTimeoutMs = 60_000;
 
 /** Checks whether a history is strictly serializable. The history is written to `file`, which is kept. */
-export async function judge(
+export async function checkHistory(
   binary: string,
   operations: readonly Operation[],
   file: string,

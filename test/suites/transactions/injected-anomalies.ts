@@ -17,20 +17,20 @@ export function withStaleRead(operations: readonly Operation[], random: Random):
   const appendedAt = new Map(
     acknowledgedAppends(operations).map(({ key, value, at }) => [`${key}/${value}`, at]),
   );
-  const begunAt = new Map<number, number>();
-  const places: { readonly at: number; readonly key: number }[] = [];
+  const invokedAt = new Map<number, number>();
+  const candidates: { readonly at: number; readonly key: number }[] = [];
   for (const [at, { type, process, value }] of operations.entries()) {
-    if (type === "invoke") begunAt.set(process, at);
+    if (type === "invoke") invokedAt.set(process, at);
     if (type !== "ok") continue;
     for (const [kind, key, list] of value) {
       if (kind !== "r" || value.some((op) => op[0] === "append" && op[1] === key)) continue;
       const seenAt = appendedAt.get(`${key}/${list?.at(-1)}`);
-      if (seenAt !== undefined && seenAt < begunAt.get(process)!) places.push({ at, key });
+      if (seenAt !== undefined && seenAt < invokedAt.get(process)!) candidates.push({ at, key });
     }
   }
-  const place = pickOne(places, random, "read that could be stale");
+  const target = pickOne(candidates, random, "read that could be stale");
   return operations.map((operation, at) =>
-    at === place.at ? changeReads(operation, place.key, (list) => list.slice(0, -1)) : operation,
+    at === target.at ? changeReads(operation, target.key, (list) => list.slice(0, -1)) : operation,
   );
 }
 

@@ -18,17 +18,17 @@ const missedMax = 100 * snapshotCount;
 /** Time between two steps, during which clients write. */
 const pauseMs = 3_000;
 
-export class Roll implements Nemesis {
+export class RollingUpgrade implements Nemesis {
   readonly counts = new Map<string, number>();
   readonly quorumTimes: QuorumTime[] = [{ fromMs: performance.now(), toMs: Number.POSITIVE_INFINITY }];
-  readonly #stage: NemesisContext;
-  readonly #programs: ReadonlyMap<string, string>;
+  readonly #context: NemesisContext;
+  readonly #binaries: ReadonlyMap<string, string>;
   #stopped = false;
 
   /** `binaries` maps each target version to its binary, in the order in which they are rolled out. */
-  constructor(stage: NemesisContext, programs: ReadonlyMap<string, string>) {
-    this.#stage = stage;
-    this.#programs = programs;
+  constructor(context: NemesisContext, binaries: ReadonlyMap<string, string>) {
+    this.#context = context;
+    this.#binaries = binaries;
   }
 
   stop(): void {
@@ -36,15 +36,15 @@ export class Roll implements Nemesis {
   }
 
   async run(): Promise<void> {
-    const { cluster, log } = this.#stage;
-    await this.#everyKind();
-    for (const [version, binary] of this.#programs) {
+    const { cluster, log } = this.#context;
+    await this.#checkOtherRequests();
+    for (const [version, binary] of this.#binaries) {
       for (const member of cluster.members) {
         if (this.#stopped) return;
         await pause(pauseMs);
         log(`${member.name} switches to ${version}`);
         await this.#restart(member, binary);
-        await this.#everyKind();
+        await this.#checkOtherRequests();
         this.#count(`to ${version}`);
       }
     }
@@ -63,7 +63,7 @@ export class Roll implements Nemesis {
    * with a longer downtime.
    */
   async #restart(member: ClusterMember, binary: string): Promise<void> {
-    const { cluster } = this.#stage;
+    const { cluster } = this.#context;
     const other = cluster.members.find((one) => one !== member)!;
     const before = snapshotsOf(member);
     for (let entries = 3 * snapshotCount; snapshotsOf(member) === before; entries *= 2) {
@@ -73,15 +73,15 @@ export class Roll implements Nemesis {
       // The leader retains the member's missing entries until it considers the member inactive, which takes
       // at most two election timeouts.
       await pause(2_500);
-      const newest = (await revisionOf(other.url)) + entries;
+      const target = (await revisionOf(other.url)) + entries;
       await eventually(
-        `the other members reach revision ${newest}`,
-        async () => (await revisionOf(other.url)) > newest,
+        `the other members reach revision ${target}`,
+        async () => (await revisionOf(other.url)) > target,
       );
       member.binary = binary;
       await cluster.startMember(member);
       await member.server!.ready();
-      await this.#caughtUp(member);
+      await this.#waitForCatchUp(member);
     }
     this.#count("snapshot applied");
   }
@@ -91,11 +91,11 @@ export class Roll implements Nemesis {
   }
 
   /** Waits until the member reaches the highest revision that any member has now. */
-  async #caughtUp(member: ClusterMember): Promise<void> {
-    const newest = Math.max(...(await Promise.all(this.#stage.cluster.urls.map(revisionOf))));
+  async #waitForCatchUp(member: ClusterMember): Promise<void> {
+    const target = Math.max(...(await Promise.all(this.#context.cluster.urls.map(revisionOf))));
     await eventually(
-      `${member.name} reaches revision ${newest}`,
-      async () => (await revisionOf(member.url)) >= newest,
+      `${member.name} reaches revision ${target}`,
+      async () => (await revisionOf(member.url)) >= target,
     );
   }
 
@@ -103,8 +103,8 @@ export class Roll implements Nemesis {
    * Sends lease and auth requests, which the workload does not cover, through each member, and checks that
    * all members end up in the same state.
    */
-  async #everyKind(): Promise<void> {
-    const callers = this.#stage.cluster.urls.map((url) => new Caller(url));
+  async #checkOtherRequests(): Promise<void> {
+    const callers = this.#context.cluster.urls.map((url) => new Caller(url));
     try {
       for (const caller of callers) await leaseAndUser(caller);
       const [first, ...others] = await Promise.all(callers.map(agreedState));
@@ -117,18 +117,18 @@ export class Roll implements Nemesis {
   }
 }
 
-let made = 0;
+let userCount = 0;
 
 async function leaseAndUser(caller: Caller): Promise<void> {
-  const name = `u${++made}`;
+  const name = `u${++userCount}`;
   const { ID } = await caller.call(Lease.method.leaseGrant, { TTL: 600n });
-  if (made % 2 === 0) await caller.call(Lease.method.leaseRevoke, { ID });
+  if (userCount % 2 === 0) await caller.call(Lease.method.leaseRevoke, { ID });
   await caller.call(Auth.method.roleAdd, { name });
   const perm = { permType: Permission_Type.READ, key: new TextEncoder().encode(name) };
   await caller.call(Auth.method.roleGrantPermission, { name, perm });
   await caller.call(Auth.method.userAdd, { name, password: name });
   await caller.call(Auth.method.userGrantRole, { user: name, role: name });
-  if (made % 2 === 0) await caller.call(Auth.method.userDelete, { name });
+  if (userCount % 2 === 0) await caller.call(Auth.method.userDelete, { name });
 }
 
 const revisionOf = async (url: string): Promise<number> => (await status(url)).revision;
