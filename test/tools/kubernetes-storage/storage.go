@@ -1,4 +1,4 @@
-// Package storage names the packages whose tests are built, so that go.sum covers what they need.
+// Package storage imports the packages whose tests are built, so that go.sum covers their dependencies.
 package storage
 
 import (

@@ -1,5 +1,5 @@
-// Reads histories of single keys from standard input, each a JSON list of calls as
-// test/support/linearizability/history.ts has them. Prints porcupine's verdict on each: Ok, Illegal or Unknown.
+// Command porcupine reads single-key histories from standard input, each a JSON list of calls in the format of
+// test/support/linearizability/history.ts. It prints porcupine's verdict on each: Ok, Illegal or Unknown.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// The search doubles with each write that nobody heard the end of.
+// The search space doubles with each write whose outcome is unknown.
 const searchTimeMax = 5 * time.Second
 
 // A key that does not exist has version 0.
@@ -28,7 +28,7 @@ type call struct {
 		Expected    *string
 	}
 	StartMs, EndMs float64
-	// Nil if the client got no answer.
+	// Nil if the client got no response.
 	Result *struct {
 		Deleted, Succeeded bool
 		Seen               key
@@ -37,24 +37,24 @@ type call struct {
 
 func step(state, input, _ any) (bool, any) {
 	before, c := state.(key), input.(call)
-	exists, unanswered := before.Version > 0, c.Result == nil
+	exists, noResponse := before.Version > 0, c.Result == nil
 	written := key{c.Op.Value, before.Version + 1}
 	switch c.Op.Kind {
 	case "put":
 		return true, written
 	case "get":
-		return unanswered || c.Result.Seen == before, before
+		return noResponse || c.Result.Seen == before, before
 	case "delete":
-		return unanswered || c.Result.Deleted == exists, key{}
+		return noResponse || c.Result.Deleted == exists, key{}
 	case "cas":
 		holds := !exists
 		if c.Op.Expected != nil {
 			holds = exists && before.Value == *c.Op.Expected
 		}
 		if holds {
-			return unanswered || c.Result.Succeeded, written
+			return noResponse || c.Result.Succeeded, written
 		}
-		return unanswered || !c.Result.Succeeded, before
+		return noResponse || !c.Result.Succeeded, before
 	}
 	panic("expected put, get, delete or cas, not " + c.Op.Kind)
 }
@@ -68,7 +68,7 @@ func main() {
 		}
 		operations := make([]porcupine.Operation, len(calls))
 		for at, c := range calls {
-			// A call without an answer may take effect after all others, which is as good as never.
+			// A call without a response may be linearized after all others, which is equivalent to having no effect.
 			operations[at] = porcupine.Operation{Input: c, Call: int64(c.StartMs * 1e6), Return: math.MaxInt64}
 			if c.Result != nil {
 				operations[at].Return = int64(c.EndMs * 1e6)

@@ -1,6 +1,5 @@
-// Package embed has the part of etcd's package of this name that the storage tests of k8s.io/apiserver use. It runs no
-// server in the process of the test: it starts the program that ETCD_PROGRAM names, with flags made from the
-// configuration that the test asks for.
+// Package embed implements the subset of etcd's embed package that the k8s.io/apiserver storage tests use. Instead
+// of an in-process server, it starts the binary named by ETCD_PROGRAM with flags derived from the test's Config.
 package embed
 
 import (
@@ -17,15 +16,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// ZapLoggerBuilder would make the server's logger. The program writes its log into a file.
+// ZapLoggerBuilder exists for API compatibility only. The server logs to a file.
 type ZapLoggerBuilder func(*Config) error
 
-// NewZapLoggerBuilder makes one that does nothing.
+// NewZapLoggerBuilder returns a no-op builder.
 func NewZapLoggerBuilder(*zap.Logger) ZapLoggerBuilder {
 	return func(*Config) error { return nil }
 }
 
-// Config is how a server is to be started.
+// Config holds the server's settings.
 type Config struct {
 	Name                        string
 	Dir                         string
@@ -42,7 +41,7 @@ type Config struct {
 	ZapLoggerBuilder            ZapLoggerBuilder
 }
 
-// NewConfig has etcd's defaults for what is not about addresses.
+// NewConfig returns etcd's defaults, without any URLs.
 func NewConfig() *Config {
 	return &Config{
 		Name:                        "default",
@@ -51,7 +50,7 @@ func NewConfig() *Config {
 	}
 }
 
-// InitialClusterFromName is the cluster that has this member only.
+// InitialClusterFromName returns the --initial-cluster value for a single-member cluster.
 func (c *Config) InitialClusterFromName(name string) string {
 	return name + "=" + joined(c.AdvertisePeerUrls)
 }
@@ -94,21 +93,21 @@ type Etcd struct {
 	log     *os.File
 	failed  chan error
 	closing chan struct{}
-	ended   chan struct{}
+	exited  chan struct{}
 }
 
-// Server says when it serves, and where.
+// Server reports the server's readiness and client URLs.
 type Server struct {
 	etcd  *Etcd
 	urls  []string
 	ready chan struct{}
 }
 
-// StartEtcd starts the program.
+// StartEtcd starts the server process.
 func StartEtcd(config *Config) (*Etcd, error) {
 	program := os.Getenv("ETCD_PROGRAM")
 	if program == "" {
-		return nil, errors.New("ETCD_PROGRAM does not name a program")
+		return nil, errors.New("ETCD_PROGRAM is not set")
 	}
 	log, err := os.Create(filepath.Join(config.Dir, "log"))
 	if err != nil {
@@ -124,7 +123,7 @@ func StartEtcd(config *Config) (*Etcd, error) {
 		log:     log,
 		failed:  make(chan error, 1),
 		closing: make(chan struct{}),
-		ended:   make(chan struct{}),
+		exited:  make(chan struct{}),
 	}
 	etcd.Server = &Server{
 		etcd:  etcd,
@@ -136,20 +135,20 @@ func StartEtcd(config *Config) (*Etcd, error) {
 	return etcd, nil
 }
 
-// wait tells Err if the program ends before it was asked to.
+// wait sends an error to Err if the process exits before Close is called.
 func (e *Etcd) wait() {
 	err := e.process.Wait()
 	select {
 	case <-e.closing:
 	default:
 		text, _ := os.ReadFile(e.log.Name())
-		e.failed <- fmt.Errorf("the server ended by itself (%v):\n%s", err, text)
+		e.failed <- fmt.Errorf("the server exited unexpectedly (%v):\n%s", err, text)
 	}
-	close(e.ended)
+	close(e.exited)
 	close(e.failed)
 }
 
-// watchLog finds out that the server serves by what it logs: asking it would be a request the tests did not make.
+// watchLog detects readiness from the log, because polling would add requests that the tests did not make.
 func (e *Etcd) watchLog() {
 	for {
 		text, _ := os.ReadFile(e.log.Name())
@@ -158,14 +157,14 @@ func (e *Etcd) watchLog() {
 			return
 		}
 		select {
-		case <-e.ended:
+		case <-e.exited:
 			return
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }
 
-// Close kills the program: nobody will want its data.
+// Close kills the process. A clean shutdown is unnecessary, because the data is discarded.
 func (e *Etcd) Close() {
 	select {
 	case <-e.closing:
@@ -174,21 +173,21 @@ func (e *Etcd) Close() {
 	}
 	close(e.closing)
 	_ = e.process.Process.Kill()
-	<-e.ended
+	<-e.exited
 	e.log.Close()
 }
 
-// Err tells why the server ended, if nobody closed it; it is closed with the server.
+// Err returns a channel that reports an unexpected exit. The channel is closed when the process exits.
 func (e *Etcd) Err() <-chan error { return e.failed }
 
-// ReadyNotify is closed when the server serves.
+// ReadyNotify returns a channel that is closed once the server is ready.
 func (s *Server) ReadyNotify() <-chan struct{} { return s.ready }
 
-// Stop is Close.
+// Stop is equivalent to Etcd.Close.
 func (s *Server) Stop() { s.etcd.Close() }
 
-// Cluster knows the server's addresses.
+// Cluster returns the receiver, which provides ClientURLs.
 func (s *Server) Cluster() *Server { return s }
 
-// ClientURLs are where clients find it.
+// ClientURLs returns the advertised client URLs.
 func (s *Server) ClientURLs() []string { return s.urls }
