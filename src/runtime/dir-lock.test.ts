@@ -10,7 +10,10 @@ import { DirInUseError, lockDir, lockFileName } from "./dir-lock.ts";
 
 const holder = fileURLToPath(new URL("./testing/lock-holder.ts", import.meta.url));
 
-/** A process of the same runtime that tries to lock `dir`, and what it says. If it got the lock it keeps it. */
+/**
+ * Spawns a process that tries to lock `dir` and returns its first output. The process keeps the lock if it
+ * gets it.
+ */
 async function lockInAnotherProcess(
   dir: string,
   ...userId: string[]
@@ -40,7 +43,7 @@ describe("lockDir", () => {
     const dir = folder("same-process");
     const lock = await lockDir(dir);
     await assert.rejects(lockDir(dir), DirInUseError);
-    // The refused attempt has not taken the lock away.
+    // The failed attempt must not have released the lock.
     await assert.rejects(lockDir(dir), { name: "DirInUseError", message: new RegExp(`${dir} is in use`) });
     lock.release();
     (await lockDir(dir)).release();
@@ -89,7 +92,7 @@ describe("lockDir", () => {
     const path = join(dir, lockFileName);
     chmodSync(path, 0);
     chmodSync(root, 0o755);
-    // Root may open everything.
+    // Root bypasses file permissions.
     const isRoot = process.getuid!() === 0;
     const { child, said } = await lockInAnotherProcess(dir, ...(isRoot ? ["65534"] : []));
     child.kill();

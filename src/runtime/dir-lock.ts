@@ -1,11 +1,11 @@
 /**
- * An exclusive lock on a folder, so that a second server on the same data is refused at once.
+ * An exclusive lock on a directory, so that a second server on the same data fails immediately.
  *
- * The operating system has to hold it, because a file with a process id in it outlives a kill -9. `node:fs` cannot
- * lock files, but SQLite can, on every system (fcntl locks on Unix, LockFileEx on Windows), and each runtime has one:
- * the lock is an exclusive transaction on an empty database that is never written to.
+ * The operating system must hold the lock, because a PID file would outlive a kill -9. `node:fs` cannot lock
+ * files, but SQLite can on every platform (fcntl locks on Unix, LockFileEx on Windows), and every runtime
+ * includes it. The lock is therefore an exclusive transaction on an empty database that is never written.
  *
- * fcntl locks belong to the process: nothing else in it may open and close the lock file, or the lock is gone.
+ * fcntl locks are per process: if other code in the process opens and closes the lock file, the lock is lost.
  */
 import { closeSync, existsSync, openSync } from "node:fs";
 import { join } from "node:path";
@@ -13,18 +13,20 @@ import { giveFileToOwner } from "./folder-owner.ts";
 import { refusalOfDatabase } from "./refusal.ts";
 import { SqliteCode, type SqliteDatabase, sqliteCodeOf, sqliteDriver } from "./sqlite.ts";
 
-/** The name of the lock file in its folder. It stays there: removing it would let two processes lock two files. */
+/** The lock file is never removed, because two processes could then lock two different files. */
 export const lockFileName = "lock";
 
-/** A database that nobody refers to is closed by the garbage collector, and the lock with it. */
+/**
+ * Keeps the databases referenced. Otherwise the garbage collector would close them and release their locks.
+ */
 const held = new Set<SqliteDatabase>();
 
 export interface DirLock {
-  /** Gives the lock back. The end of the process does the same, however it ends. */
+  /** Releases the lock. The operating system also releases it when the process exits for any reason. */
   release(): void;
 }
 
-/** Another process, or another server in this one, has the folder. */
+/** The directory is locked by another process, or by another server in this process. */
 export class DirInUseError extends Error {
   readonly dir: string;
   constructor(dir: string) {
@@ -34,18 +36,20 @@ export class DirInUseError extends Error {
   }
 }
 
-/** Locks a folder, which exists. Rejects with a DirInUseError at once if it is locked, and with the system's error if
- * the lock file cannot be made. */
+/**
+ * Locks an existing directory without waiting.
+ * @throws DirInUseError if it is already locked, or the system error if the lock file cannot be created.
+ */
 export async function lockDir(dir: string): Promise<DirLock> {
   const driver = await sqliteDriver();
   const path = join(dir, lockFileName);
-  // So that a folder that cannot be written gives the system's own error and not SQLite's. Only if it is not there:
-  // closing it again would give away the lock of a server in this process.
+  // Create the file first, so that an unwritable directory fails with the system error instead of SQLite's.
+  // Skip this if the file exists: closing it would release a lock held by another server in this process.
   if (!existsSync(path)) makeLockFile(dir, path);
   let database: SqliteDatabase | undefined;
   try {
     database = driver.open(path, { readOnly: false });
-    // No journal file beside it, and no waiting.
+    // Create no journal file, and do not wait for the lock.
     database.exec("PRAGMA journal_mode = MEMORY; PRAGMA busy_timeout = 0; BEGIN EXCLUSIVE");
   } catch (error) {
     database?.close();
@@ -68,7 +72,7 @@ function makeLockFile(dir: string, path: string): void {
   try {
     file = openSync(path, "ax", 0o600);
   } catch (error) {
-    // Another process made it in this moment.
+    // Another process created it concurrently.
     if ((error as NodeJS.ErrnoException).code === "EEXIST") return;
     throw error;
   }

@@ -1,6 +1,9 @@
 import { statfs } from "node:fs/promises";
 
-/** Of the disk that `dir` is on. Undefined where the file system does not say: some on a network do not. */
+/**
+ * Returns the free and total space of the file system that contains `dir`. Undefined if the file system does
+ * not report it, as with some network mounts.
+ */
 export async function diskSpace(
   dir: string,
 ): Promise<{ readonly availableBytes: number; readonly totalBytes: number } | undefined> {

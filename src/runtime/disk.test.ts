@@ -48,7 +48,7 @@ describe("nodeDisk", () => {
     await again.close();
   });
 
-  // Elsewhere there is no /proc to look at.
+  // Requires /proc.
   if (process.platform === "linux") {
     it("lets the kernel sync each durable write, except where writes run on the event loop", async () => {
       const path = join(root, "dsync");
@@ -59,7 +59,7 @@ describe("nodeDisk", () => {
         try {
           if (readlinkSync(`/proc/self/fd/${fd}`) !== path) continue;
         } catch {
-          continue; // the one that readdir itself used
+          continue; // the descriptor that readdir used
         }
         const info = readFileSync(`/proc/self/fdinfo/${fd}`, "utf8");
         flags.push(Number.parseInt(/flags:\s+([0-7]+)/.exec(info)![1]!, 8));

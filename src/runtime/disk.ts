@@ -1,17 +1,23 @@
 /**
- * The machine's disk, over `node:fs`, which Bun, Node and Deno all have.
+ * The `Disk` implementation on `node:fs`, which Bun, Node and Deno all provide.
  *
- * What makes a write durable differs by system:
+ * How a write becomes durable depends on the platform:
  *
- * - Linux: the file is opened a second time with O_DSYNC, with which one `write` is what `write` and `fdatasync` are
- *   otherwise (open(2)). That is one trip through the thread pool instead of two: measured 175 us instead of 260 us
- *   for a 352-byte record on ext4. Not on Deno, whose `fs.write` runs on the event loop and would hold it until the
- *   drive has answered; its `fdatasync` does run in a thread. Whole sectors go past the page cache (sector-writer.ts).
- * - Windows: `fdatasync` is FlushFileBuffers. Folders cannot be synced and need not be (NTFS journals names).
- * - macOS: a plain fsync reaches the drive but not through its cache; only fcntl(F_FULLFSYNC) does. Node (libuv) and
- *   Deno (Rust's `sync_data`) call that for `fdatasync`; Bun calls the plain system call. So on Bun and macOS a loss
- *   of power, though no crash of the process or the kernel, can lose what was acknowledged: `flushesDriveCache` says
- *   so, and the server warns.
+ * - Linux: the file is opened a second time with O_DSYNC, so that one `write` is equivalent to `write` plus
+ *   `fdatasync` (open(2)). This saves one of two thread pool round trips: 175 us instead of 260 us for a
+ *   352-byte
+ *   record on ext4. Deno is excluded, because its `fs.write` would block the event loop until the drive
+ *   responds,
+ *   whereas its `fdatasync` runs in a thread. Sector-aligned writes bypass the page cache (sector-writer.ts).
+ * - Windows: `fdatasync` is FlushFileBuffers. Directories cannot be synced, and need not be: NTFS journals
+ *   metadata.
+ * - macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. Node (libuv) and
+ *   Deno
+ *   (Rust's `sync_data`) use that for `fdatasync`, but Bun uses the plain system call. With Bun on macOS, a
+ *   power
+ *   failure (but not a process or kernel crash) can therefore lose acknowledged writes. `flushesDriveCache`
+ *   is false
+ *   in that case, and the server logs a warning.
  */
 import {
   close,
@@ -32,11 +38,11 @@ import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../lib/disk.ts";
 import { SectorWriter } from "./sector-writer.ts";
 
-/** Only the owner reads and writes: the log holds every value. The modes are etcd's. */
+/** Owner-only access, because the WAL contains every value. etcd uses the same modes. */
 const fileMode = 0o600;
 const dirMode = 0o700;
 
-/** False where `writeDurably` and `sync` stop at the drive's own cache (see above). */
+/** False if `writeDurably` and `sync` do not flush the drive's write cache (see above). */
 export const flushesDriveCache = !(process.platform === "darwin" && process.versions["bun"] !== undefined);
 
 const writesThrough = process.platform === "linux" && process.versions["deno"] === undefined;
@@ -49,7 +55,10 @@ const openFlags: Record<OpenMode, number> = {
 
 type Callback<T> = (error: NodeJS.ErrnoException | null, value: T) => void;
 
-/** `node:fs/promises` wraps each file in an object with events and checks; the plain calls are several us quicker. */
+/**
+ * Promisifies a callback-style call. This is several microseconds faster than `node:fs/promises`, which wraps
+ * each file in an object with events and checks.
+ */
 function called<T>(call: (callback: Callback<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     call((error, value) => {
@@ -59,14 +68,14 @@ function called<T>(call: (callback: Callback<T>) => void): Promise<T> {
   });
 }
 
-/** Writes part of `bytes` from `offset` on and says how much. */
+/** Writes some of `bytes`, starting at `offset`, and resolves to the number of bytes written. */
 export type WriteSome = (bytes: Uint8Array, offset: number, position: number) => Promise<number>;
 
-/** A system call may write less than it was asked to (a signal, a nearly full disk): goes on until all is written. */
+/** Writes all of `bytes`, continuing after short writes (caused by a signal or a nearly full disk). */
 export async function writeAll(writeSome: WriteSome, bytes: Uint8Array, position: number): Promise<void> {
   for (let done = 0; done < bytes.length; ) {
     const count = await writeSome(bytes, done, position + done);
-    // Zero bytes without an error would have us go round for ever.
+    // A write of zero bytes without an error would cause an endless loop.
     if (!(count > 0)) throw Object.assign(new Error("write: no progress"), { code: "EIO" });
     done += count;
   }
@@ -80,9 +89,9 @@ function writerOf(fd: number): WriteSome {
 class NodeFile implements DiskFile {
   readonly #path: string;
   readonly #fd: number;
-  /** Opened with O_DSYNC by the first durable write, where that exists. */
+  /** Opened with O_DSYNC on the first durable write, on platforms that use it. */
   #durableFd: number | undefined;
-  /** Undefined until the first write of whole sectors; null where such writes are refused. */
+  /** Undefined until the first sector-aligned write; null if direct I/O is not supported. */
   #sectors: SectorWriter | undefined | null;
 
   constructor(path: string, fd: number) {
@@ -123,7 +132,7 @@ class NodeFile implements DiskFile {
     await writeAll(writerOf(this.#durableFd), bytes, position);
   }
 
-  /** False if they have to be written in another way. */
+  /** Returns false if the caller must fall back to a buffered write. */
   async #writeSectors(bytes: Uint8Array, position: number): Promise<boolean> {
     if (this.#sectors === undefined) this.#sectors = (await SectorWriter.open(this.#path)) ?? null;
     if (this.#sectors === null) return false;
@@ -165,15 +174,16 @@ async function syncDir(dir: string): Promise<void> {
 }
 
 /**
- * A folder is durable when the folder it is in is: from the one that was just made upwards, each is synced. One that was there
- * may have been made by a process that was killed before it had come to that.
+ * Creates a directory durably. A directory entry is durable only once its parent is synced, so the parent of
+ * every new directory is synced. The parent of an existing directory is synced too, in case its creator was
+ * killed before doing so.
  */
 async function makeDir(dir: string): Promise<void> {
   const first = await called<string | undefined>((done) =>
     mkdir(dir, { recursive: true, mode: dirMode }, done),
   );
   if (first === undefined) {
-    // Whoever did not make the folder may have no right to open the one above.
+    // A user who did not create the directory may lack permission to open its parent.
     await syncDir(dirname(resolve(dir))).catch(() => {});
     return;
   }

@@ -1,7 +1,7 @@
 import { access } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 
-/** Whether there is a file or folder of that name. */
+/** Whether a file or directory exists at `path`. */
 export async function exists(path: string): Promise<boolean> {
   try {
     await access(path);
@@ -11,7 +11,7 @@ export async function exists(path: string): Promise<boolean> {
   }
 }
 
-/** The folder itself, or the first one above it that is there. */
+/** Returns `dir` if it exists, otherwise its closest existing ancestor. */
 export async function existingDir(dir: string): Promise<string> {
   return (await exists(dir)) ? dir : existingDir(dirname(resolve(dir)));
 }

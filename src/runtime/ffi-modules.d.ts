@@ -1,4 +1,4 @@
-/** The little that we use of Bun's calls into C, whose own type declarations are not installed. */
+/** The subset of Bun's FFI that etclite uses. Bun's own type declarations are not installed. */
 
 declare module "bun:ffi" {
   export function dlopen(

@@ -1,11 +1,13 @@
-/** Finds out whether another process holds a lock (flock(2)) on a file: so etcd guards its database while it runs. */
+/**
+ * Detects whether another process holds a flock(2) lock on a file, as a running etcd does on its database.
+ */
 import { closeSync, openSync, readFileSync, statSync } from "node:fs";
 import { openLibc } from "./libc.ts";
 
 const lockExclusive = 2;
 const lockNonBlocking = 4;
 
-/** False also where it cannot be found out (Windows refuses to read such a file anyway). */
+/** Also returns false if the lock cannot be detected. (On Windows, reading a locked file fails anyway.) */
 export async function isFileLocked(path: string): Promise<boolean> {
   if (process.platform === "linux") return hasLinuxLock(path);
   const libc = await openLibc({ flock: { parameters: ["i32", "i32"], result: "i32" } });
@@ -18,7 +20,7 @@ export async function isFileLocked(path: string): Promise<boolean> {
   }
 }
 
-/** The kernel lists all locks, each with the device and the number of its file. */
+/** /proc/locks lists every lock with the device and inode number of its file. */
 function hasLinuxLock(path: string): boolean {
   const { ino } = statSync(path, { bigint: true });
   return readFileSync("/proc/locks", "utf8")

@@ -1,6 +1,7 @@
 /**
- * Who runs a command as root on the data folder of a service must not keep the service out of it afterwards: what root makes there
- * belongs to the folder's owner. Where root may not give files away, they stay root's.
+ * File ownership for commands that root runs on a service's data directory. New files are transferred to the
+ * directory's owner, so that the service can still access them. If chown is not permitted, they remain owned
+ * by root.
  */
 import { fchownSync, lchownSync, lstatSync, readdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -8,7 +9,7 @@ import type { Disk } from "../lib/disk.ts";
 import { nodeDisk } from "./disk.ts";
 import { existingDir } from "./exists.ts";
 
-/** What mkfs puts at the top of a disk. */
+/** Created by mkfs at the root of a file system, and left unchanged. */
 const filesOfDisk = "lost+found";
 
 interface Owner {
@@ -16,28 +17,28 @@ interface Owner {
   readonly gid: number;
 }
 
-/** Undefined if there is nobody to give anything to. */
+/** Returns the owner of `dir` if this process runs as root and the owner is a different user. */
 function otherOwner(dir: string): Owner | undefined {
   if (process.geteuid?.() !== 0) return undefined;
   const { uid, gid } = statSync(dir);
   return uid === 0 ? undefined : { uid, gid };
 }
 
-/** Gives a new file, open as `descriptor`, to the owner of `dir`. */
+/** Transfers a new file, open as `descriptor`, to the owner of `dir`. */
 export function giveFileToOwner(dir: string, descriptor: number): void {
   const owner = otherOwner(dir);
   if (owner !== undefined) unlessForbidden(() => fchownSync(descriptor, owner.uid, owner.gid));
 }
 
-/** Transfers what root owns at `path`, including the contents of a directory by default, to the owner of `dir`. */
+/** Transfers the root-owned files at `path` to the owner of `dir`, recursively by default. */
 export function giveTreeToOwner(dir: string, path: string, { recursive = true } = {}): void {
   const owner = otherOwner(dir);
   if (owner !== undefined) unlessForbidden(() => give(path, owner, recursive));
 }
 
 /**
- * Creates `dir` and its missing parents. They belong to the owner of the closest directory that already exists.
- * @param child A subdirectory to create in the same step, before any fsync. It stays the caller's.
+ * Creates `dir` and its missing parents, and transfers them to the owner of the closest existing ancestor.
+ * @param child A subdirectory to create in the same step, before any fsync. Its owner is not changed.
  */
 export async function makeDirForOwner(dir: string, child = ""): Promise<void> {
   const existing = resolve(await existingDir(dir));
@@ -47,7 +48,7 @@ export async function makeDirForOwner(dir: string, child = ""): Promise<void> {
   }
 }
 
-/** The disk, for writing in `dir`: its owner gets each file that is made. */
+/** Returns a `Disk` that transfers each file it creates to the owner of `dir`. */
 export function diskForOwner(dir: string): Disk {
   return {
     ...nodeDisk,
@@ -59,7 +60,10 @@ export function diskForOwner(dir: string): Disk {
   };
 }
 
-/** From the inside out: as long as a folder is root's nobody can exchange what is in it. */
+/**
+ * Changes children before their directory: while root owns the directory, no other user can replace its
+ * entries.
+ */
 function give(path: string, owner: Owner, recursive = true): void {
   const found = lstatSync(path);
   if (recursive && found.isDirectory()) {

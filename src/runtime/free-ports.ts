@@ -1,19 +1,22 @@
-/** Ports of the loopback interface that nobody has. */
+/** Finds free ports on the loopback interface. */
 import { type AddressInfo, createServer, type Server } from "node:net";
 
-/** Each that is wanted, if nobody has it, or any that is free (as for 0). Another program may take one of them next. */
+/**
+ * Returns each requested port if it is free, otherwise any free port (as for 0). The ports are not reserved:
+ * another process may bind one afterwards.
+ */
 export async function freePorts(wanted: readonly number[]): Promise<number[]> {
   const servers: Server[] = [];
   try {
     for (const port of wanted) servers.push((await listen(port)) ?? (await listen(0))!);
     return servers.map((server) => (server.address() as AddressInfo).port);
   } finally {
-    // Held until now, so that none is given twice.
+    // The ports stay bound until here, so that none is returned twice.
     await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
   }
 }
 
-/** Undefined if somebody else has the port. */
+/** Resolves to undefined if the port is unavailable. */
 function listen(port: number): Promise<Server | undefined> {
   return new Promise((resolve, reject) => {
     const server = createServer();

@@ -1,6 +1,7 @@
 /**
- * Giving memory back. Engines collect when there is much new garbage, and so what a burst of requests leaves behind stays
- * for as long as the server is idle. Only Bun can be asked to collect; elsewhere these do nothing.
+ * Releases memory when the server is idle. Garbage collection is triggered by allocation, so the garbage from
+ * a burst of requests otherwise stays resident while the server is idle. Only Bun can force a collection; on
+ * other runtimes the collect functions do nothing.
  */
 import { releaseProgramPages } from "./program-pages.ts";
 
@@ -10,37 +11,41 @@ interface Collector {
 
 const collector = (globalThis as { Bun?: Collector }).Bun;
 
-/** Collects before it returns: for a worker, whose event loop nobody waits for. */
+/** Runs a synchronous collection. Meant for workers, where blocking the event loop is harmless. */
 export function collectNow(): void {
   collector?.gc(true);
 }
 
-/** Has a collection made beside the running program. */
+/** Requests a collection without blocking. */
 export function collectSoon(): void {
   collector?.gc(false);
 }
 
-/** How often `giveBackWhenQuiet` looks. Work has ended when it did not grow between two looks. */
+/**
+ * Polling interval of `releaseMemoryWhenIdle`. The server is idle if the work counter is unchanged between
+ * two polls.
+ */
 const lookMs = 1_000;
 
 /**
- * The program's own pages are given back at the second look that finds no more work, and once more at this one: by then
- * the store has written and tidied up what was left, for which the program had to read pages in again. Measured after
- * 5,000 puts: of 42 MiB 30 came back at once, and 21 stayed after the second time.
+ * The executable's pages are released on the second idle poll, and again on this one. By then the backend has
+ * finished flushing and cleaning up, which faults pages back in. Measured after 5,000 puts: of 42 MiB, 30 MiB
+ * were resident again right after the first release, and 21 MiB remained after the second.
  */
 const pagesAgainLook = 18;
 
-/** After little work the pages are given back at most this often: the program soon reads many of them in again. */
+/** After only a little work, pages are released at most this often, because many are soon faulted back in. */
 const pagesEveryMs = 10 * 60_000;
 const muchWork = 1_000;
 
 /**
- * Gives memory back each time that the work has ended. `work` gives a number that grows with the work done. The first look
- * that finds the number unchanged collects garbage; later ones give back the program's own pages, which collecting uses.
+ * Releases memory each time the server becomes idle. `work` returns a counter that increases with the work
+ * done. The first poll that finds it unchanged collects garbage. Later polls release the executable's pages,
+ * which the collection itself touches.
  */
 export function giveBackWhenQuiet(work: () => number): { stop(): void } {
   let last = work();
-  /** Looks since the work ended; undefined if there was none yet. */
+  /** Consecutive idle polls; undefined until some work has been done. */
   let quietLooks: number | undefined;
   let releasedAt = { ms: Number.NEGATIVE_INFINITY, work: last };
   let releases = false;

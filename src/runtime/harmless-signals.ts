@@ -1,9 +1,9 @@
 /**
- * Signals that end a program which does not ask for them, and that a program written in Go, as etcd is, does not notice. Scripts
- * written for other servers send them: SIGUSR1 after logrotate has renamed a log, say.
+ * Signals that terminate a process by default, but that Go binaries such as etcd ignore. Scripts written for
+ * other servers send them, for example SIGUSR1 after logrotate has renamed a log.
  */
 
-/** On Node a listener for SIGUSR1 also keeps that signal from opening a port for a debugger. */
+/** On Node, a SIGUSR1 listener also prevents that signal from opening the debugger port. */
 export const harmlessSignals = [
   "SIGUSR1",
   "SIGUSR2",
@@ -12,18 +12,21 @@ export const harmlessSignals = [
   "SIGVTALRM",
   "SIGPROF",
   "SIGIO",
-  // Bun's own threads use this one, and it ends nothing there.
+  // Bun uses SIGPWR for its own threads, so it does not terminate the process there.
   ...(process.versions["bun"] === undefined ? (["SIGPWR"] as const) : []),
 ] as const;
 
-/** From now on they change nothing. Real-time signals still end the program: no runtime has names for them. */
+/**
+ * Installs no-op handlers. Real-time signals still terminate the process, because no runtime has names for
+ * them.
+ */
 export function surviveHarmlessSignals(): void {
   if (process.platform === "win32") return;
   for (const signal of harmlessSignals) {
     try {
       process.on(signal, () => {});
     } catch {
-      // A system that has no such signal sends none.
+      // The signal does not exist on this platform.
     }
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Calls into the C library, for the few things that no runtime offers. Bun and Deno can make them, Node cannot; Windows
- * has no such library.
+ * FFI calls into the C library, for the few operations that no runtime provides. Available on Bun and Deno,
+ * but not on Node or Windows.
  */
 
-/** How Bun's and Deno's `dlopen` name the types of C that are used here. */
+/** The C types used here, by their names in Bun's and Deno's `dlopen`. */
 export type CType = "i32" | "u32" | "u64" | "buffer";
 export interface CFunction {
   readonly parameters: readonly CType[];
@@ -11,13 +11,13 @@ export interface CFunction {
 }
 export type CFunctions<Name extends string> = Record<Name, (...args: (number | Uint8Array)[]) => number>;
 
-/** glibc's name, musl's (of which there is one for each processor), and that of macOS. */
+/** Library names for macOS, glibc and musl (whose name depends on the architecture). */
 const libraryNames = (): string[] =>
   process.platform === "darwin"
     ? ["libSystem.B.dylib"]
     : ["libc.so.6", `libc.musl-${process.arch === "arm64" ? "aarch64" : "x86_64"}.so.1`, "libc.so"];
 
-/** The functions of that name; undefined where the C library cannot be called. */
+/** Binds the given functions. Returns undefined if the C library cannot be called. */
 export async function openLibc<Name extends string>(
   functions: Readonly<Record<Name, CFunction>>,
 ): Promise<CFunctions<Name> | undefined> {
@@ -27,7 +27,7 @@ export async function openLibc<Name extends string>(
     try {
       return open?.(name) as CFunctions<Name> | undefined;
     } catch {
-      // The next one may be there.
+      // Try the next name.
     }
   }
   return undefined;
@@ -52,7 +52,7 @@ async function opener(functions: Readonly<Record<string, CFunction>>): Promise<O
   return (library) => wrap(deno.dlopen!(library, functions).symbols, functions);
 }
 
-/** Deno wants 64-bit numbers as bigint, and both give them back as such. */
+/** Converts 64-bit integers: Deno requires bigint arguments, and both runtimes return bigint. */
 function wrap(symbols: object, functions: Readonly<Record<string, CFunction>>) {
   const wrapped: Record<string, (...args: (number | Uint8Array)[]) => number> = {};
   for (const [name, { parameters }] of Object.entries(functions)) {

@@ -53,7 +53,7 @@ describe("log output", () => {
     const output = openLogOutput([path], (lines) => told.push(lines));
     const line = `${"x".repeat(1023)}\n`;
     const fitting = queuedBytesMax / line.length;
-    // Nothing leaves before the next turn of the event loop.
+    // Nothing is written before the next event-loop iteration.
     for (let i = 0; i < fitting + 7; i++) output.write(line, false);
     assert.equal(output.droppedLines, 7);
     await output.flush();
@@ -73,8 +73,8 @@ describe("log output", () => {
   });
 
   it("begins a line anew behind one that a full disk has cut", async () => {
-    if (process.platform === "win32") return; // has no such limits
-    // A limit for the size of files takes a part of a write and then refuses, as a full disk does.
+    if (process.platform === "win32") return; // no ulimit
+    // A file size limit causes a short write and then an error, like a full disk.
     const path = join(dir, "cut.log");
     const script = join(dir, "cut.mjs");
     const module = new URL("./log-output.ts", import.meta.url).href;
@@ -99,7 +99,8 @@ describe("log output", () => {
   });
 
   it("outlives a reader that goes away", async () => {
-    // The child writes far more than a pipe holds while nobody reads, loses its reader, and still ends by itself.
+    // The child writes far more than the pipe can hold, the reader closes it, and the child must still exit
+    // normally.
     const module = new URL("./log-output.ts", import.meta.url).href;
     const script = join(dir, "writer.mjs");
     writeFileSync(
@@ -121,7 +122,7 @@ describe("log output", () => {
   });
 });
 
-/** How this runtime runs a file with all permissions. */
+/** Returns the arguments that this runtime needs to run a file with all permissions. */
 function runtimeArguments(): string[] {
   return process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 }

@@ -1,37 +1,37 @@
 /**
- * Writes the log: to stderr, stdout or files, in order, without holding up the event loop. Lines gather while a write
- * is under way and leave with the next one. A reader that does not keep up (a stopped terminal, a full pipe) costs
- * lines, which are counted, and never memory or time.
+ * Writes log lines to stderr, stdout or files, in order and without blocking the event loop. Lines are
+ * buffered during a write and sent with the next one. If the reader is too slow (a suspended terminal, a full
+ * pipe), lines are dropped and counted, so that memory and latency stay bounded.
  */
 import { closeSync, openSync, write, writeSync } from "node:fs";
 import type { LogSink } from "../lib/logger.ts";
 import { type LogRotation, RotatingFile } from "./rotating-file.ts";
 import { preciseWallMs } from "./wall-clock.ts";
 
-/** For one output; past it, lines are dropped. */
+/** Buffer limit per output. Further lines are dropped. */
 export const queuedBytesMax = 4 * 1024 * 1024;
-/** How long `flushSync` tries, all in all, when an output takes nothing. */
+/** Total time for which `flushSync` retries an output that is not accepting data. */
 const flushSyncMsMax = 1_000;
 const retryMs = 5;
 const lineFeed = 10;
 
 export interface LogOutput extends LogSink {
-  /** Lines that were dropped so far. */
+  /** Total number of dropped lines. */
   readonly droppedLines: number;
-  /** Resolves when all that was written so far is out, or cannot be. */
+  /** Resolves when all buffered lines have been written or dropped. */
   flush(): Promise<void>;
-  /** The same at once, holding up everything else. For the end of the process. */
+  /** Like `flush`, but blocks. For use at process exit. */
   flushSync(): void;
   /** Starts a new file in each output that rotates. Call it only while no write is in progress. */
   rotate(): void;
-  /** Flushes, and closes files. */
+  /** Flushes, then closes the files. */
   close(): Promise<void>;
 }
 
 /**
- * Opens `outputs`: "stderr", "stdout", or paths of files, which are appended to. Throws an `Error` with etcd's text if
- * a file cannot be opened. `onDropped` hears how many lines were lost once there is room again; what it logs is a line
- * like any other.
+ * Opens `outputs`: "stderr", "stdout", or paths of files to append to. Once writing succeeds again after
+ * lines were dropped, `onDropped` is called with their number; it may itself log.
+ * @throws Error with etcd's message if a file cannot be opened.
  */
 export function openLogOutput(
   outputs: readonly string[],
@@ -83,10 +83,10 @@ function openQueue(
   return new FileQueue({ fd, close: () => closeSync(fd) }, onDropped);
 }
 
-/** What a queue writes to. */
+/** The destination of a queue. */
 interface LogFile {
   readonly fd: number;
-  /** Absent for what is not ours to close. */
+  /** Absent for stdout and stderr, which must stay open. */
   readonly close?: () => void;
 }
 
@@ -98,21 +98,21 @@ function reason(cause: unknown): string {
   return message;
 }
 
-/** One file descriptor, written by one write at a time. */
+/** Buffers lines for one file descriptor, with at most one write in flight. */
 class FileQueue {
   droppedLines = 0;
   readonly #file: LogFile;
   readonly #onDropped: ((lines: number) => void) | undefined;
   #waiting: string[] = [];
   #waitingBytes = 0;
-  /** What is being written. */
+  /** The bytes of the write in progress. */
   #current: Buffer | undefined;
-  /** Set while `#current` waits for the output to take more. */
+  /** Set while `#current` waits to be retried after EAGAIN. */
   #retry: NodeJS.Timeout | undefined;
   #scheduled = false;
   #reported = 0;
   #broken = false;
-  /** The file whose last line may not be whole. */
+  /** The descriptor of a file whose last line may be incomplete. */
   #cutFd: number | undefined;
   #idle: (() => void)[] = [];
 
@@ -127,7 +127,7 @@ class FileQueue {
       return;
     }
     this.#waiting.push(line);
-    // A close estimate, and cheap: nearly all of a log is ASCII.
+    // A cheap and close estimate, because logs are almost entirely ASCII.
     this.#waitingBytes += line.length;
     if (this.#scheduled || this.#current !== undefined) return;
     this.#scheduled = true;
@@ -160,12 +160,13 @@ class FileQueue {
     if (this.#broken) return;
     let rest = this.#take();
     if (this.#retry !== undefined) {
-      // Not in anybody's hands: it is ours to write.
+      // No write is in flight, so take over the bytes that were waiting for a retry.
       clearTimeout(this.#retry);
       rest = Buffer.concat([this.#current as Buffer, rest]);
       this.#finish();
     } else if (this.#current !== undefined) {
-      // In the thread pool, and not to be waited for from here. It gets a moment, and is not written twice.
+      // A write is in the thread pool and cannot be awaited here. Give it time to finish instead of writing
+      // it twice.
       sleep(retryMs);
     }
     for (let waitedMs = 0; rest.length > 0 && waitedMs <= flushSyncMsMax; ) {
@@ -180,7 +181,7 @@ class FileQueue {
     }
   }
 
-  /** What is written next. Of a file that may be full: what it has room for. */
+  /** Dequeues the bytes to write next. For a rotating file, only the lines that fit. */
   #take(): Buffer {
     return this.#file instanceof RotatingFile ? this.#takeFitting(this.#file) : this.#takeAll();
   }
@@ -194,7 +195,8 @@ class FileQueue {
 
   #takeFitting(file: RotatingFile): Buffer {
     if (this.#current === undefined) file.follow();
-    // No character takes more than three bytes: mostly it is clear without a look at each line that there is room for all.
+    // Fast path: a UTF-16 code unit needs at most three bytes, so usually all lines are known to fit without
+    // encoding each.
     if (file.hasRoom(3 * this.#waitingBytes)) {
       const all = this.#takeAll();
       file.grow(all.length);
@@ -203,7 +205,7 @@ class FileQueue {
     const parts: Buffer[] = [];
     for (const line of this.#waiting) {
       const bytes = Buffer.from(line, "utf8");
-      // A write that is under way needs the file that it began with.
+      // Never rotate while a write to the current file is in flight.
       if (this.#current === undefined && !file.takesLine(bytes.length)) {
         if (parts.length > 0) break;
         file.rotate();
@@ -220,7 +222,7 @@ class FileQueue {
     if (this.#current !== undefined) return;
     if (this.#waiting.length > 0) {
       const next = this.#take();
-      // After a full disk: no line begins behind a part of another.
+      // After a failed write (a full disk), terminate the partial line first.
       this.#write(this.#cutFd === this.#file.fd ? Buffer.concat([Buffer.of(lineFeed), next]) : next);
     } else this.#becomeIdle();
   }
@@ -249,7 +251,7 @@ class FileQueue {
       }, retryMs);
       return;
     }
-    // Nobody reads any more (a closed pipe), or the disk is full. A log must not stop the server.
+    // The pipe is closed or the disk is full. A logging failure must not stop the server.
     this.droppedLines += linesIn(bytes);
     this.#cutFd = this.#file.fd;
     if (error.code === "EPIPE") {

@@ -48,7 +48,7 @@ describe("a host name", () => {
     assert.equal(text("EWHATEVER"), "lookup a.test: EWHATEVER");
   });
 
-  // Elsewhere the system asks, and takes at most half of the threads for it.
+  // Other runtimes use the system resolver, which occupies at most half of the thread pool.
   if (process.platform === "linux" && process.versions.bun !== undefined) {
     it("keeps no thread that files need while its DNS server is silent", async () => {
       const silent = createSocket("udp4");
@@ -73,7 +73,7 @@ describe("a host name", () => {
       await allAsked.promise;
       await readFile(import.meta.filename);
       assert.equal(known, 0, "the file was read before any name was known");
-      // "There is no such name" ends each of them.
+      // Complete each lookup with NXDOMAIN.
       const refuse = (question: Buffer, { port, address }: AddressInfo): void => {
         const answer = Buffer.from(question);
         answer.writeUInt16BE(0x8183, 2);

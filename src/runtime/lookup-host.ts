@@ -1,21 +1,25 @@
 /**
- * Host names to addresses. For every socket that is opened by a name, and for whoever compares names: the runtimes' own
- * way differs from what etcd's users know in three points.
+ * Hostname resolution for all outgoing connections and for URL comparison. It differs from the runtimes'
+ * default in three ways, to match what etcd users expect:
  *
- * - Bun asks the system in the threads that also write and sync files, two of them on a small machine. A DNS server that
- *   is silent keeps each for many seconds, and no write is durable meanwhile. Bun has another resolver, which takes none.
- * - A name with a dot at its end (`etcd-0.etcd.default.svc.cluster.local.`) stands in /etc/hosts without the dot.
- * - `localhost` is this machine, also where no file and no DNS server says so (RFC 6761, section 6.3).
+ * - Bun calls the system resolver in the thread pool that also writes and syncs files, which has two threads
+ *   on a small
+ *   host. An unresponsive DNS server would block them for many seconds and stall all durable writes, so this
+ *   module
+ *   uses Bun's c-ares resolver, which needs no threads.
+ * - A name with a trailing dot (`etcd-0.etcd.default.svc.cluster.local.`) matches its /etc/hosts entry
+ *   without the dot.
+ * - `localhost` resolves to loopback even if neither /etc/hosts nor DNS defines it (RFC 6761, section 6.3).
  */
 import type { LookupAddress } from "node:dns";
 import { getServers, lookup, Resolver, setServers } from "node:dns/promises";
 import { readFile } from "node:fs/promises";
 import { isIP, type LookupFunction } from "node:net";
 
-/** A name that has no address, or none that can be found out now. */
+/** A hostname does not exist or cannot currently be resolved. */
 export class LookupError extends Error {
   override readonly name = "LookupError";
-  /** The resolver's, as of `node:dns`: `ENOTFOUND` and others. */
+  /** The `node:dns` error code, such as `ENOTFOUND`. */
   readonly code: string;
 
   constructor(hostname: string, cause: unknown) {
@@ -25,7 +29,7 @@ export class LookupError extends Error {
   }
 }
 
-/** Go's. */
+/** Go's messages for resolver errors. */
 const words: Readonly<Record<string, string>> = {
   ENOTFOUND: "no such host",
   ENODATA: "no such host",
@@ -35,7 +39,10 @@ const words: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connection refused",
 };
 
-/** The addresses of a name, the best one first; an address is its own. Rejects with a `LookupError`. */
+/**
+ * Resolves a hostname to its addresses, in order of preference. An IP address resolves to itself.
+ * @throws LookupError
+ */
 export async function lookupHost(hostname: string): Promise<readonly LookupAddress[]> {
   const family = isIP(hostname);
   if (family !== 0) return [{ address: hostname, family }];
@@ -52,7 +59,7 @@ export async function lookupHost(hostname: string): Promise<readonly LookupAddre
   }
 }
 
-/** The `lookup` of sockets (`node:net`, `node:tls`). */
+/** The `lookup` option for `node:net` and `node:tls` sockets. */
 export const lookupForSocket: LookupFunction = (hostname, { all, family }, callback) => {
   lookupHost(hostname).then(
     (found) => {
@@ -74,7 +81,10 @@ interface BunDns {
   lookup(hostname: string, options: { backend: "c-ares" }): Promise<LookupAddress[]>;
 }
 
-/** Elsewhere than on Linux, Bun's own choice takes none of these threads, or is the only one that knows all names. */
+/**
+ * Linux only. On other platforms, Bun's default resolver either does not use the thread pool or is the only
+ * one that can resolve all names.
+ */
 const bunDns = process.platform === "linux" ? (globalThis as { Bun?: { dns: BunDns } }).Bun?.dns : undefined;
 
 async function ask(hostname: string): Promise<LookupAddress[]> {
@@ -82,7 +92,7 @@ async function ask(hostname: string): Promise<LookupAddress[]> {
   try {
     return await bunDns.lookup(hostname, { backend: "c-ares" });
   } catch (error) {
-    // This resolver reads /etc/resolv.conf once; whoever asks again shall ask the servers of now.
+    // c-ares reads /etc/resolv.conf only once. Reload it, so that a retry uses the current servers.
     const servers = new Resolver().getServers();
     if (servers.join() !== getServers().join()) setServers(servers);
     throw error;

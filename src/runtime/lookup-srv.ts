@@ -1,16 +1,19 @@
-/** SRV records, from the system's DNS servers or from given ones. */
+/** Looks up SRV records, using the system's DNS servers or the given ones. */
 import { Resolver } from "node:dns/promises";
 import { LookupError } from "./lookup-host.ts";
 
 export interface SrvRecord {
-  /** A host name, with the dot at its end: no search domain has a part in what it means. */
+  /** A fully qualified hostname with a trailing dot, so that search domains do not apply. */
   readonly name: string;
   readonly port: number;
   readonly priority: number;
   readonly weight: number;
 }
 
-/** The records of a name, in order of priority. Rejects with an error worded as Go does. */
+/**
+ * Returns the SRV records of `name` in order of priority.
+ * @throws LookupError with Go's message.
+ */
 export async function lookupSrv(name: string, servers?: readonly string[]): Promise<SrvRecord[]> {
   const resolver = new Resolver();
   if (servers !== undefined) resolver.setServers([...servers]);

@@ -10,7 +10,7 @@ const seed = Number(process.env["SEED"] ?? Date.now() % 1e9);
 
 describe(`NewFile (SEED=${seed})`, () => {
   const random = new Prng(seed);
-  // Beside the sources, for a folder of temporary files is often in memory and has no way past the cache.
+  // Also test next to the sources, because the temporary directory is often a tmpfs without direct I/O.
   const dirs = [tmpdir(), import.meta.dirname];
   let made: string[] = [];
   before(() => {

@@ -1,31 +1,32 @@
 /**
- * A new file that is written once, from its beginning to its end, and not read again soon: a backup.
+ * A file that is written once, sequentially, and not read again soon, such as a backup.
  *
- * A large one goes past the page cache (O_DIRECT), which others need more. That also costs a quarter: 16 MiB on ext4, synced, take
- * 26 ms of processor time through the cache, and 6 ms past it. Linux wants whole blocks for it, in the file and in memory. Where there
- * is no such way (tmpfs, some network folders) the kernel refuses the call as a whole, and the cache it is.
+ * Large files use direct I/O (O_DIRECT), which leaves the page cache to other data and needs a quarter of the
+ * CPU time: writing and syncing 16 MiB on ext4 takes 6 ms instead of 26 ms. Linux requires block alignment
+ * for it, in the file and in memory. If the file system does not support it (tmpfs, some network mounts), the
+ * kernel rejects the entire call, and the write falls back to the page cache.
  */
 import { close, constants, open, write } from "node:fs";
 import type { DiskFile } from "../lib/disk.ts";
 import { alignedMemory, largeArraysAreAligned, pageBytes } from "./aligned-memory.ts";
 import { nodeDisk } from "./disk.ts";
 
-/** No drive has larger ones. */
+/** The largest block size of any drive. */
 const blockBytes = 4096;
-/** Written at once, in pages of WebAssembly, which have 64 KiB. */
+/** Size of the write buffer, in 64 KiB WebAssembly pages. */
 const pages = 16;
-/** A smaller file is not worth the memory. */
+/** Smaller files do not justify allocating the buffer. */
 const largeBytes = 256 * 1024;
 
-/** On Deno `fs.write` runs on the event loop, and would hold it for as long as the drive takes. */
+/** On Deno, `fs.write` would block the event loop until the drive responds. */
 const canPassCache = process.platform === "linux" && process.versions["deno"] === undefined;
 
-/** Of the last file that was closed: making it anew took a tenth of all that a file costs. */
+/** The buffer of the last closed file, for reuse. Allocating it was a tenth of the total cost of a file. */
 let spareMemory: Uint8Array | undefined;
 
 interface Direct {
   readonly fd: number;
-  /** What gathers for the next write. */
+  /** Aligned buffer for the next write. */
   readonly memory: Uint8Array;
 }
 
@@ -33,7 +34,7 @@ export class NewFile {
   readonly #file: DiskFile;
   readonly #direct: Direct | undefined;
   #gathered = 0;
-  /** Where the next write goes. */
+  /** File offset of the next write. */
   #position = 0;
 
   private constructor(file: DiskFile, direct: Direct | undefined) {
@@ -41,7 +42,7 @@ export class NewFile {
     this.#direct = direct;
   }
 
-  /** Rejects with the errors of `node:fs`, as everything here. An older file of that name is emptied. */
+  /** Creates the file, or truncates an existing one. Like all methods, rejects with `node:fs` errors. */
   static async create(path: string, expectedBytes: number): Promise<NewFile> {
     const file = await nodeDisk.open(path, "create");
     return new NewFile(
@@ -50,7 +51,7 @@ export class NewFile {
     );
   }
 
-  /** Adds bytes to the end. One call at a time. */
+  /** Appends bytes. Calls must not overlap. */
   async add(bytes: Uint8Array): Promise<void> {
     if (this.#direct === undefined) {
       await this.#file.write(bytes, this.#position);
@@ -68,7 +69,10 @@ export class NewFile {
     }
   }
 
-  /** Writes the whole blocks of a large array without a copy, where the kernel takes them. Gives how many bytes. */
+  /**
+   * Writes the complete blocks of a large aligned array without copying. Returns the number of bytes written,
+   * which may be 0.
+   */
   async #writeFromPlace({ fd }: Direct, bytes: Uint8Array): Promise<number> {
     const isAligned =
       largeArraysAreAligned && bytes.length >= pageBytes && bytes.byteOffset % blockBytes === 0;
@@ -78,7 +82,7 @@ export class NewFile {
     return written;
   }
 
-  /** Resolves when all of it would survive a loss of power. Nothing can be added then. */
+  /** Resolves when the file's contents are durable. Nothing may be appended afterwards. */
   async finish(): Promise<void> {
     if (this.#direct !== undefined) await this.#writeGathered(this.#direct);
     await this.#file.sync();
@@ -104,7 +108,7 @@ export class NewFile {
   }
 }
 
-/** Undefined where the file system has no such way. */
+/** Resolves to undefined if direct I/O is unavailable. */
 function openDirect(path: string): Promise<Direct | undefined> {
   const memory = spareMemory ?? alignedMemory(pages);
   spareMemory = undefined;
@@ -116,7 +120,7 @@ function openDirect(path: string): Promise<Direct | undefined> {
   });
 }
 
-/** Gives how many bytes were written, in whole blocks. */
+/** Resolves to the number of bytes written, rounded down to complete blocks. */
 function writeBlocks(fd: number, memory: Uint8Array, bytes: number, position: number): Promise<number> {
   return new Promise((resolve, reject) => {
     write(fd, memory, 0, bytes, position, (error, count) => {

@@ -1,8 +1,11 @@
-/** Which Node the npm package is for. src/cmd/npm/etclite.cjs says the same for the program, in words that any Node can read. */
+/**
+ * The minimum Node version of the npm package. src/cmd/npm/etclite.cjs repeats this check for the executable,
+ * in syntax that any Node version can parse.
+ */
 
 const oldest = "22.18";
 
-/** Throws on an older Node. Bun and Deno have versions of their own. */
+/** Throws if Node is too old. Bun and Deno are not checked. */
 export function refuseOldNode({ node, bun, deno }: NodeJS.ProcessVersions = process.versions): void {
   if (bun !== undefined || deno !== undefined) return;
   const [major = 0, minor = 0] = node.split(".").map(Number);

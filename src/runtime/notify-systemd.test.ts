@@ -11,7 +11,7 @@ const afUnix = 1;
 const sockDgram = 2;
 const msgDontwait = 0x40;
 
-/** What a message to `name` arrives as; on Node through a stand-in for `systemd-notify`. */
+/** Sends `state` to the socket `name` and returns what arrives. On Node, uses a fake `systemd-notify`. */
 async function received(dir: string, name: string, state: string): Promise<string> {
   const libc = await openLibc({
     socket: { parameters: ["i32", "i32", "i32"], result: "i32" },

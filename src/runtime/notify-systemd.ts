@@ -1,7 +1,7 @@
 /**
- * Tells systemd how the service is (sd_notify(3)), so that a unit of `Type=notify`, as etcd's packages have, works. The
- * message is a datagram to a Unix socket, which no runtime offers, so it goes through the C library; on Node, which
- * cannot call that, through systemd's own `systemd-notify`, and the unit then needs `NotifyAccess=all`.
+ * Reports the service state to systemd (sd_notify(3)), as required by `Type=notify` units such as those in
+ * etcd's packages. No runtime can send a datagram to a Unix socket, so this uses the C library. Node has no
+ * FFI and runs `systemd-notify` instead, which requires `NotifyAccess=all` in the unit.
  */
 import { spawn } from "node:child_process";
 import { openLibc } from "./libc.ts";
@@ -16,8 +16,8 @@ const msgNosignal = 0x4000;
 const pathBytesMax = 108;
 
 /**
- * Sends `state`, such as `READY=1`, if systemd waits for it. Resolves to whether it was sent; false without systemd.
- * Rejects if it should have been sent and could not be.
+ * Sends `state`, such as `READY=1`. Resolves to false if the process is not running under systemd's notify
+ * protocol. Rejects if sending fails.
  */
 export async function notifySystemd(state: string): Promise<boolean> {
   const path = process.env["NOTIFY_SOCKET"];
@@ -40,7 +40,10 @@ export async function notifySystemd(state: string): Promise<boolean> {
   return true;
 }
 
-/** A sockaddr_un; an abstract name begins with a zero byte where its `@` was, and a path ends with one. */
+/**
+ * Encodes a sockaddr_un. An abstract name starts with a zero byte instead of `@`; a path ends with a zero
+ * byte.
+ */
 function unixAddress(path: string): Uint8Array {
   const name = new TextEncoder().encode(path);
   if (name.length >= pathBytesMax) throw new Error(`NOTIFY_SOCKET is longer than ${pathBytesMax - 1} bytes`);

@@ -11,7 +11,7 @@ class WorkerPasswordThread implements PasswordThread {
   constructor() {
     const worker = startWorker("runtime/password-worker.ts", undefined);
     this.#worker = worker;
-    // Only work keeps the process alive.
+    // The worker keeps the process alive only while a job is running.
     worker.unref();
     worker.on("message", (answer: string | boolean) => {
       const waiter = this.#waiter;

@@ -1,9 +1,9 @@
 /**
- * The thread that works on passwords: bcrypt takes tens of milliseconds on purpose, and the event loop has none. It
- * answers one message after the other.
+ * The worker thread that hashes and compares passwords, one job at a time. bcrypt deliberately takes tens of
+ * milliseconds, which is too long for the event loop.
  *
- * `bcryptjs` on every runtime: Bun's own bcrypt was 10% faster here, but it refuses empty passwords and hashes long ones
- * first, and so differs from etcd.
+ * All runtimes use `bcryptjs`. Bun's built-in bcrypt was 10% faster, but unlike etcd it rejects empty
+ * passwords and pre-hashes long ones.
  */
 import { timingSafeEqual } from "node:crypto";
 import { setPriority } from "node:os";
@@ -11,11 +11,13 @@ import { parentPort } from "node:worker_threads";
 import { genSaltSync, hashSync } from "bcryptjs";
 import type { PasswordWork } from "../lib/password-work.ts";
 
-/** What the rest of the process does goes before this when the processors are busy; but on a machine with many other
- * programs a login must not wait for all of them. */
+/**
+ * Low enough to yield to the rest of the process under CPU contention, but not so low that other processes on
+ * a busy host starve authentication.
+ */
 const niceness = 5;
 
-/** Version, cost and salt, and the rest. Go's bcrypt heeds neither the letter of the version nor its absence. */
+/** Version, cost, salt and checksum. Go's bcrypt ignores the version's letter, which may also be absent. */
 const shape = /^\$2[^$]?\$(\d\d)\$([./A-Za-z0-9]{22})([./A-Za-z0-9]{31})$/s;
 const costMin = 4;
 const costMax = 31;
@@ -24,7 +26,7 @@ function hash(password: string, cost: number): string {
   return hashSync(password, genSaltSync(cost).replace(/^\$2b/, "$2a"));
 }
 
-/** As Go's bcrypt: of a long password the first 72 bytes count, and what is no hash matches nothing. */
+/** As in Go's bcrypt, only the first 72 bytes of a password count, and a malformed hash matches nothing. */
 function matches(password: string, hashed: string): boolean {
   const [, cost, salt, sum] = shape.exec(hashed) ?? [];
   if (sum === undefined || Number(cost) < costMin || Number(cost) > costMax) return false;
@@ -34,12 +36,12 @@ function matches(password: string, hashed: string): boolean {
 
 const port = parentPort!;
 
-// On Linux this is about the calling thread alone; elsewhere it would be about the whole process.
+// On Linux the priority applies only to the calling thread; elsewhere it would affect the entire process.
 if (process.platform === "linux") {
   try {
     setPriority(0, niceness);
   } catch {
-    // Not allowed here: then it works at the same priority as the rest.
+    // Not permitted: keep the default priority.
   }
 }
 

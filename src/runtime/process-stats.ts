@@ -1,4 +1,4 @@
-/** What the system knows of this process. Values that a system does not tell are NaN. */
+/** Resource usage of this process. Values that the platform does not provide are NaN. */
 import { readdirSync, readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 
@@ -6,16 +6,16 @@ export interface ProcessStats {
   readonly cpuSeconds: number;
   readonly residentBytes: number;
   readonly virtualBytes: number;
-  /** 2^64 without a limit. */
+  /** 2^64 if unlimited. */
   readonly virtualMaxBytes: number;
-  /** Over all interfaces that this process sees, loopback too: what Linux counts. */
+  /** Summed over all interfaces visible to this process, including loopback. */
   readonly networkReceivedBytes: number;
   readonly networkSentBytes: number;
   readonly openFiles: number;
   readonly maxFiles: number;
 }
 
-/** Seconds since 1970 at which this process began. */
+/** Process start time in seconds since the Unix epoch. */
 export const startedAtSeconds = Date.now() / 1000 - process.uptime();
 
 export function processStats(): ProcessStats {
@@ -31,13 +31,15 @@ export function processStats(): ProcessStats {
   };
 }
 
-/** What this process may take: the machine's memory, or less if its container has a limit. */
+/**
+ * Returns the memory available to this process: the host's total, or the container's limit if that is lower.
+ */
 export function machineMemoryBytes(): number {
   const limit = process.constrainedMemory?.() ?? 0;
   return limit > 0 ? Math.min(limit, totalmem()) : totalmem();
 }
 
-/** How many files, sockets included, this process may have open. */
+/** Returns the limit on open file descriptors, including sockets. */
 export function openFilesMax(): number {
   return fromProc("limits", /^Max open files\s+(\d+)/m);
 }
@@ -46,7 +48,7 @@ function fromProc(file: string, pattern: RegExp): number {
   return Number(pattern.exec(readProc(file))?.[1]);
 }
 
-/** Empty on systems that have none. */
+/** Returns "" on platforms without /proc. */
 function readProc(file: string): string {
   try {
     return readFileSync(`/proc/self/${file}`, "utf8");
@@ -57,7 +59,7 @@ function readProc(file: string): string {
 
 function addressSpaceLimit(): number {
   const limit = readProc("limits").match(/^Max address space\s+(\S+)/m)?.[1];
-  // What Go's client shows for no limit: the largest number of 64 bits.
+  // Go's Prometheus client reports no limit as the maximum uint64.
   return limit === "unlimited" ? 2 ** 64 : Number(limit);
 }
 

@@ -1,14 +1,13 @@
-/** What the runtime knows of where its time and memory go. Loaded only when somebody asks. */
+/** CPU and heap profiles from the JavaScript runtime. Loaded on demand. */
 import { Session } from "node:inspector";
 import { getHeapSnapshot } from "node:v8";
 import { redactHeapSnapshot } from "./redact-heap-snapshot.ts";
 
-/** A sample is taken this often. */
 const samplingMicros = 1_000;
 
 let isProfiling = false;
 
-/** One profile is taken at a time in a process. */
+/** A process can record only one CPU profile at a time. */
 export class ProfileInUseError extends Error {
   constructor() {
     super("Could not enable CPU profiling: cpu profiling already in use");
@@ -16,7 +15,7 @@ export class ProfileInUseError extends Error {
   }
 }
 
-/** What the processor does in the next `durationMs`, as a `.cpuprofile`. Ends early, with what it has, on `signal`. */
+/** Records a `.cpuprofile` for `durationMs`. If `signal` aborts, returns the samples collected so far. */
 export async function cpuProfile(durationMs: number, signal: AbortSignal): Promise<string> {
   if (isProfiling) throw new ProfileInUseError();
   isProfiling = true;
@@ -35,7 +34,7 @@ export async function cpuProfile(durationMs: number, signal: AbortSignal): Promi
   }
 }
 
-/** All objects in memory as a `.heapsnapshot`, without the contents of strings. The process pauses while it is taken. */
+/** Returns a `.heapsnapshot` with string contents redacted. The process pauses while it is taken. */
 export function heapSnapshot(): ReadableStream<Uint8Array> {
   return new ReadableStream({
     async start(controller) {

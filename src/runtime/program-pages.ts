@@ -1,8 +1,8 @@
 /**
- * Giving back what a start leaves behind of the program itself. An executable of a hundred megabytes is mapped, not read:
- * a page of it counts as resident from its first use on, and most of those that a start uses are never used again. To the
- * kernel they are copies of the file, so nothing is lost by letting go of them: one that is needed after all is mapped
- * again, from the page cache.
+ * Releases the pages of the executable that startup made resident. The 100 MB executable is memory-mapped: a
+ * page counts towards RSS from its first use, and most pages used during startup are never used again. They
+ * are clean copies of the file, so releasing them is safe: a page that is needed later is faulted back in
+ * from the page cache.
  */
 import { readFile, readlink } from "node:fs/promises";
 import { openLibc } from "./libc.ts";
@@ -17,8 +17,8 @@ export interface Mapping {
 }
 
 /**
- * The mappings of `program` that hold what its file holds: none that can be written to, and none of which the process has
- * a page of its own (as the linker, or a debugger, makes them).
+ * Returns the mappings of `executable` that are identical to the file: read-only, and without private
+ * modified pages (which the dynamic linker or a debugger can create).
  */
 export function cleanMappings(smaps: string, program: string): Mapping[] {
   const found: Mapping[] = [];
@@ -31,19 +31,19 @@ export function cleanMappings(smaps: string, program: string): Mapping[] {
   return found;
 }
 
-/** NaN if the kernel does not say. */
+/** NaN if the field is missing. */
 const bytesOf = (entry: string, name: string): number =>
   Number(new RegExp(`^${name}: +(\\d+) kB$`, "m").exec(entry)?.[1]) * 1024;
 
 /**
- * Lets go of the program's own pages, for a moment at which there is nothing to do. Resolves to how many bytes they were;
- * undefined where that is not possible.
+ * Releases the executable's resident pages. Call it when the process is idle. Resolves to the number of bytes
+ * released, or undefined if this is not supported.
  */
 export async function releaseProgramPages(): Promise<number | undefined> {
   if (process.platform !== "linux") return undefined;
   const libc = await openLibc({ madvise: { parameters: ["u64", "u64", "i32"], result: "i32" } });
   if (!libc) return undefined;
-  // In the thread pool: the kernel goes through all of the process's pages for it.
+  // Read asynchronously, because the kernel walks all of the process's pages to produce this file.
   const smaps = await readFile("/proc/self/smaps", "utf8").catch(() => "");
   const program = await readlink("/proc/self/exe").catch(() => "");
   let released = 0;

@@ -1,16 +1,16 @@
-/** The machine's randomness. */
+/** Random numbers from the operating system. */
 import { randomBytes, randomFillSync } from "node:crypto";
 
-/** A random 32-bit number that nobody can foretell. */
+/** Returns a cryptographically secure 32-bit number. */
 export function randomU32(): number {
   return randomBytes(4).readUInt32LE(0);
 }
 
-/** Random numbers that are not used yet: to ask the system for a single one takes ten times as long. */
+/** A pool of unused random numbers. Requesting them one at a time is ten times slower. */
 const numbers = new BigUint64Array(64);
 let next = numbers.length;
 
-/** A random 64-bit number that nobody can foretell. */
+/** Returns a cryptographically secure 64-bit number. */
 export function randomU64(): bigint {
   if (next === numbers.length) {
     randomFillSync(numbers);

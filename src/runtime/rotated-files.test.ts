@@ -12,7 +12,7 @@ describe("a log's older files", () => {
   });
   afterEach(() => rmSync(dir, { recursive: true }));
 
-  /** Makes files, the oldest first, and gives those that belong to `audit.log`. */
+  /** Creates the files, oldest first, and returns those that belong to `audit.log`. */
   async function foundAmong(...names: string[]): Promise<string[]> {
     for (const [at, name] of names.entries()) {
       writeFileSync(join(dir, name), "");

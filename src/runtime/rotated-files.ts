@@ -1,14 +1,19 @@
-/** A log with its older files: those that were full (see rotating-file.ts), and those that logrotate has renamed. */
+/** Finds the rotated files of a log, whether rotating-file.ts or logrotate renamed them. */
 import { readdir, stat } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 
-/** What a gzipped file's name ends with. */
 export const gzipped = ".gz";
 
-/** `.1`, `-20261224`, `-2026-12-24T12-00-00.000`: behind the log's whole name, or before its extension. */
+/**
+ * A rotation suffix (`.1`, `-20261224`, `-2026-12-24T12-00-00.000`), after the full file name or before its
+ * extension.
+ */
 const renaming = /^(?:\.\d+|-\d{4}-?\d\d-?\d\d[-.T\d]*)$/;
 
-/** The log's files in the order in which they were last written, `path` at the end. Rejects with the system's error. */
+/**
+ * Returns the log's files from oldest to latest modification, with `path` last. Rejects with the system
+ * error.
+ */
 export async function withOlder(path: string): Promise<string[]> {
   const dir = dirname(path);
   const name = basename(path);
@@ -22,7 +27,7 @@ export async function withOlder(path: string): Promise<string[]> {
   const names = await readdir(dir);
   const found = names.sort().filter((other) => {
     const plain = basename(other, gzipped);
-    // A file that is just being compressed has both names.
+    // A file that is being compressed exists under both names.
     return isOlder(plain) && (other === plain || !names.includes(plain));
   });
   const older = await Promise.all(
@@ -32,6 +37,6 @@ export async function withOlder(path: string): Promise<string[]> {
     }),
   );
   const files = older.sort((a, b) => a.writtenMs - b.writtenMs).map(({ file }) => file);
-  // Once it is renamed, a log has no file with its own name until the next line.
+  // After a rename, `path` does not exist until the next line is written.
   return files.length > 0 && !names.includes(name) ? files : [...files, path];
 }

@@ -87,7 +87,10 @@ describe("a rotating log", () => {
     await file.tidied();
   });
 
-  /** A server is started at each of these times, and fills a file with the number of the time. Gives what is left. */
+  /**
+   * Simulates a start at each of `times`, writing its index to a file and rotating. Returns the contents of
+   * the remaining files.
+   */
   async function leftAfter(times: readonly string[], limits: Partial<LogRotation>): Promise<string[]> {
     for (const [at, time] of times.entries()) {
       const file = new RotatingFile(path(), { ...rotation, ...limits }, () => Date.parse(time));
@@ -131,7 +134,7 @@ describe("a rotating log", () => {
     const ours = [1, 2, 3, 9].map((ago) => `etcd-${days(ago)}.log`);
     const others = ["etcd-other.log", `peer-${days(9)}.log`, "etcd-2026.log.gz"];
     for (const name of [...ours, ...others]) writeFileSync(join(dir, name), name);
-    // By its change the first is the newest.
+    // The first file has the latest mtime.
     for (const [at, name] of ours.entries()) utimesSync(join(dir, name), 9 - at, 9 - at);
     const old = new RotatingFile(path(), { ...rotation, maxAgeDays: 5 }, () => nowMs);
     await old.tidied();

@@ -1,10 +1,12 @@
 /**
- * A log file that begins anew when it is full (`--enable-log-rotation`), with the names and limits that etcd's have: the
- * full file becomes `etcd-2006-01-02T15-04-05.000.log`, may be compressed, and goes when there are too many or it is too
- * old. Changing files is a few short calls, made at once; what takes time (compressing) does not hold anybody up.
+ * A log file that is rotated when it is full (`--enable-log-rotation`), with the same names and limits as in
+ * etcd. The full file is renamed to `etcd-2006-01-02T15-04-05.000.log`, optionally compressed, and deleted
+ * when it exceeds the count or age limit. Rotation is a few short synchronous calls; compression runs in the
+ * background.
  *
- * A small device may begin in 1970 each time, until it has found the right time. So which file was written last is not for the
- * times in the names to say: a full file's own time of change is made later than that of all before it.
+ * A device without a real-time clock may boot in 1970 every time until its clock is synchronized, so the
+ * timestamps in the names do not give the order of the files. Instead, each rotated file gets an mtime later
+ * than that of all earlier ones.
  */
 import {
   closeSync,
@@ -25,34 +27,34 @@ import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 
 export interface LogRotation {
-  /** A file does not get larger than this. */
+  /** Maximum size of a file. */
   readonly maxBytes: number;
-  /** Files that were full before so many days go. 0: none. */
+  /** Delete rotated files older than this many days; 0 keeps them all. */
   readonly maxAgeDays: number;
-  /** So many full files stay. 0: all. */
+  /** Maximum number of rotated files to keep; 0 keeps them all. */
   readonly maxBackups: number;
-  /** Whether the time in the names is local; UTC otherwise. */
+  /** Whether file names use local time instead of UTC. */
   readonly localTime: boolean;
   readonly compress: boolean;
 }
 
 const dayMs = 24 * 60 * 60 * 1000;
-/** Where the times of two files that follow each other are further apart, the clock was set between them. */
+/** A larger gap between two consecutive files is treated as a clock change. */
 const clockSetMs = 365 * dayMs;
-/** Deno loses up to a millisecond of a time that it is given. */
+/** Deno loses up to 1 ms of precision when it sets an mtime. */
 const changeStepMs = 2;
-/** Between two looks at whether the file still has its name. */
+/** Minimum interval between checks for whether the file was renamed or removed. */
 const lookEveryMs = 1_000;
 const compressed = ".gz";
 const unfinished = ".part";
-/** Only its owner may read a new log, as with etcd. */
+/** As in etcd, a new log is readable only by its owner. */
 const newFileMode = 0o600;
 
 interface FullFile {
   readonly path: string;
-  /** By the clock when it was full. */
+  /** The rotation time according to the file name. */
   readonly atMs: number;
-  /** Later than that of every file that was full before. */
+  /** The mtime, which is later than that of every file rotated earlier. */
   readonly changedMs: number;
 }
 
@@ -63,12 +65,12 @@ export class RotatingFile {
   readonly #wallMs: () => number;
   #sizeBytes: number;
   #lookedMs: number;
-  /** `changedMs` of the newest full file. */
+  /** `changedMs` of the most recently rotated file. */
   #changedMs: number;
-  /** Removing and compressing old files. Never rejects. */
+  /** Background deletion and compression of rotated files. Never rejects. */
   #tidying: Promise<void> = Promise.resolve();
 
-  /** Opens `path` to append to it. Throws the system's error. */
+  /** Opens `path` for appending. Throws the system error. */
   constructor(path: string, rotation: LogRotation, wallMs: () => number) {
     this.#path = path;
     this.#rotation = rotation;
@@ -81,7 +83,10 @@ export class RotatingFile {
     this.#tidyLater();
   }
 
-  /** Begins a new file if somebody has removed or renamed this one, as logrotate does. Not while a write is under way. */
+  /**
+   * Reopens the path if the file was removed or renamed, for example by logrotate. Must not be called during
+   * a write.
+   */
   follow(): void {
     const nowMs = this.#wallMs();
     if (Math.abs(nowMs - this.#lookedMs) < lookEveryMs) return;
@@ -93,7 +98,7 @@ export class RotatingFile {
       if (named?.ino === ino && named.dev === dev) return;
       next = openSync(this.#path, "a", mode & 0o777);
     } catch {
-      // The folder is gone, for instance.
+      // For example, the directory was removed.
       return;
     }
     closeSync(this.fd);
@@ -101,22 +106,22 @@ export class RotatingFile {
     this.#sizeBytes = fstatSync(next).size;
   }
 
-  /** Whether so many bytes may still go into this file. */
+  /** Whether `bytes` more bytes fit in the current file. */
   hasRoom(bytes: number): boolean {
     return this.#sizeBytes + bytes <= this.#rotation.maxBytes;
   }
 
-  /** The same for a line, which is not cut: an empty file takes one of any length. */
+  /** Like `fits`, but for a line, which is never split: an empty file accepts a line of any length. */
   takesLine(bytes: number): boolean {
     return this.#sizeBytes === 0 || this.hasRoom(bytes);
   }
 
-  /** So many bytes are about to be written. */
+  /** Accounts for bytes that are about to be written. */
   grow(bytes: number): void {
     this.#sizeBytes += bytes;
   }
 
-  /** Begins a new file. If that fails, the log goes on in the old one, until as much again is in it. */
+  /** Starts a new file. On failure, logging continues in the old file for another `maxBytes`. */
   rotate(): void {
     const backup = this.#backupName();
     let next: number;
@@ -133,12 +138,12 @@ export class RotatingFile {
     this.#tidyLater();
   }
 
-  /** Of the full files. */
+  /** Returns the mtime of the most recently rotated file, or 0. */
   #newestChangeMs(): number {
     try {
       return this.#fullFiles()[0]?.changedMs ?? 0;
     } catch {
-      // Who may write in a folder may not be allowed to list it. Then nothing in it is removed either.
+      // The directory may be writable but not listable. No files are deleted in that case either.
       return 0;
     }
   }
@@ -148,18 +153,19 @@ export class RotatingFile {
     try {
       futimesSync(this.fd, this.#changedMs / 1000, this.#changedMs / 1000);
     } catch {
-      // The file is another user's. It has the time of its last write, which is wrong only if the clock was.
+      // The file belongs to another user. It keeps the mtime of its last write, which is wrong only if the
+      // clock was.
     }
   }
 
-  /** Gives the full file its other name, and opens a new one under the first. Throws the system's error. */
+  /** Renames the current file to `backup` and opens a new one. Throws the system error. */
   #exchange(backup: string): number {
     const { mode } = statSync(this.#path, { throwIfNoEntry: false }) ?? { mode: newFileMode };
     let isMoved = true;
     try {
       renameSync(this.#path, backup);
     } catch {
-      // Somebody has taken the file away: then there is nothing to keep.
+      // The file was removed externally, so there is nothing to keep.
       isMoved = false;
     }
     try {
@@ -170,7 +176,7 @@ export class RotatingFile {
     }
   }
 
-  /** Resolves when old files are removed and compressed as they should be. */
+  /** Resolves when the pending deletion and compression have finished. */
   tidied(): Promise<void> {
     return this.#tidying;
   }
@@ -199,7 +205,10 @@ export class RotatingFile {
     return new Date(atMs + this.#offsetMs(atMs)).toISOString().replaceAll(":", "-").replace("Z", "");
   }
 
-  /** When a file with this name was full; undefined if it is none of ours. */
+  /**
+   * Parses the rotation time from a file name. Returns undefined if the file is not a rotated file of this
+   * log.
+   */
   #timeOf(name: string): number | undefined {
     const extension = extname(this.#path);
     const plain = name.endsWith(compressed) ? name.slice(0, -compressed.length) : name;
@@ -222,16 +231,16 @@ export class RotatingFile {
     let fullMs = this.#wallMs();
     const kept: string[] = [];
     for (const [at, { path, atMs }] of this.#fullFiles().entries()) {
-      // Where the clock was set the older file counts as full when the newer one was.
+      // Across a clock change, the older file is assigned the rotation time of the newer one.
       if (Math.abs(fullMs - atMs) < clockSetMs) fullMs = atMs;
       if ((maxBackups > 0 && at >= maxBackups) || fullMs < oldestMs) await unlink(path);
       else kept.push(path);
     }
-    // This comes last, for a full disk may have no room for it.
+    // Compress last, because a full disk may have no space until old files are deleted.
     if (compress) for (const path of kept) if (!path.endsWith(compressed)) await gzip(path);
   }
 
-  /** The one that was written last is the first. */
+  /** Returns the rotated files, most recent first. */
   #fullFiles(): FullFile[] {
     const dir = dirname(this.#path);
     const files: FullFile[] = [];
@@ -245,7 +254,7 @@ export class RotatingFile {
   }
 }
 
-/** A file is there under one of its names at any time. */
+/** Compresses a file. At every step, a complete copy exists under one of its two names. */
 async function gzip(path: string): Promise<void> {
   const { mode, atime, mtime } = statSync(path);
   const part = path + compressed + unfinished;

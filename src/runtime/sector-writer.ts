@@ -1,18 +1,22 @@
 /**
- * Durable writes of a few sectors that take nothing else along.
+ * Durable writes of a few sectors without write amplification.
  *
- * Through the page cache a write of 200 bytes brings its whole page to the drive, 4096 bytes. Past the cache (O_DIRECT) the
- * drive gets the sectors that were written. Measured on ext4, 2,000 records of 160 bytes, each one synced: 878 bytes a
- * record on the device instead of 4448, in the same time. On flash that is what a put costs of its life.
+ * Through the page cache, a 200-byte write sends a full 4096-byte page to the drive. With O_DIRECT, only the
+ * affected sectors are sent. Measured on ext4 with 2,000 individually synced 160-byte records: 878 bytes per
+ * record reached the device instead of 4448, at the same speed. This reduces flash wear per put.
  *
- * Linux wants whole sectors for it, in the file and in memory. Where there is no such way (tmpfs and btrfs, drives with
- * sectors of 4096 bytes) the kernel refuses the call as a whole, and whoever asked writes through the cache.
+ * Linux requires sector alignment for it, in the file and in memory. Where that is not supported (tmpfs,
+ * btrfs, drives with 4096-byte sectors), the kernel rejects the entire call, and the caller falls back to the
+ * page cache.
  */
 import { close, constants, open, write } from "node:fs";
 import { alignedMemory } from "./aligned-memory.ts";
 
 const sectorBytes = 512;
-/** The largest write that is worth copying: of a large one the rest of a page is a small part. */
+/**
+ * The largest write worth copying to aligned memory. For larger writes, the overhead of a partial page is
+ * negligible.
+ */
 const bytesMax = 64 * 1024;
 
 export class SectorWriter {
@@ -24,7 +28,7 @@ export class SectorWriter {
     this.#memory = memory;
   }
 
-  /** Opens an existing file. Resolves to undefined where this kind of writing is not possible. */
+  /** Opens an existing file. Resolves to undefined if direct I/O is unavailable. */
   static open(path: string): Promise<SectorWriter | undefined> {
     const memory = alignedMemory(1);
     if (memory === undefined) return Promise.resolve(undefined);
@@ -34,14 +38,15 @@ export class SectorWriter {
     });
   }
 
-  /** Whether these bytes are whole sectors, and few. */
+  /** Whether a write is sector-aligned and small enough. */
   static takes(bytes: Uint8Array, position: number): boolean {
     return bytes.length <= bytesMax && bytes.length % sectorBytes === 0 && position % sectorBytes === 0;
   }
 
   /**
-   * Resolves when the bytes would survive a loss of power; to false if the file system does not write like this, or did not
-   * write all: the caller has to write all of them in another way. Rejects with the errors of `node:fs`. One at a time.
+   * Resolves to true once the bytes are durable. Resolves to false if direct I/O is not supported or the
+   * write was short; the caller must then rewrite all bytes another way. Rejects with `node:fs` errors. Calls
+   * must not overlap.
    */
   write(bytes: Uint8Array, position: number): Promise<boolean> {
     this.#memory.set(bytes);

@@ -1,4 +1,7 @@
-/** Spans to a collector, by OpenTelemetry's libraries (OTLP over gRPC). Loaded only for `--enable-distributed-tracing`. */
+/**
+ * Exports spans to a collector with the OpenTelemetry SDK (OTLP over gRPC). Loaded only with
+ * `--enable-distributed-tracing`.
+ */
 
 import { ROOT_CONTEXT, type Span, SpanKind, SpanStatusCode, type Tracer, trace } from "@opentelemetry/api";
 import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-grpc";
@@ -17,24 +20,24 @@ export interface SpanExporterOptions {
   /** `host:port`. */
   readonly address: string;
   readonly serviceName: string;
-  /** Empty: left out. */
+  /** Omitted from spans if empty. */
   readonly instanceId: string;
-  /** Of calls that no client asks to trace. */
+  /** Applies to calls that carry no trace context. */
   readonly samplingRatePerMillion: number;
 }
 
 type Attributes = Readonly<Record<string, string | number | boolean>>;
 
 const million = 1_000_000;
-/** How long spans that are left may take to go when the server stops. */
+/** Maximum time to flush the remaining spans at shutdown. */
 const shutdownMsMax = 1_000;
-/** Spans that wait for the collector; more are dropped. */
+/** Maximum number of queued spans. Further spans are dropped. */
 const waitingSpansMax = 2048;
 
-/** gRPC codes by which a server says that it is at fault: what semantic conventions take for an error of its span. */
+/** The gRPC codes that OpenTelemetry's semantic conventions treat as errors in a server span. */
 const faults: ReadonlySet<number> = new Set([2, 4, 12, 13, 14, 15]);
 
-/** As semantic conventions write them: "OUT_OF_RANGE", and "CANCELLED" with two Ls. */
+/** Status names as spelled in the semantic conventions: "OUT_OF_RANGE", and "CANCELLED" with two Ls. */
 const statusNames: ReadonlyMap<number, string> = new Map(
   Object.entries(GrpcCode).map(([name, code]) => [
     code,
@@ -68,7 +71,7 @@ export class SpanExporter {
     return span.isRecording() ? new ExportedSpan(this.#tracer, span) : undefined;
   }
 
-  /** Sends what is left, if the collector takes it soon. */
+  /** Flushes the remaining spans, waiting at most `shutdownMsMax`. */
   async stop(): Promise<void> {
     const late = Promise.withResolvers<void>();
     const timer = new IoAwareTimer(shutdownMsMax, late.resolve).unref();
@@ -108,7 +111,7 @@ class ExportedSpan {
   }
 }
 
-/** W3C's header; undefined if it is none, or all zeros. */
+/** Parses a W3C `traceparent` header. Returns undefined if it is missing, invalid or has an all-zero ID. */
 function parentOf(traceparent: string | undefined) {
   const match = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(?:-|$)/.exec(traceparent ?? "");
   if (!match || /^0+$/.test(match[1]!) || /^0+$/.test(match[2]!)) return undefined;

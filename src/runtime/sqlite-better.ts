@@ -1,6 +1,6 @@
 /**
- * better-sqlite3, for a Node without node:sqlite. It is a native addon and not among our dependencies: whoever needs
- * it installs it. The name is computed so that no bundler takes it into the executable.
+ * The better-sqlite3 driver, for Node versions without node:sqlite. It is a native addon that users must
+ * install themselves. The module name is computed, so that bundlers do not include it in the executable.
  */
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "./sqlite.ts";
 
@@ -28,7 +28,7 @@ export async function openDriver(): Promise<SqliteDriver> {
         },
         prepare: <Row>(sql: string) => {
           const statement = db.prepare(sql);
-          // The other drivers find no row where this one refuses to look for any.
+          // better-sqlite3 throws on `get` and `all` for such statements; the other drivers return no rows.
           if (!statement.reader) {
             statement.get = (...parameters) => void statement.run(...parameters);
             statement.all = (...parameters) => {

@@ -1,4 +1,4 @@
-/** The driver of Bun. */
+/** The bun:sqlite driver. */
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "./sqlite.ts";
 
 export async function openDriver(): Promise<SqliteDriver> {

@@ -1,4 +1,4 @@
-/** The little that we use of SQLite drivers whose own type declarations are not installed. */
+/** The subset of bun:sqlite that etclite uses. Bun's own type declarations are not installed. */
 
 declare module "bun:sqlite" {
   export class Database {

@@ -1,8 +1,8 @@
 /**
- * The driver of Node (22.13 and newer) and Deno. Bun has it too.
+ * The node:sqlite driver, available in Node 22.13 and newer, Deno and Bun.
  *
- * Deno's `iterate` takes an error of SQLite (a damaged page, say) for the end of the rows, so there all rows are fetched
- * at once.
+ * Deno's `iterate` treats an SQLite error (such as a corrupt page) as the end of the rows, so on Deno all
+ * rows are fetched at once.
  */
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "./sqlite.ts";
 
@@ -25,7 +25,7 @@ export async function openDriver(): Promise<SqliteDriver> {
   };
 }
 
-/** Node 22 tells whoever starts a server that this module is an experiment, which is nothing that they could change. */
+/** Suppresses Node 22's warning that node:sqlite is experimental, which operators cannot act on. */
 function withoutWarning<T>(load: () => T): T {
   const { emitWarning } = process;
   process.emitWarning = () => {};

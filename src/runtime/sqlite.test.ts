@@ -1,4 +1,4 @@
-/** What the store relies on, for every SQLite driver that this runtime has. */
+/** Tests the behaviour that the backend relies on, for every SQLite driver available in this runtime. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ const drivers: SqliteDriver[] = [];
 for (const name of sqliteDriverNames) {
   await sqliteDriver(name).then(
     (driver) => drivers.push(driver),
-    () => undefined, // not on this runtime
+    () => undefined, // not available in this runtime
   );
 }
 
@@ -78,7 +78,7 @@ for (const driver of drivers) {
       for (const { i } of select.iterate()) if (i === 3) break;
       const before = reader.prepare<{ n: number }>("SELECT count(*) AS n FROM t");
       writer.exec("INSERT INTO t VALUES (1000)");
-      // A reader that had not ended would still see the old state, and would hold up a checkpoint.
+      // An unfinished read would still see the old state and would block the checkpoint.
       assert.equal(before.get()!.n, 101);
       const checkpoint = writer.prepare<{ busy: number }>("PRAGMA wal_checkpoint(TRUNCATE)").get();
       assert.equal(checkpoint!.busy, 0);

@@ -1,20 +1,27 @@
 /**
- * SQLite on every runtime behind one small interface: what `bun:sqlite`, `node:sqlite` and `better-sqlite3` have in
- * common, so that their statements are used as they are, with nothing wrapped around the hot calls.
+ * A minimal SQLite interface for all runtimes. It is the common subset of `bun:sqlite`, `node:sqlite` and
+ * `better-sqlite3`, so their statements are used directly, without wrappers on the hot path.
  *
- * Integers come back as numbers, so only what stays in the safe range may be stored as INTEGER; 64-bit ids are
- * blobs. (Reading every integer as a bigint costs more than the rest of the row.) Blobs come back as Uint8Array.
+ * Integers are returned as numbers, so only safe integers may be stored as INTEGER; 64-bit IDs are stored as
+ * blobs. (Reading every integer as a bigint costs more than the rest of the row.) Blobs are returned as
+ * Uint8Array.
  */
 
 export type SqliteParameter = number | string | Uint8Array | null;
 export type SqliteValue = number | string | Uint8Array | null;
 
-/** A prepared statement with positional parameters: `?`, not `?1`, which better-sqlite3 takes for a name. */
+/**
+ * A prepared statement with positional parameters. Use `?`, not `?1`, which better-sqlite3 treats as a named
+ * parameter.
+ */
 export interface SqliteStatement<Row = Record<string, SqliteValue>> {
   /** The first row; null or undefined if there is none. */
   get(...parameters: SqliteParameter[]): Row | null | undefined;
   all(...parameters: SqliteParameter[]): Row[];
-  /** Breaking off the loop ends the statement, and the read transaction with it. Errors are thrown on the way. */
+  /**
+   * Exiting the loop early resets the statement and ends its read transaction. Errors are thrown during
+   * iteration.
+   */
   iterate(...parameters: SqliteParameter[]): Iterable<Row>;
   run(...parameters: SqliteParameter[]): { readonly changes: number | bigint };
 }
@@ -27,7 +34,7 @@ export interface SqliteDatabase {
 
 export interface SqliteDriver {
   readonly name: SqliteDriverName;
-  /** Opens `file`; makes it if it is missing, unless `readOnly`. */
+  /** Opens `file`, creating it if necessary unless `readOnly` is set. */
   open(file: string, options: { readonly readOnly: boolean }): SqliteDatabase;
 }
 
@@ -35,9 +42,9 @@ export const sqliteDriverNames = ["bun:sqlite", "node:sqlite", "better-sqlite3"]
 export type SqliteDriverName = (typeof sqliteDriverNames)[number];
 
 /**
- * The driver called `name`, or the best that this runtime has: bun:sqlite on Bun (node:sqlite exists there too; which
- * is quicker where is measured in src/backend/DESIGN.md), elsewhere node:sqlite, and where there is none (Node before
- * 22.13) better-sqlite3, if it is installed. Throws when there is none, saying what to do.
+ * Loads the driver `name`, or the best available one: bun:sqlite on Bun (src/backend/DESIGN.md compares it
+ * with node:sqlite), otherwise node:sqlite, or better-sqlite3 on Node before 22.13.
+ * @throws Error if no driver is available.
  */
 export async function sqliteDriver(name?: SqliteDriverName): Promise<SqliteDriver> {
   if (name !== undefined) return await load(name);
@@ -46,7 +53,7 @@ export async function sqliteDriver(name?: SqliteDriverName): Promise<SqliteDrive
     try {
       return await load(candidate);
     } catch {
-      // The next one may be there.
+      // Try the next driver.
     }
   }
   throw new Error("no SQLite driver: use Node 22.13 or newer, Bun or Deno, or install better-sqlite3");
@@ -63,7 +70,7 @@ async function load(name: SqliteDriverName): Promise<SqliteDriver> {
   }
 }
 
-/** SQLite's primary result codes, as far as somebody acts on them. */
+/** The SQLite primary result codes that etclite handles. */
 export const SqliteCode = {
   busy: 5,
   readOnly: 8,
@@ -86,7 +93,7 @@ const codeOfName: ReadonlyMap<string, number> = new Map([
   ["SQLITE_NOTADB", SqliteCode.notADatabase],
 ]);
 
-/** SQLITE_IOERR_SHMSIZE: the -shm file could not be made longer, which is how a full disk shows there. */
+/** SQLITE_IOERR_SHMSIZE: the -shm file could not be extended, which indicates a full disk. */
 const noRoomForSharedMemory = 4874;
 
 /** The primary result code of an error thrown by any of the drivers; undefined if SQLite did not throw it. */

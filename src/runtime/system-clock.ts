@@ -1,4 +1,4 @@
-/** The machine's own clock, and the event loop of this process. */
+/** The `Clock` implementation on the system clock and this process's event loop. */
 import type { Clock } from "../lib/clock.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
 import { TurnBudget } from "../lib/turn-budget.ts";

@@ -1,9 +1,10 @@
 /**
- * Makes a file that truly takes room on its disk: a file of zeros may take none (holes, compression), and a long write costs
- * flash a part of its life.
+ * Creates a file that actually occupies disk space. A file of zeros may occupy none (holes, compression), and
+ * large writes wear out flash.
  *
- * Linux can give a file its blocks without writing them (fallocate); ext4, xfs, btrfs and tmpfs do. Elsewhere the file is
- * filled with random bytes, slowly, because whoever syncs another file on the same disk waits for them.
+ * On Linux, fallocate reserves blocks without writing them; ext4, xfs, btrfs and tmpfs support it. Elsewhere
+ * the file is filled with random bytes at a throttled rate, because these writes delay fsyncs of other files
+ * on the same disk.
  */
 import { randomFillSync } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
@@ -11,11 +12,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { openLibc } from "./libc.ts";
 
 const portionBytes = 1024 * 1024;
-/** The rest after each portion, in multiples of the time that it took. */
+/** The pause after each chunk, as a multiple of the time it took to write. */
 const restParts = 2;
 
-/** Makes `path` anew with `bytes` bytes; they are on the disk when it resolves. When `signal` says so, it ends early. Rejects with
- * the errors of `node:fs`, such as ENOSPC; then a part of the file may be there. */
+/**
+ * Creates or replaces `path` with `bytes` allocated bytes and syncs it. Stops early if `signal` is aborted.
+ * Rejects with `node:fs` errors such as ENOSPC, which may leave a partial file.
+ */
 export async function takeBlocks(
   path: string,
   bytes: number,
@@ -30,7 +33,10 @@ export async function takeBlocks(
   }
 }
 
-/** False where files cannot be given blocks like this, or there are not enough: to write them tells which. */
+/**
+ * Returns false if fallocate is unsupported or the disk is full. The fallback to writing distinguishes the
+ * two.
+ */
 async function allocate(fd: number, bytes: number): Promise<boolean> {
   if (process.platform !== "linux") return false;
   const libc = await openLibc({

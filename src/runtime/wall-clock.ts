@@ -1,14 +1,17 @@
-/** The time of day with microseconds, which `Date` does not have. */
+/** Wall-clock time with microsecond precision, which `Date` lacks. */
 
 let originMs = Number.NaN;
-/** The two clocks may be so far apart before one of them counts as set. */
+/**
+ * If the wall clock and the monotonic clock diverge by this much, the wall clock is considered to have been
+ * set.
+ */
 const apartMsMax = 20;
-/** How often both are read when the process pauses in between. */
+/** Maximum attempts to read both clocks without the process being paused in between. */
 const readsMax = 5;
 
 /**
- * Milliseconds since 1970 with a fraction. Runs on the monotonic clock, and jumps when the system's clock was set: two
- * lines of a log are in order unless somebody turned the clock back.
+ * Returns fractional milliseconds since the Unix epoch. Follows the monotonic clock and resynchronizes when
+ * the system clock is set, so log timestamps are in order unless the clock is set back.
  */
 export function preciseWallMs(): number {
   let beforeMs = performance.now();
@@ -17,7 +20,7 @@ export function preciseWallMs(): number {
     const monotonic = performance.now();
     const precise = originMs + monotonic;
     if (Math.abs(precise - coarse) < apartMsMax) return precise;
-    // Nobody has set a clock if it is this process that was halted between the two.
+    // Resynchronize only if the difference was not caused by a process pause between the two readings.
     if (monotonic - beforeMs < 1 || reads === readsMax) {
       originMs = coarse - monotonic;
       return coarse;
@@ -26,5 +29,5 @@ export function preciseWallMs(): number {
   }
 }
 
-/** Minutes east of Greenwich. */
+/** Returns the local UTC offset in minutes, positive east of Greenwich. */
 export const localZone = (atMs: number): number => -new Date(atMs).getTimezoneOffset();

@@ -13,7 +13,7 @@ async function within(work: (dir: string) => Promise<void>): Promise<void> {
   }
 }
 
-/** Calls that come one after the other, each waited for. */
+/** Returns a callback, and a function that waits for its next call. */
 function calls(): { call: () => void; next: () => Promise<void> } {
   let count = 0;
   let seen = 0;
@@ -34,7 +34,7 @@ function calls(): { call: () => void; next: () => Promise<void> } {
   };
 }
 
-// What keeps a test alive while it waits: looking at files does not.
+// Keeps the process alive during a test, which `watchFiles` does not.
 const alive = () => setInterval(() => {}, 1000);
 
 describe("watchFiles", () => {

@@ -1,13 +1,13 @@
 /**
- * Tells when files change. By looking at them every few seconds: watching them by the system's means differs between
- * systems, and misses files behind links that are exchanged, which is how secrets are mounted in containers.
+ * Detects file changes by polling every few seconds. Native file watching differs between platforms and
+ * misses swapped symlinks, which is how secrets are updated in containers.
  */
 import { statSync } from "node:fs";
 import { stat } from "node:fs/promises";
 
 const defaultIntervalMs = 2_000;
 
-/** What is different when a file was written or exchanged. */
+/** The attributes that change when a file is written or replaced. */
 interface Seen {
   readonly mtimeMs: number;
   readonly ctimeMs: number;
@@ -23,7 +23,10 @@ function markNow(path: string): string {
   return seen ? mark(seen) : gone;
 }
 
-/** What a file is at the moment of the call is what later looks are compared with. Does not keep the process alive. */
+/**
+ * Calls `changed` whenever one of the files changes, starting from their state at the time of this call. Does
+ * not keep the process alive.
+ */
 export function watchFiles(
   paths: readonly string[],
   changed: () => void,
@@ -40,7 +43,7 @@ export function watchFiles(
   };
   let closed = false;
   const timer = setInterval(() => {
-    // A look can take long when the files are on a network's disk.
+    // A poll can take a long time on a network file system.
     if (looking) return;
     looking = true;
     void look();

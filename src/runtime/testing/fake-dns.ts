@@ -1,7 +1,7 @@
-/** A DNS server of a test's own, which knows SRV records only. */
+/** A fake DNS server that serves only SRV records. */
 import { createSocket } from "node:dgram";
 
-/** Name to records, whose priorities are their places. */
+/** Records by name. A record's priority is its index. */
 export type SrvAnswers = Readonly<Record<string, readonly (readonly [target: string, port: number])[]>>;
 
 export interface FakeDns {
@@ -23,7 +23,7 @@ const labels = (name: string): Buffer =>
     Buffer.from([0]),
   ]);
 
-/** The name that is asked for, in small letters, and where its type begins. */
+/** Returns the queried name in lower case, and the offset of the type field that follows it. */
 export function questionOf(query: Buffer): { readonly name: string; readonly end: number } {
   let end = 12;
   const parts: string[] = [];
@@ -34,7 +34,7 @@ export function questionOf(query: Buffer): { readonly name: string; readonly end
   return { name: parts.join(".").toLowerCase(), end: end + 1 };
 }
 
-/** The answer to a question: the header, the question again, and a record each. */
+/** Builds a response: the header, the echoed question, and the matching records. */
 function answerTo(records: SrvAnswers, query: Buffer): Buffer {
   const { name, end } = questionOf(query);
   const found = records[name] ?? [];

@@ -1,10 +1,13 @@
-/** A process that locks the folder it is given and keeps it until it is killed. With a second word it is the user with that id. */
+/**
+ * Locks the directory in the first argument and holds the lock until killed. An optional second argument is a
+ * user ID to switch to.
+ */
 import { lockDir } from "../dir-lock.ts";
 import { sqliteDriver } from "../sqlite.ts";
 
 const [dir, userId] = process.argv.slice(2);
 try {
-  // Loaded now: the other user may not be allowed to read this program.
+  // Load the driver first: the other user may not be able to read the sources.
   await sqliteDriver();
   if (userId !== undefined) process.setuid!(Number(userId));
   await lockDir(dir!);
