@@ -5,7 +5,7 @@ import { defaultHost, defaultInterface } from "./default-host.ts";
 
 const head = "Iface\tDestination\tGateway\tFlags\tRefCnt\tUse\tMetric\tMask\tMTU\tWindow\tIRTT\n";
 
-it("finds the interface of the best default route", () => {
+it("finds the interface of the lowest-metric default route", () => {
   const routes =
     head +
     "lo\t0000007F\t00000000\t0001\t0\t0\t0\t000000FF\t0\t0\t0\n" +
@@ -16,7 +16,7 @@ it("finds the interface of the best default route", () => {
   assert.equal(defaultInterface(routes), "eth0");
 });
 
-it("finds none without a default route", () => {
+it("returns undefined without a default route", () => {
   assert.equal(
     defaultInterface(`${head}eth0\t0001A8C0\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0\n`),
     undefined,
@@ -24,7 +24,7 @@ it("finds none without a default route", () => {
   assert.equal(defaultInterface(""), undefined);
 });
 
-it("answers with an address or nothing", () => {
+it("returns an IPv4 address or undefined", () => {
   const host = defaultHost();
   if (host !== undefined) assert.equal(isIP(host), 4);
 });

@@ -17,12 +17,12 @@ const holder = fileURLToPath(new URL("./testing/lock-holder.ts", import.meta.url
 async function lockInAnotherProcess(
   dir: string,
   ...userId: string[]
-): Promise<{ child: ChildProcess; said: string }> {
+): Promise<{ child: ChildProcess; output: string }> {
   const deno = process.versions["deno"] !== undefined;
   const args = deno ? ["run", "-A", "--no-check", holder] : [holder];
   const child = spawn(process.execPath, [...args, dir, ...userId], { stdio: ["ignore", "pipe", "inherit"] });
   const [line] = await once(child.stdout!, "data");
-  return { child, said: String(line).trim() };
+  return { child, output: String(line).trim() };
 }
 
 describe("lockDir", () => {
@@ -39,7 +39,7 @@ describe("lockDir", () => {
     return dir;
   };
 
-  it("refuses a second lock in the same process, until the first is released", async () => {
+  it("rejects a second lock in the same process until the first is released", async () => {
     const dir = folder("same-process");
     const lock = await lockDir(dir);
     await assert.rejects(lockDir(dir), DirInUseError);
@@ -49,7 +49,7 @@ describe("lockDir", () => {
     (await lockDir(dir)).release();
   });
 
-  it("leaves one empty file", async () => {
+  it("leaves only an empty lock file", async () => {
     const dir = folder("one-file");
     const lock = await lockDir(dir);
     assert.deepEqual(readdirSync(dir), [lockFileName]);
@@ -58,16 +58,16 @@ describe("lockDir", () => {
     assert.deepEqual(readdirSync(dir), [lockFileName]);
   });
 
-  it("locks folders independently", async () => {
+  it("locks directories independently", async () => {
     const locks = [await lockDir(folder("a")), await lockDir(folder("b"))];
     for (const lock of locks) lock.release();
   });
 
-  it("is held against another process, and freed by the system when its holder is killed", async () => {
+  it("excludes other processes and is released when its holder is killed", async () => {
     const dir = folder("two-processes");
-    const { child, said } = await lockInAnotherProcess(dir);
+    const { child, output } = await lockInAnotherProcess(dir);
     try {
-      assert.equal(said, "locked");
+      assert.equal(output, "locked");
       await assert.rejects(lockDir(dir), DirInUseError);
     } finally {
       child.kill("SIGKILL");
@@ -76,16 +76,16 @@ describe("lockDir", () => {
     (await lockDir(dir)).release();
   });
 
-  it("refuses another process", async () => {
+  it("rejects another process", async () => {
     const dir = folder("refuses");
     const lock = await lockDir(dir);
-    const { child, said } = await lockInAnotherProcess(dir);
+    const { child, output } = await lockInAnotherProcess(dir);
     child.kill();
-    assert.match(said, /^refused: DirInUseError: /);
+    assert.match(output, /^error: DirInUseError: /);
     lock.release();
   });
 
-  it("names a lock file that this user may not open, and the user", async () => {
+  it("reports the path and the user ID when the lock file is not accessible", async () => {
     if (process.platform === "win32") return;
     const dir = folder("denied");
     (await lockDir(dir)).release();
@@ -94,13 +94,13 @@ describe("lockDir", () => {
     chmodSync(root, 0o755);
     // Root bypasses file permissions.
     const isRoot = process.getuid!() === 0;
-    const { child, said } = await lockInAnotherProcess(dir, ...(isRoot ? ["65534"] : []));
+    const { child, output } = await lockInAnotherProcess(dir, ...(isRoot ? ["65534"] : []));
     child.kill();
     const userId = isRoot ? 65534 : process.getuid!();
-    assert.equal(said, `refused: Error: cannot lock ${path}: permission denied for user ${userId}`);
+    assert.equal(output, `error: Error: cannot lock ${path}: permission denied for user ${userId}`);
   });
 
-  it("says why a lock file cannot be made", async () => {
-    await assert.rejects(lockDir(join(root, "no-such-folder")), { code: "ENOENT" });
+  it("rejects with the system error when the lock file cannot be created", async () => {
+    await assert.rejects(lockDir(join(root, "no-such-dir")), { code: "ENOENT" });
   });
 });

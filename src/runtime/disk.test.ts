@@ -16,7 +16,7 @@ describe("nodeDisk", () => {
     rmSync(root, { recursive: true, force: true });
   });
 
-  it("writes, reads, shortens and closes a file", async () => {
+  it("writes, reads, truncates and closes a file", async () => {
     const path = join(root, "file");
     const file = await nodeDisk.open(path, "create");
     await file.write(Uint8Array.from([1, 2, 3, 4]), 0);
@@ -33,7 +33,7 @@ describe("nodeDisk", () => {
     if (!windows) assert.equal(statSync(path).mode & 0o777, 0o600);
   });
 
-  it("distinguishes the ways to open", async () => {
+  it("honours the read, write and create modes", async () => {
     const path = join(root, "modes");
     await assert.rejects(nodeDisk.open(path, "read"), { code: "ENOENT" });
     await assert.rejects(nodeDisk.open(path, "write"), { code: "ENOENT" });
@@ -50,7 +50,7 @@ describe("nodeDisk", () => {
 
   // Requires /proc.
   if (process.platform === "linux") {
-    it("lets the kernel sync each durable write, except where writes run on the event loop", async () => {
+    it("uses O_DSYNC for durable writes, except on Deno", async () => {
       const path = join(root, "dsync");
       const file = await nodeDisk.open(path, "create");
       await file.writeDurably(Uint8Array.from([1]), 0);
@@ -70,7 +70,7 @@ describe("nodeDisk", () => {
     });
   }
 
-  it("writes whole sectors and anything else, whatever the file system is", async () => {
+  it("writes aligned and unaligned ranges on any file system", async () => {
     const path = join(root, "sectors");
     const file = await nodeDisk.open(path, "create");
     const wanted = Buffer.alloc(200_000);
@@ -88,7 +88,7 @@ describe("nodeDisk", () => {
     await file.close();
   });
 
-  it("makes folders with their parents, and does not mind existing ones", async () => {
+  it("creates directories recursively and accepts existing ones", async () => {
     const dir = join(root, "a", "b", "c");
     await nodeDisk.makeDir(dir);
     await nodeDisk.makeDir(dir);
@@ -98,7 +98,7 @@ describe("nodeDisk", () => {
     await assert.rejects(nodeDisk.list(join(root, "none")), { code: "ENOENT" });
   });
 
-  it("renames and removes", async () => {
+  it("renames and removes files", async () => {
     const dir = join(root, "names");
     await nodeDisk.makeDir(dir);
     await (await nodeDisk.open(join(dir, "x"), "create")).close();
@@ -112,7 +112,7 @@ describe("nodeDisk", () => {
 });
 
 describe("writeAll", () => {
-  it("goes on after a short write", async () => {
+  it("continues after a short write", async () => {
     const target = new Uint8Array(20);
     const calls: number[] = [];
     const threeAtMost: WriteSome = async (bytes, offset, position) => {
@@ -130,7 +130,7 @@ describe("writeAll", () => {
     assert.deepEqual([...target.subarray(5, 15)], [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
   });
 
-  it("gives up when nothing is written, and passes errors on", async () => {
+  it("fails on a zero-byte write and propagates errors", async () => {
     await assert.rejects(
       writeAll(async () => 0, new Uint8Array(1), 0),
       { code: "EIO" },

@@ -3,7 +3,7 @@ import { createServer } from "node:net";
 import { it } from "node:test";
 import { freePorts } from "./free-ports.ts";
 
-it("gives the ports that are wanted, and others for those that somebody has", async () => {
+it("returns the requested ports and substitutes those in use", async () => {
   const [free, taken] = (await freePorts([0, 0])) as [number, number];
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(taken, "127.0.0.1", resolve));

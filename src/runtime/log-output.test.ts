@@ -39,7 +39,7 @@ describe("log output", () => {
     await output.close();
   });
 
-  it("has an urgent line written when it returns", () => {
+  it("writes an urgent line synchronously", () => {
     const path = join(dir, "urgent.log");
     const output = openLogOutput([path]);
     output.write("first\n", false);
@@ -47,7 +47,7 @@ describe("log output", () => {
     assert.equal(readFileSync(path, "utf8"), "first\nlast\n");
   });
 
-  it("drops lines beyond its limit, counts them, and tells", async () => {
+  it("drops, counts and reports lines beyond the buffer limit", async () => {
     const path = join(dir, "full.log");
     const told: number[] = [];
     const output = openLogOutput([path], (lines) => told.push(lines));
@@ -59,20 +59,20 @@ describe("log output", () => {
     await output.flush();
     assert.deepEqual(told, [7]);
     assert.equal(readFileSync(path, "utf8").length, queuedBytesMax);
-    output.write("there is room again\n", false);
+    output.write("accepted again\n", false);
     await output.close();
     assert.equal(output.droppedLines, 7);
-    assert.match(readFileSync(path, "utf8"), /there is room again\n$/);
+    assert.match(readFileSync(path, "utf8"), /accepted again\n$/);
   });
 
-  it("refuses a file that cannot be opened in etcd's words", () => {
+  it("throws etcd's error for a file that cannot be opened", () => {
     const path = join(dir, "no", "such.log");
     assert.throws(() => openLogOutput(["stderr", path]), {
       message: `open sink "${path}": open ${path}: no such file or directory`,
     });
   });
 
-  it("begins a line anew behind one that a full disk has cut", async () => {
+  it("starts a new line after one truncated by a full disk", async () => {
     if (process.platform === "win32") return; // no ulimit
     // A file size limit causes a short write and then an error, like a full disk.
     const path = join(dir, "cut.log");
@@ -87,7 +87,7 @@ describe("log output", () => {
        output.write(("x".repeat(99) + "\\n").repeat(20), false);
        await output.flush();
        truncateSync(path, statSync(path).size - 10);
-       output.write("room\\n", false);
+       output.write("next\\n", false);
        await output.close();`,
     );
     const limited = ["-c", 'trap "" XFSZ; ulimit -f 1; exec "$@"', "sh"];
@@ -95,10 +95,10 @@ describe("log output", () => {
       stdio: "inherit",
     });
     assert.equal(await new Promise((resolve) => child.once("exit", resolve)), 0);
-    assert.match(readFileSync(path, "utf8"), /^(x{99}\n)+x+\nroom\n$/);
+    assert.match(readFileSync(path, "utf8"), /^(x{99}\n)+x+\nnext\n$/);
   });
 
-  it("outlives a reader that goes away", async () => {
+  it("survives a closed pipe", async () => {
     // The child writes far more than the pipe can hold, the reader closes it, and the child must still exit
     // normally.
     const module = new URL("./log-output.ts", import.meta.url).href;

@@ -7,8 +7,8 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { describe, it } from "node:test";
 import { LookupError, lookupForSocket, lookupHost } from "./lookup-host.ts";
 
-describe("a host name", () => {
-  it("is this machine if it is localhost, also with a dot at its end", async () => {
+describe("lookupHost", () => {
+  it("resolves localhost to loopback, with or without a trailing dot", async () => {
     for (const name of ["localhost", "localhost.", "LOCALHOST."]) {
       const found = await lookupHost(name);
       assert.ok(
@@ -18,11 +18,11 @@ describe("a host name", () => {
     }
   });
 
-  it("may be an address, also one with a zone", async () => {
+  it("returns an IP address unchanged, including its zone", async () => {
     assert.deepEqual(await lookupHost("fe80::1%lo"), [{ address: "fe80::1%lo", family: 6 }]);
   });
 
-  it("leads a socket to its server", async () => {
+  it("works as a socket's lookup function", async () => {
     const server = createServer((socket) => socket.end("here")).listen(0, "127.0.0.1");
     await once(server, "listening");
     const { port } = server.address() as AddressInfo;
@@ -34,14 +34,14 @@ describe("a host name", () => {
         lookup: lookupForSocket,
         autoSelectFamily,
       });
-      const [said] = await once(socket, "data");
-      assert.equal(String(said), "here");
+      const [output] = await once(socket, "data");
+      assert.equal(String(output), "here");
       socket.destroy();
     }
     server.close();
   });
 
-  it("that has no address is told in Go's words", () => {
+  it("reports failures with Go's messages", () => {
     const text = (code: string) => new LookupError("a.test", Object.assign(new Error("?"), { code })).message;
     assert.equal(text("DNS_ENOTFOUND"), "lookup a.test: no such host");
     assert.equal(text("EAI_AGAIN"), "lookup a.test: server misbehaving");
@@ -50,7 +50,7 @@ describe("a host name", () => {
 
   // Other runtimes use the system resolver, which occupies at most half of the thread pool.
   if (process.platform === "linux" && process.versions.bun !== undefined) {
-    it("keeps no thread that files need while its DNS server is silent", async () => {
+    it("does not block file I/O while the DNS server is unresponsive", async () => {
       const silent = createSocket("udp4");
       const questions: [Buffer, AddressInfo][] = [];
       const allAsked = Promise.withResolvers<void>();
@@ -72,7 +72,7 @@ describe("a host name", () => {
       );
       await allAsked.promise;
       await readFile(import.meta.filename);
-      assert.equal(known, 0, "the file was read before any name was known");
+      assert.equal(known, 0, "the file was read before any lookup completed");
       // Complete each lookup with NXDOMAIN.
       const refuse = (question: Buffer, { port, address }: AddressInfo): void => {
         const answer = Buffer.from(question);

@@ -12,19 +12,19 @@ describe(`NewFile (SEED=${seed})`, () => {
   const random = new Prng(seed);
   // Also test next to the sources, because the temporary directory is often a tmpfs without direct I/O.
   const dirs = [tmpdir(), import.meta.dirname];
-  let made: string[] = [];
+  let testDirs: string[] = [];
   before(() => {
-    made = dirs.map((dir) => mkdtempSync(join(dir, ".new-file-")));
+    testDirs = dirs.map((dir) => mkdtempSync(join(dir, ".new-file-")));
   });
   after(() => {
-    for (const dir of made) rmSync(dir, { recursive: true, force: true });
+    for (const dir of testDirs) rmSync(dir, { recursive: true, force: true });
   });
 
   const lengths = [0, 1, 4096, 300_000, 1 << 20, (1 << 20) + 1, 3 * (1 << 20) + 4096 + 7];
   for (const length of lengths) {
-    it(`has its ${length} bytes, in whatever pieces they come`, async () => {
+    it(`writes ${length} bytes in random chunks`, async () => {
       const bytes = new Uint8Array(length).map((_, at) => at * 31 + (at >> 12));
-      for (const dir of made) {
+      for (const dir of testDirs) {
         const path = join(dir, String(length));
         const file = await NewFile.create(path, length);
         for (let at = 0; at < length; ) {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { refuseOldNode } from "./node-version.ts";
 
-it("refuses an older Node in one line", () => {
+it("rejects an old Node version with a one-line message", () => {
   const on = (versions: Partial<NodeJS.ProcessVersions>) => () =>
     refuseOldNode(versions as NodeJS.ProcessVersions);
   for (const node of ["18.20.8", "20.19.5", "22.17.1"])

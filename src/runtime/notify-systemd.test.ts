@@ -22,11 +22,11 @@ async function received(dir: string, name: string, state: string): Promise<strin
   process.env["NOTIFY_SOCKET"] = name;
   if (!libc) {
     const program = join(dir, "systemd-notify");
-    writeFileSync(program, `#!/bin/sh\nprintf '%s' "$1" > "${dir}/said"\n`);
+    writeFileSync(program, `#!/bin/sh\nprintf '%s' "$1" > "${dir}/message"\n`);
     chmodSync(program, 0o755);
     process.env["PATH"] = `${dir}:${process.env["PATH"]}`;
     assert.equal(await notifySystemd(state), true);
-    return readFileSync(join(dir, "said"), "utf8");
+    return readFileSync(join(dir, "message"), "utf8");
   }
   const text = new TextEncoder().encode(name.startsWith("@") ? `\0${name.slice(1)}` : `${name}\0`);
   const address = new Uint8Array([afUnix, 0, ...text]);
@@ -55,7 +55,7 @@ describe("notifySystemd", () => {
     else process.env["NOTIFY_SOCKET"] = socketBefore;
   });
 
-  it("says nothing where systemd does not ask", async () => {
+  it("sends nothing without NOTIFY_SOCKET", async () => {
     delete process.env["NOTIFY_SOCKET"];
     assert.equal(await notifySystemd("READY=1"), false);
   });
@@ -69,7 +69,7 @@ describe("notifySystemd", () => {
       assert.equal(await received(dir, `@etclite-${process.pid}`, "STOPPING=1\n"), "STOPPING=1\n");
     });
 
-    it("refuses what is no address", async () => {
+    it("rejects an invalid address", async () => {
       process.env["NOTIFY_SOCKET"] = "socket";
       await assert.rejects(notifySystemd("READY=1"), /NOTIFY_SOCKET is socket/);
       process.env["NOTIFY_SOCKET"] = `/${"a".repeat(200)}`;

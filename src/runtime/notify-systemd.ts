@@ -33,10 +33,10 @@ export async function notifySystemd(state: string): Promise<boolean> {
   const address = unixAddress(path);
   const message = new TextEncoder().encode(state);
   const socket = libc.socket(afUnix, sockDgram | sockCloexec, 0);
-  if (socket < 0) throw new Error("no socket for a message to systemd");
+  if (socket < 0) throw new Error("cannot create a socket to notify systemd");
   const sent = libc.sendto(socket, message, message.length, msgNosignal, address, address.length);
   libc.close(socket);
-  if (sent !== message.length) throw new Error(`systemd does not listen at ${path}`);
+  if (sent !== message.length) throw new Error(`systemd is not listening at ${path}`);
   return true;
 }
 
@@ -60,7 +60,7 @@ function runSystemdNotify(state: string): Promise<boolean> {
     const child = spawn("systemd-notify", [state], { stdio: "ignore" });
     child.once("error", (error) => reject(new Error(`systemd-notify: ${error.message}`)));
     child.once("exit", (status) =>
-      status === 0 ? resolve(true) : reject(new Error(`systemd-notify ended with status ${status}`)),
+      status === 0 ? resolve(true) : reject(new Error(`systemd-notify exited with status ${status}`)),
     );
   });
 }

@@ -20,12 +20,12 @@ class WorkerPasswordThread implements PasswordThread {
       waiter?.resolve(answer);
     });
     worker.on("error", (error: Error) => this.#over(error));
-    worker.on("exit", () => this.#over(new Error("the thread for passwords has ended")));
+    worker.on("exit", () => this.#over(new Error("the password thread exited")));
   }
 
   run(work: PasswordWork): Promise<string | boolean> {
     if (this.#ended) return Promise.reject(this.#ended);
-    if (this.#waiter) return Promise.reject(new Error("the thread for passwords is busy"));
+    if (this.#waiter) return Promise.reject(new Error("the password thread is busy"));
     this.#waiter = Promise.withResolvers();
     this.#worker.ref();
     this.#worker.postMessage(work);
@@ -33,7 +33,7 @@ class WorkerPasswordThread implements PasswordThread {
   }
 
   end(): void {
-    this.#over(new Error("the thread for passwords was ended"));
+    this.#over(new Error("the password thread was terminated"));
     void this.#worker.terminate();
   }
 

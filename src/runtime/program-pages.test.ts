@@ -6,8 +6,8 @@ import { cleanMappings, releaseProgramPages } from "./program-pages.ts";
 const entry = (head: string, { rss = 8, anonymous = 0, swap = 0 }) =>
   `${head}\nSize:  16 kB\nRss:   ${rss} kB\nAnonymous:   ${anonymous} kB\nSwap:   ${swap} kB\nVmFlags: rd\n`;
 
-describe("the mappings of the program", () => {
-  it("are those of its file that nothing has changed", () => {
+describe("the executable's mappings", () => {
+  it("include only unmodified mappings of its file", () => {
     const smaps = [
       entry("00200000-01a39000 r--p 00000000 fe:00 1038                           /bin/a program", {}),
       entry("01a40000-0684a000 r-xp 01838000 fe:00 1038                           /bin/a program", {
@@ -29,18 +29,18 @@ describe("the mappings of the program", () => {
     ]);
   });
 
-  it("are none where the kernel does not tell enough", () => {
+  it("exclude mappings with missing smaps fields", () => {
     const smaps = "01a40000-0684a000 r-xp 01838000 fe:00 1038 /bin/x\nRss: 8 kB\n";
     assert.deepEqual(cleanMappings(smaps, "/bin/x"), []);
   });
 
-  it("can be let go of while the program goes on, where the C library can be called", async () => {
+  it("can be released while the process keeps running, if FFI is available", async () => {
     const released = await releaseProgramPages();
     const isPossible =
       process.platform === "linux" && ("bun" in process.versions || "deno" in process.versions);
     if (isPossible) assert.ok(released! > 1024 * 1024, `${released} bytes`);
     else assert.equal(released, undefined);
     const text = await readFile(new URL(import.meta.url), "utf8");
-    assert.match(text, /goes on/);
+    assert.match(text, /keeps running/);
   });
 });

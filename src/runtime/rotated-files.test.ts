@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import { withOlder } from "./rotated-files.ts";
 
-describe("a log's older files", () => {
+describe("a log's rotated files", () => {
   let dir = "";
   beforeEach(() => {
     dir = mkdtempSync(join(tmpdir(), "etclite-older-"));
@@ -21,7 +21,7 @@ describe("a log's older files", () => {
     return (await withOlder(join(dir, "audit.log"))).map((path) => path.slice(dir.length + 1));
   }
 
-  it("have the names that the server and logrotate give them, and come in the order of time", async () => {
+  it("match the server's and logrotate's names and are sorted by mtime", async () => {
     const names = [
       "audit.log-20251201.gz",
       "audit-20251202.log.gz",
@@ -35,7 +35,7 @@ describe("a log's older files", () => {
     assert.deepEqual(await foundAmong(...names), names);
   });
 
-  it("are no others that only look so", async () => {
+  it("exclude files with similar names", async () => {
     const others = [
       "audit.log.old",
       "audit-2.log",
@@ -47,14 +47,14 @@ describe("a log's older files", () => {
     assert.deepEqual(await foundAmong("audit.log", ...others), ["audit.log"]);
   });
 
-  it("are read once while they are being compressed", async () => {
+  it("are listed once while being compressed", async () => {
     assert.deepEqual(await foundAmong("audit.log.1", "audit.log.1.gz", "audit.log"), [
       "audit.log.1",
       "audit.log",
     ]);
   });
 
-  it("are all there is until the server writes again", async () => {
+  it("are returned without the current file if it does not exist yet", async () => {
     assert.deepEqual(await foundAmong("audit.log.1"), ["audit.log.1"]);
   });
 });

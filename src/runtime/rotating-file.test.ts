@@ -34,7 +34,7 @@ describe("a rotating log", () => {
   });
   afterEach(() => rmSync(dir, { recursive: true, force: true }));
 
-  it("keeps every line in order, and no file larger than the limit", async () => {
+  it("keeps all lines in order and every file within the size limit", async () => {
     writeFileSync(path(), `${"x".repeat(94)}\n`);
     const output = openLogOutput([path()], undefined, rotation);
     const lines = Array.from({ length: 40 }, (_, i) => `line ${i}\n`);
@@ -50,7 +50,7 @@ describe("a rotating log", () => {
     assert.match(names[0]!, /^etcd-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{3}\.log$/);
   });
 
-  it("names a full file by the time, and never over another one", async () => {
+  it("names rotated files by time without overwriting", async () => {
     const file = new RotatingFile(path(), rotation, () => nowMs);
     file.rotate();
     file.rotate();
@@ -60,7 +60,7 @@ describe("a rotating log", () => {
     assert.deepEqual(readdirSync(dir).sort(), names);
   });
 
-  it("begins a new file when somebody has removed or renamed the old one", () => {
+  it("reopens the file after it is removed or renamed", () => {
     let wallMs = nowMs;
     const file = new RotatingFile(path(), rotation, () => wallMs);
     for (const takeAway of [() => rmSync(path()), () => renameSync(path(), `${path()}.1`)]) {
@@ -75,7 +75,7 @@ describe("a rotating log", () => {
     file.close();
   });
 
-  it("goes on in the old file when there cannot be a new one", async () => {
+  it("continues in the old file if a new one cannot be created", async () => {
     const file = new RotatingFile(path(), rotation, () => nowMs);
     file.grow(100);
     assert.ok(!file.hasRoom(1));
@@ -108,7 +108,7 @@ describe("a rotating log", () => {
     return (file.endsWith(".gz") ? gunzipSync(bytes) : bytes).toString();
   };
 
-  it("keeps what was written last, whatever the clock said", async () => {
+  it("keeps the most recent files regardless of clock changes", async () => {
     const times = ["2026-05-01", "2026-05-02", "1970-01-01", "2099-01-01", "2026-05-03", "1970-01-02"];
     for (const compress of [false, true]) {
       for (let count = 1; count <= times.length; count++) {
@@ -120,7 +120,7 @@ describe("a rotating log", () => {
     }
   });
 
-  it("does not take files for old because the clock was set, and lets them go later", async () => {
+  it("does not expire files because of a clock change, but expires them later", async () => {
     const limits = { maxAgeDays: 30 };
     const begin = ["1970-01-01", "1970-01-02", "2026-05-01", "2026-05-02"];
     assert.deepEqual(await leftAfter(begin, limits), ["0", "1", "2", "3"]);
@@ -128,7 +128,7 @@ describe("a rotating log", () => {
     assert.deepEqual(await leftAfter(["2026-06-05"], limits), ["0", "0"]);
   });
 
-  it("lets go of what is too much or too old, and of nothing else", async () => {
+  it("deletes only its own files beyond the count or age limit", async () => {
     const days = (ago: number) =>
       new Date(nowMs - ago * dayMs).toISOString().replaceAll(":", "-").slice(0, -1);
     const ours = [1, 2, 3, 9].map((ago) => `etcd-${days(ago)}.log`);
@@ -146,7 +146,7 @@ describe("a rotating log", () => {
     assert.deepEqual(readdirSync(dir).sort(), [...ours.slice(0, 2), ...others, "etcd.log"].sort());
   });
 
-  it("compresses what is full", async () => {
+  it("compresses rotated files", async () => {
     const file = new RotatingFile(path(), { ...rotation, compress: true }, () => nowMs);
     writeFileSync(file.fd, "a line\n");
     file.rotate();

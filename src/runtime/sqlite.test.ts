@@ -29,7 +29,7 @@ function thrown(action: () => void): unknown {
   return undefined;
 }
 
-it("has the best driver of the runtime", async () => {
+it("selects the runtime's preferred driver", async () => {
   const { name } = await sqliteDriver();
   assert.equal(name, "bun" in process.versions ? "bun:sqlite" : "node:sqlite");
   assert.ok(drivers.some((driver) => driver.name === name));
@@ -37,7 +37,7 @@ it("has the best driver of the runtime", async () => {
 
 for (const driver of drivers) {
   describe(`sqlite driver ${driver.name}`, () => {
-    it("keeps numbers, text, bytes and nothing", () => {
+    it("round-trips integers, text, blobs and NULL", () => {
       const db = driver.open(newFile(), { readOnly: false });
       db.exec("CREATE TABLE t (i INTEGER PRIMARY KEY, n INTEGER, s TEXT, b BLOB)");
       const insert = db.prepare("INSERT INTO t VALUES (?, ?, ?, ?)");
@@ -65,7 +65,7 @@ for (const driver of drivers) {
       db.close();
     });
 
-    it("ends a statement whose loop is broken off", () => {
+    it("resets a statement when iteration stops early", () => {
       const file = newFile();
       const writer = driver.open(file, { readOnly: false });
       writer.prepare("PRAGMA journal_mode = WAL").get();
@@ -87,7 +87,7 @@ for (const driver of drivers) {
       writer.close();
     });
 
-    it("throws SQLite's errors with their codes, also in the middle of a loop", () => {
+    it("throws errors with SQLite's codes, including during iteration", () => {
       const file = newFile();
       const db = driver.open(file, { readOnly: false });
       db.prepare("PRAGMA page_size = 512").get();
@@ -122,7 +122,7 @@ for (const driver of drivers) {
       );
       foreign.close();
       assert.ok(thrown(() => driver.open(join(dir, "none", "x.db"), { readOnly: true }).prepare("SELECT 1")));
-      assert.equal(sqliteCodeOf(new Error("of something else")), undefined);
+      assert.equal(sqliteCodeOf(new Error("unrelated error")), undefined);
       assert.equal(sqliteCodeOf("a string"), undefined);
     });
   });

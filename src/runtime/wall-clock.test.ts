@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { localZone, preciseWallMs } from "./wall-clock.ts";
 
-it("is near the system's clock and never goes back", () => {
+it("stays close to the system clock and is monotonic", () => {
   let last = preciseWallMs();
   for (let i = 0; i < 10_000; i++) {
     const before = Date.now();
@@ -14,7 +14,7 @@ it("is near the system's clock and never goes back", () => {
   }
 });
 
-it("is not misled by a pause between its readings", () => {
+it("does not mistake a process pause for a clock change", () => {
   const { now } = Date;
   preciseWallMs();
   const last = preciseWallMs();
@@ -31,12 +31,12 @@ it("is not misled by a pause between its readings", () => {
   }
 });
 
-it("has more than milliseconds", () => {
+it("has sub-millisecond precision", () => {
   const fractions = new Set(Array.from({ length: 1_000 }, () => preciseWallMs() % 1));
   assert.ok(fractions.size > 1);
 });
 
-it("knows the local offset", () => {
+it("returns the local UTC offset", () => {
   const zone = localZone(Date.now());
   assert.ok(Number.isInteger(zone) && Math.abs(zone) <= 14 * 60);
 });

@@ -38,7 +38,7 @@ function calls(): { call: () => void; next: () => Promise<void> } {
 const alive = () => setInterval(() => {}, 1000);
 
 describe("watchFiles", () => {
-  it("tells when a file is written, exchanged, gone and back", () =>
+  it("reports when a file is written, created, replaced or removed", () =>
     within(async (dir) => {
       const keepAlive = alive();
       const [a, b] = [join(dir, "a"), join(dir, "b")];
@@ -58,7 +58,7 @@ describe("watchFiles", () => {
       clearInterval(keepAlive);
     }));
 
-  it("follows links that are exchanged", () =>
+  it("detects a swapped symlink", () =>
     within(async (dir) => {
       const keepAlive = alive();
       const at = (name: string) => join(dir, name);

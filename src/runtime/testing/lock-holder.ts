@@ -14,5 +14,5 @@ try {
   process.stdout.write("locked\n");
   setInterval(() => {}, 60_000);
 } catch (error) {
-  process.stdout.write(`refused: ${(error as Error).name}: ${(error as Error).message}\n`);
+  process.stdout.write(`error: ${(error as Error).name}: ${(error as Error).message}\n`);
 }
