@@ -1,6 +1,6 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
-import { surviveHarmlessSignals } from "../runtime/harmless-signals.ts";
+import { ignoreHarmlessSignals } from "../runtime/harmless-signals.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
 const output = {
@@ -12,7 +12,7 @@ const output = {
   },
 };
 
-surviveHarmlessSignals();
+ignoreHarmlessSignals();
 const argv = process.argv.slice(2);
 /**
  * Archive formats without links ship an `etclite` launcher, which runs `etcd` with "etclite" as its first

@@ -6,8 +6,8 @@ import { type Config, ConfigError, withLocation } from "../config/config.ts";
 import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
-import { giveBackWhenQuiet } from "../runtime/garbage.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
+import { releaseMemoryWhenIdle } from "../runtime/release-memory.ts";
 import type { AutoStart } from "../server/members/auto/auto-bootstrap.ts";
 import { walExists } from "../wal/open.ts";
 import { announceServing, announceStart, type MemberDataInfo } from "./serve/announce-start.ts";
@@ -91,7 +91,7 @@ async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<
   announceStart(config, await dataInfoOf(config, data), logger);
   const running = await startServer({ config, logger, data, exitHandlers: ends, peers: true, auto });
   announceServing(config, formatId(running.server.cluster.localId), logger);
-  const collector = giveBackWhenQuiet(running.activity);
+  const collector = releaseMemoryWhenIdle(running.activity);
   const started = running.started.then(() => true);
   const isStarted = await Promise.race([started, stop.requested.then(() => false)]).catch(async (error) => {
     await running.stop();

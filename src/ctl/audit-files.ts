@@ -6,7 +6,7 @@ import { createGunzip } from "node:zlib";
 import type { Client } from "../client/client.ts";
 import { auditLines } from "../client/methods/explore.ts";
 import { errnoMessage } from "../lib/errno-message.ts";
-import { gzipped, withOlder } from "../runtime/rotated-files.ts";
+import { gzipped, listLogFiles } from "../runtime/rotated-files.ts";
 import { currentRecords, parseRecord, type TimelineRecord } from "../server/audit/timelines.ts";
 import type { CtlCall } from "./call.ts";
 
@@ -58,7 +58,7 @@ interface KeyRecord extends TimelineRecord {
 async function recordsOf(path: string, key: Uint8Array): Promise<KeyRecord[]> {
   const records: KeyRecord[] = [];
   let revision = 0;
-  for (const file of await withOlder(path)) {
+  for (const file of await listLogFiles(path)) {
     for await (const text of linesIn(file)) {
       const record = parseRecord(text);
       if (record?.timeline_start !== undefined) {

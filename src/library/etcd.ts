@@ -9,7 +9,7 @@ import { type InProcessServer, openInProcess } from "../cmd/serve/in-process.ts"
 import type { Config } from "../config/config.ts";
 import { configFromObject, type SettingsInput } from "../config/from-object.ts";
 import { createLogger, type Logger, type LogLevel, silentLogger } from "../lib/logger.ts";
-import { refuseOldNode } from "../runtime/node-version.ts";
+import { checkNodeVersion } from "../runtime/node-version.ts";
 import { preciseWallMs } from "../runtime/wall-clock.ts";
 import { EtcdClient, type User } from "./etcd-client.ts";
 import type { LocalServer } from "./local-channel.ts";
@@ -59,7 +59,7 @@ export class Etcd implements AsyncDisposable {
    * @throws ConfigError for invalid options, or a system error.
    */
   static async start(options: EtcdOptions = {}): Promise<Etcd> {
-    refuseOldNode();
+    checkNodeVersion();
     const { onLog, logLevel = "info", onFatal = () => {}, ...settings } = options;
     const config = configOf(settings);
     const logger = loggerOf(onLog, logLevel);

@@ -33,14 +33,14 @@ describe("lockDir", () => {
   after(() => {
     rmSync(root, { recursive: true, force: true });
   });
-  const folder = (name: string): string => {
+  const createDir = (name: string): string => {
     const dir = join(root, name);
     mkdirSync(dir);
     return dir;
   };
 
   it("rejects a second lock in the same process until the first is released", async () => {
-    const dir = folder("same-process");
+    const dir = createDir("same-process");
     const lock = await lockDir(dir);
     await assert.rejects(lockDir(dir), DirInUseError);
     // The failed attempt must not have released the lock.
@@ -50,7 +50,7 @@ describe("lockDir", () => {
   });
 
   it("leaves only an empty lock file", async () => {
-    const dir = folder("one-file");
+    const dir = createDir("one-file");
     const lock = await lockDir(dir);
     assert.deepEqual(readdirSync(dir), [lockFileName]);
     assert.equal(statSync(join(dir, lockFileName)).size, 0);
@@ -59,12 +59,12 @@ describe("lockDir", () => {
   });
 
   it("locks directories independently", async () => {
-    const locks = [await lockDir(folder("a")), await lockDir(folder("b"))];
+    const locks = [await lockDir(createDir("a")), await lockDir(createDir("b"))];
     for (const lock of locks) lock.release();
   });
 
   it("excludes other processes and is released when its holder is killed", async () => {
-    const dir = folder("two-processes");
+    const dir = createDir("two-processes");
     const { child, output } = await lockInAnotherProcess(dir);
     try {
       assert.equal(output, "locked");
@@ -77,7 +77,7 @@ describe("lockDir", () => {
   });
 
   it("rejects another process", async () => {
-    const dir = folder("refuses");
+    const dir = createDir("refuses");
     const lock = await lockDir(dir);
     const { child, output } = await lockInAnotherProcess(dir);
     child.kill();
@@ -87,7 +87,7 @@ describe("lockDir", () => {
 
   it("reports the path and the user ID when the lock file is not accessible", async () => {
     if (process.platform === "win32") return;
-    const dir = folder("denied");
+    const dir = createDir("denied");
     (await lockDir(dir)).release();
     const path = join(dir, lockFileName);
     chmodSync(path, 0);

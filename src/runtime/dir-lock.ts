@@ -9,8 +9,8 @@
  */
 import { closeSync, existsSync, openSync } from "node:fs";
 import { join } from "node:path";
-import { giveFileToOwner } from "./folder-owner.ts";
-import { refusalOfDatabase } from "./refusal.ts";
+import { diagnoseDatabaseAccess } from "./access-error.ts";
+import { chownFileToDirOwner } from "./dir-owner.ts";
 import { SqliteCode, type SqliteDatabase, sqliteCodeOf, sqliteDriver } from "./sqlite.ts";
 
 /** The lock file is never removed, because two processes could then lock two different files. */
@@ -45,7 +45,7 @@ export async function lockDir(dir: string): Promise<DirLock> {
   const path = join(dir, lockFileName);
   // Create the file first, so that an unwritable directory fails with the system error instead of SQLite's.
   // Skip this if the file exists: closing it would release a lock held by another server in this process.
-  if (!existsSync(path)) makeLockFile(dir, path);
+  if (!existsSync(path)) createLockFile(dir, path);
   let database: SqliteDatabase | undefined;
   try {
     database = driver.open(path, { readOnly: false });
@@ -54,9 +54,9 @@ export async function lockDir(dir: string): Promise<DirLock> {
   } catch (error) {
     database?.close();
     if (isBusy(error)) throw new DirInUseError(dir);
-    const refusal = refusalOfDatabase(path);
-    const reason = refusal?.why ?? (error instanceof Error ? error.message : String(error));
-    throw new Error(`cannot lock ${refusal?.path ?? path}: ${reason}`, { cause: error });
+    const failure = diagnoseDatabaseAccess(path);
+    const reason = failure?.reason ?? (error instanceof Error ? error.message : String(error));
+    throw new Error(`cannot lock ${failure?.path ?? path}: ${reason}`, { cause: error });
   }
   const lock = database;
   held.add(lock);
@@ -67,7 +67,7 @@ export async function lockDir(dir: string): Promise<DirLock> {
   };
 }
 
-function makeLockFile(dir: string, path: string): void {
+function createLockFile(dir: string, path: string): void {
   let file: number;
   try {
     file = openSync(path, "ax", 0o600);
@@ -76,7 +76,7 @@ function makeLockFile(dir: string, path: string): void {
     if ((error as NodeJS.ErrnoException).code === "EEXIST") return;
     throw error;
   }
-  giveFileToOwner(dir, file);
+  chownFileToDirOwner(dir, file);
   closeSync(file);
 }
 

@@ -74,9 +74,9 @@ describe("nodeDisk", () => {
     const path = join(root, "sectors");
     const file = await nodeDisk.open(path, "create");
     const wanted = Buffer.alloc(200_000);
-    const places = [0, 512, 300, 1024, 0, 4096, 70_000, 1536, 131_072];
+    const positions = [0, 512, 300, 1024, 0, 4096, 70_000, 1536, 131_072];
     const lengths = [512, 1024, 100, 65_536, 512, 66_048, 11, 512, 512];
-    for (const [i, position] of places.entries()) {
+    for (const [i, position] of positions.entries()) {
       const bytes = new Uint8Array(lengths[i]!).fill(i + 1);
       await file.writeDurably(bytes, position);
       wanted.set(bytes, position);

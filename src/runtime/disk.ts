@@ -59,7 +59,7 @@ type Callback<T> = (error: NodeJS.ErrnoException | null, value: T) => void;
  * Promisifies a callback-style call. This is several microseconds faster than `node:fs/promises`, which wraps
  * each file in an object with events and checks.
  */
-function called<T>(call: (callback: Callback<T>) => void): Promise<T> {
+function promisified<T>(call: (callback: Callback<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     call((error, value) => {
       if (error) reject(error);
@@ -83,7 +83,7 @@ export async function writeAll(writeSome: WriteSome, bytes: Uint8Array, position
 
 function writerOf(fd: number): WriteSome {
   return (bytes, offset, position) =>
-    called<number>((done) => write(fd, bytes, offset, bytes.length - offset, position, done));
+    promisified<number>((done) => write(fd, bytes, offset, bytes.length - offset, position, done));
 }
 
 class NodeFile implements DiskFile {
@@ -100,13 +100,13 @@ class NodeFile implements DiskFile {
   }
 
   async size(): Promise<number> {
-    return (await called<{ size: number }>((done) => fstat(this.#fd, done))).size;
+    return (await promisified<{ size: number }>((done) => fstat(this.#fd, done))).size;
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {
     let total = 0;
     while (total < into.length) {
-      const count = await called<number>((done) =>
+      const count = await promisified<number>((done) =>
         read(this.#fd, into, total, into.length - total, position + total, done),
       );
       if (count === 0) break;
@@ -126,7 +126,7 @@ class NodeFile implements DiskFile {
       return;
     }
     if (SectorWriter.takes(bytes, position) && (await this.#writeSectors(bytes, position))) return;
-    this.#durableFd ??= await called<number>((done) =>
+    this.#durableFd ??= await promisified<number>((done) =>
       open(this.#path, constants.O_WRONLY | constants.O_DSYNC, done),
     );
     await writeAll(writerOf(this.#durableFd), bytes, position);
@@ -143,11 +143,13 @@ class NodeFile implements DiskFile {
   }
 
   async sync(): Promise<void> {
-    await called<void>((done) => fdatasync(this.#fd, done as (error: NodeJS.ErrnoException | null) => void));
+    await promisified<void>((done) =>
+      fdatasync(this.#fd, done as (error: NodeJS.ErrnoException | null) => void),
+    );
   }
 
   async truncate(sizeBytes: number): Promise<void> {
-    await called<void>((done) =>
+    await promisified<void>((done) =>
       ftruncate(this.#fd, sizeBytes, done as (error: NodeJS.ErrnoException | null) => void),
     );
   }
@@ -158,18 +160,18 @@ class NodeFile implements DiskFile {
     const fds = this.#durableFd === undefined ? [this.#fd] : [this.#durableFd, this.#fd];
     this.#durableFd = undefined;
     for (const fd of fds) {
-      await called<void>((done) => close(fd, done as (error?: NodeJS.ErrnoException | null) => void));
+      await promisified<void>((done) => close(fd, done as (error?: NodeJS.ErrnoException | null) => void));
     }
   }
 }
 
 async function syncDir(dir: string): Promise<void> {
   if (process.platform === "win32") return;
-  const fd = await called<number>((done) => open(dir, constants.O_RDONLY, done));
+  const fd = await promisified<number>((done) => open(dir, constants.O_RDONLY, done));
   try {
-    await called<void>((done) => fsync(fd, done as (error: NodeJS.ErrnoException | null) => void));
+    await promisified<void>((done) => fsync(fd, done as (error: NodeJS.ErrnoException | null) => void));
   } finally {
-    await called<void>((done) => close(fd, done as (error?: NodeJS.ErrnoException | null) => void));
+    await promisified<void>((done) => close(fd, done as (error?: NodeJS.ErrnoException | null) => void));
   }
 }
 
@@ -179,7 +181,7 @@ async function syncDir(dir: string): Promise<void> {
  * killed before doing so.
  */
 async function makeDir(dir: string): Promise<void> {
-  const first = await called<string | undefined>((done) =>
+  const first = await promisified<string | undefined>((done) =>
     mkdir(dir, { recursive: true, mode: dirMode }, done),
   );
   if (first === undefined) {
@@ -195,15 +197,17 @@ async function makeDir(dir: string): Promise<void> {
 }
 
 export const nodeDisk: Disk = {
-  list: (dir) => called<string[]>((done) => readdir(dir, done)),
+  list: (dir) => promisified<string[]>((done) => readdir(dir, done)),
   makeDir,
   open: async (path, mode) =>
-    new NodeFile(path, await called<number>((done) => open(path, openFlags[mode], fileMode, done))),
+    new NodeFile(path, await promisified<number>((done) => open(path, openFlags[mode], fileMode, done))),
   rename: async (from, to) => {
-    await called<void>((done) => rename(from, to, done as (error: NodeJS.ErrnoException | null) => void));
+    await promisified<void>((done) =>
+      rename(from, to, done as (error: NodeJS.ErrnoException | null) => void),
+    );
   },
   remove: async (path) => {
-    await called<void>((done) => rm(path, done as (error: NodeJS.ErrnoException | null) => void));
+    await promisified<void>((done) => rm(path, done as (error: NodeJS.ErrnoException | null) => void));
   },
   syncDir,
 };

@@ -20,7 +20,7 @@ export const harmlessSignals = [
  * Installs no-op handlers. Real-time signals still terminate the process, because no runtime has names for
  * them.
  */
-export function surviveHarmlessSignals(): void {
+export function ignoreHarmlessSignals(): void {
   if (process.platform === "win32") return;
   for (const signal of harmlessSignals) {
     try {

@@ -49,15 +49,15 @@ describe("log output", () => {
 
   it("drops, counts and reports lines beyond the buffer limit", async () => {
     const path = join(dir, "full.log");
-    const told: number[] = [];
-    const output = openLogOutput([path], (lines) => told.push(lines));
+    const reported: number[] = [];
+    const output = openLogOutput([path], (lines) => reported.push(lines));
     const line = `${"x".repeat(1023)}\n`;
     const fitting = queuedBytesMax / line.length;
     // Nothing is written before the next event-loop iteration.
     for (let i = 0; i < fitting + 7; i++) output.write(line, false);
     assert.equal(output.droppedLines, 7);
     await output.flush();
-    assert.deepEqual(told, [7]);
+    assert.deepEqual(reported, [7]);
     assert.equal(readFileSync(path, "utf8").length, queuedBytesMax);
     output.write("accepted again\n", false);
     await output.close();

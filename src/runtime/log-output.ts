@@ -113,7 +113,7 @@ class FileQueue {
   #reported = 0;
   #broken = false;
   /** The descriptor of a file whose last line may be incomplete. */
-  #cutFd: number | undefined;
+  #partialLineFd: number | undefined;
   #idle: (() => void)[] = [];
 
   constructor(file: LogFile, onDropped: ((lines: number) => void) | undefined) {
@@ -133,7 +133,7 @@ class FileQueue {
     this.#scheduled = true;
     setImmediate(() => {
       this.#scheduled = false;
-      this.#begin();
+      this.#writeNext();
     });
   }
 
@@ -197,7 +197,7 @@ class FileQueue {
     if (this.#current === undefined) file.follow();
     // Fast path: a UTF-16 code unit needs at most three bytes, so usually all lines are known to fit without
     // encoding each.
-    if (file.hasRoom(3 * this.#waitingBytes)) {
+    if (file.fits(3 * this.#waitingBytes)) {
       const all = this.#takeAll();
       file.grow(all.length);
       return all;
@@ -206,7 +206,7 @@ class FileQueue {
     for (const line of this.#waiting) {
       const bytes = Buffer.from(line, "utf8");
       // Never rotate while a write to the current file is in flight.
-      if (this.#current === undefined && !file.takesLine(bytes.length)) {
+      if (this.#current === undefined && !file.fitsLine(bytes.length)) {
         if (parts.length > 0) break;
         file.rotate();
       }
@@ -218,12 +218,12 @@ class FileQueue {
     return Buffer.concat(parts);
   }
 
-  #begin(): void {
+  #writeNext(): void {
     if (this.#current !== undefined) return;
     if (this.#waiting.length > 0) {
       const next = this.#take();
       // After a failed write (a full disk), terminate the partial line first.
-      this.#write(this.#cutFd === this.#file.fd ? Buffer.concat([Buffer.of(lineFeed), next]) : next);
+      this.#write(this.#partialLineFd === this.#file.fd ? Buffer.concat([Buffer.of(lineFeed), next]) : next);
     } else this.#becomeIdle();
   }
 
@@ -235,10 +235,10 @@ class FileQueue {
       } else if (written < bytes.length) {
         this.#write(bytes.subarray(written));
       } else {
-        this.#cutFd = undefined;
+        this.#partialLineFd = undefined;
         this.#finish();
         this.#reportDropped();
-        this.#begin();
+        this.#writeNext();
       }
     });
   }
@@ -253,13 +253,13 @@ class FileQueue {
     }
     // The pipe is closed or the disk is full. A logging failure must not stop the server.
     this.droppedLines += linesIn(bytes);
-    this.#cutFd = this.#file.fd;
+    this.#partialLineFd = this.#file.fd;
     if (error.code === "EPIPE") {
       this.#broken = true;
       this.#waiting = [];
     }
     this.#finish();
-    this.#begin();
+    this.#writeNext();
   }
 
   #finish(): void {

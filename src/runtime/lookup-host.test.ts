@@ -53,11 +53,11 @@ describe("lookupHost", () => {
     it("does not block file I/O while the DNS server is unresponsive", async () => {
       const silent = createSocket("udp4");
       const questions: [Buffer, AddressInfo][] = [];
-      const allAsked = Promise.withResolvers<void>();
+      const allReceived = Promise.withResolvers<void>();
       const names = Array.from({ length: 32 }, (_, i) => `name-${i}.test.`);
       silent.on("message", (question, from) => {
         questions.push([question, from as unknown as AddressInfo]);
-        if (questions.length === names.length) allAsked.resolve();
+        if (questions.length === names.length) allReceived.resolve();
       });
       silent.bind(0, "127.0.0.1");
       await once(silent, "listening");
@@ -70,17 +70,17 @@ describe("lookupHost", () => {
           () => known++,
         ),
       );
-      await allAsked.promise;
+      await allReceived.promise;
       await readFile(import.meta.filename);
       assert.equal(known, 0, "the file was read before any lookup completed");
       // Complete each lookup with NXDOMAIN.
-      const refuse = (question: Buffer, { port, address }: AddressInfo): void => {
-        const answer = Buffer.from(question);
-        answer.writeUInt16BE(0x8183, 2);
-        silent.send(answer, port, address);
+      const sendNxdomain = (question: Buffer, { port, address }: AddressInfo): void => {
+        const response = Buffer.from(question);
+        response.writeUInt16BE(0x8183, 2);
+        silent.send(response, port, address);
       };
-      silent.on("message", (question, from) => refuse(question, from as unknown as AddressInfo));
-      for (const [question, from] of questions) refuse(question, from);
+      silent.on("message", (question, from) => sendNxdomain(question, from as unknown as AddressInfo));
+      for (const [question, from] of questions) sendNxdomain(question, from);
       await Promise.all(lookups);
       setServers(servers);
       silent.close();

@@ -24,13 +24,13 @@ export class LookupError extends Error {
 
   constructor(hostname: string, cause: unknown) {
     const code = String((cause as { code?: unknown }).code ?? (cause as Error).message).replace(/^DNS_/, "");
-    super(`lookup ${hostname}: ${words[code] ?? code}`, { cause });
+    super(`lookup ${hostname}: ${goMessages[code] ?? code}`, { cause });
     this.code = code;
   }
 }
 
 /** Go's messages for resolver errors. */
-const words: Readonly<Record<string, string>> = {
+const goMessages: Readonly<Record<string, string>> = {
   ENOTFOUND: "no such host",
   ENODATA: "no such host",
   EAI_AGAIN: "server misbehaving",
@@ -52,7 +52,7 @@ export async function lookupHost(hostname: string): Promise<readonly LookupAddre
     if (found.length > 0) return found;
   }
   try {
-    return await ask(hostname);
+    return await queryResolver(hostname);
   } catch (cause) {
     if (name === "localhost") return loopback;
     throw new LookupError(hostname, cause);
@@ -87,7 +87,7 @@ interface BunDns {
  */
 const bunDns = process.platform === "linux" ? (globalThis as { Bun?: { dns: BunDns } }).Bun?.dns : undefined;
 
-async function ask(hostname: string): Promise<LookupAddress[]> {
+async function queryResolver(hostname: string): Promise<LookupAddress[]> {
   if (bunDns === undefined) return lookup(hostname, { all: true });
   try {
     return await bunDns.lookup(hostname, { backend: "c-ares" });

@@ -19,7 +19,7 @@ const pages = 16;
 const largeBytes = 256 * 1024;
 
 /** On Deno, `fs.write` would block the event loop until the drive responds. */
-const canPassCache = process.platform === "linux" && process.versions["deno"] === undefined;
+const canUseDirectIo = process.platform === "linux" && process.versions["deno"] === undefined;
 
 /** The buffer of the last closed file, for reuse. Allocating it was a tenth of the total cost of a file. */
 let spareMemory: Uint8Array | undefined;
@@ -33,7 +33,7 @@ interface Direct {
 export class NewFile {
   readonly #file: DiskFile;
   readonly #direct: Direct | undefined;
-  #gathered = 0;
+  #bufferedBytes = 0;
   /** File offset of the next write. */
   #position = 0;
 
@@ -47,7 +47,7 @@ export class NewFile {
     const file = await nodeDisk.open(path, "create");
     return new NewFile(
       file,
-      canPassCache && expectedBytes >= largeBytes ? await openDirect(path) : undefined,
+      canUseDirectIo && expectedBytes >= largeBytes ? await openDirect(path) : undefined,
     );
   }
 
@@ -59,13 +59,13 @@ export class NewFile {
       return;
     }
     const { memory } = this.#direct;
-    let taken = await this.#writeFromPlace(this.#direct, bytes);
+    let taken = await this.#writeInPlace(this.#direct, bytes);
     while (taken < bytes.length) {
-      const part = bytes.subarray(taken, taken + memory.length - this.#gathered);
-      memory.set(part, this.#gathered);
-      this.#gathered += part.length;
+      const part = bytes.subarray(taken, taken + memory.length - this.#bufferedBytes);
+      memory.set(part, this.#bufferedBytes);
+      this.#bufferedBytes += part.length;
       taken += part.length;
-      if (this.#gathered === memory.length) await this.#writeGathered(this.#direct);
+      if (this.#bufferedBytes === memory.length) await this.#flushBuffer(this.#direct);
     }
   }
 
@@ -73,10 +73,10 @@ export class NewFile {
    * Writes the complete blocks of a large aligned array without copying. Returns the number of bytes written,
    * which may be 0.
    */
-  async #writeFromPlace({ fd }: Direct, bytes: Uint8Array): Promise<number> {
+  async #writeInPlace({ fd }: Direct, bytes: Uint8Array): Promise<number> {
     const isAligned =
       largeArraysAreAligned && bytes.length >= pageBytes && bytes.byteOffset % blockBytes === 0;
-    if (!isAligned || this.#gathered > 0) return 0;
+    if (!isAligned || this.#bufferedBytes > 0) return 0;
     const written = await writeBlocks(fd, bytes, bytes.length - (bytes.length % blockBytes), this.#position);
     this.#position += written;
     return written;
@@ -84,18 +84,18 @@ export class NewFile {
 
   /** Resolves when the file's contents are durable. Nothing may be appended afterwards. */
   async finish(): Promise<void> {
-    if (this.#direct !== undefined) await this.#writeGathered(this.#direct);
+    if (this.#direct !== undefined) await this.#flushBuffer(this.#direct);
     await this.#file.sync();
   }
 
-  async #writeGathered({ fd, memory }: Direct): Promise<void> {
-    const wholeBytes = this.#gathered - (this.#gathered % blockBytes);
-    const written = wholeBytes === 0 ? 0 : await writeBlocks(fd, memory, wholeBytes, this.#position);
-    if (written < this.#gathered) {
-      await this.#file.write(memory.subarray(written, this.#gathered), this.#position + written);
+  async #flushBuffer({ fd, memory }: Direct): Promise<void> {
+    const alignedBytes = this.#bufferedBytes - (this.#bufferedBytes % blockBytes);
+    const written = alignedBytes === 0 ? 0 : await writeBlocks(fd, memory, alignedBytes, this.#position);
+    if (written < this.#bufferedBytes) {
+      await this.#file.write(memory.subarray(written, this.#bufferedBytes), this.#position + written);
     }
-    this.#position += this.#gathered;
-    this.#gathered = 0;
+    this.#position += this.#bufferedBytes;
+    this.#bufferedBytes = 0;
   }
 
   async close(): Promise<void> {

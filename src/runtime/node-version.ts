@@ -6,7 +6,7 @@
 const oldest = "22.18";
 
 /** Throws if Node is too old. Bun and Deno are not checked. */
-export function refuseOldNode({ node, bun, deno }: NodeJS.ProcessVersions = process.versions): void {
+export function checkNodeVersion({ node, bun, deno }: NodeJS.ProcessVersions = process.versions): void {
   if (bun !== undefined || deno !== undefined) return;
   const [major = 0, minor = 0] = node.split(".").map(Number);
   const [oldestMajor = 0, oldestMinor = 0] = oldest.split(".").map(Number);

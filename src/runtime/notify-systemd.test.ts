@@ -21,9 +21,9 @@ async function received(dir: string, name: string, state: string): Promise<strin
   });
   process.env["NOTIFY_SOCKET"] = name;
   if (!libc) {
-    const program = join(dir, "systemd-notify");
-    writeFileSync(program, `#!/bin/sh\nprintf '%s' "$1" > "${dir}/message"\n`);
-    chmodSync(program, 0o755);
+    const executable = join(dir, "systemd-notify");
+    writeFileSync(executable, `#!/bin/sh\nprintf '%s' "$1" > "${dir}/message"\n`);
+    chmodSync(executable, 0o755);
     process.env["PATH"] = `${dir}:${process.env["PATH"]}`;
     assert.equal(await notifySystemd(state), true);
     return readFileSync(join(dir, "message"), "utf8");

@@ -6,25 +6,25 @@ import { startWorker } from "./start-worker.ts";
 class WorkerPasswordThread implements PasswordThread {
   readonly #worker: Worker;
   #waiter: PromiseWithResolvers<string | boolean> | undefined;
-  #ended: Error | undefined;
+  #exitError: Error | undefined;
 
   constructor() {
     const worker = startWorker("runtime/password-worker.ts", undefined);
     this.#worker = worker;
     // The worker keeps the process alive only while a job is running.
     worker.unref();
-    worker.on("message", (answer: string | boolean) => {
+    worker.on("message", (response: string | boolean) => {
       const waiter = this.#waiter;
       this.#waiter = undefined;
       worker.unref();
-      waiter?.resolve(answer);
+      waiter?.resolve(response);
     });
-    worker.on("error", (error: Error) => this.#over(error));
-    worker.on("exit", () => this.#over(new Error("the password thread exited")));
+    worker.on("error", (error: Error) => this.#fail(error));
+    worker.on("exit", () => this.#fail(new Error("the password thread exited")));
   }
 
   run(work: PasswordWork): Promise<string | boolean> {
-    if (this.#ended) return Promise.reject(this.#ended);
+    if (this.#exitError) return Promise.reject(this.#exitError);
     if (this.#waiter) return Promise.reject(new Error("the password thread is busy"));
     this.#waiter = Promise.withResolvers();
     this.#worker.ref();
@@ -33,13 +33,13 @@ class WorkerPasswordThread implements PasswordThread {
   }
 
   end(): void {
-    this.#over(new Error("the password thread was terminated"));
+    this.#fail(new Error("the password thread was terminated"));
     void this.#worker.terminate();
   }
 
-  #over(error: Error): void {
-    this.#ended ??= error;
-    this.#waiter?.reject(this.#ended);
+  #fail(error: Error): void {
+    this.#exitError ??= error;
+    this.#waiter?.reject(this.#exitError);
     this.#waiter = undefined;
   }
 }

@@ -34,7 +34,7 @@ export function processStats(): ProcessStats {
 /**
  * Returns the memory available to this process: the host's total, or the container's limit if that is lower.
  */
-export function machineMemoryBytes(): number {
+export function hostMemoryBytes(): number {
   const limit = process.constrainedMemory?.() ?? 0;
   return limit > 0 ? Math.min(limit, totalmem()) : totalmem();
 }

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
-import { withOlder } from "./rotated-files.ts";
+import { listLogFiles } from "./rotated-files.ts";
 
 describe("a log's rotated files", () => {
   let dir = "";
@@ -18,7 +18,7 @@ describe("a log's rotated files", () => {
       writeFileSync(join(dir, name), "");
       utimesSync(join(dir, name), 1_000 + at, 1_000 + at);
     }
-    return (await withOlder(join(dir, "audit.log"))).map((path) => path.slice(dir.length + 1));
+    return (await listLogFiles(join(dir, "audit.log"))).map((path) => path.slice(dir.length + 1));
   }
 
   it("match the server's and logrotate's names and are sorted by mtime", async () => {

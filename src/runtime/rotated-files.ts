@@ -8,22 +8,22 @@ export const gzipped = ".gz";
  * A rotation suffix (`.1`, `-20261224`, `-2026-12-24T12-00-00.000`), after the full file name or before its
  * extension.
  */
-const renaming = /^(?:\.\d+|-\d{4}-?\d\d-?\d\d[-.T\d]*)$/;
+const rotationSuffix = /^(?:\.\d+|-\d{4}-?\d\d-?\d\d[-.T\d]*)$/;
 
 /**
  * Returns the log's files from oldest to latest modification, with `path` last. Rejects with the system
  * error.
  */
-export async function withOlder(path: string): Promise<string[]> {
+export async function listLogFiles(path: string): Promise<string[]> {
   const dir = dirname(path);
   const name = basename(path);
   const extension = extname(path);
   const stem = basename(path, extension);
   const isOlder = (plain: string): boolean =>
-    (plain.startsWith(name) && renaming.test(plain.slice(name.length))) ||
+    (plain.startsWith(name) && rotationSuffix.test(plain.slice(name.length))) ||
     (plain.startsWith(stem) &&
       plain.endsWith(extension) &&
-      renaming.test(plain.slice(stem.length, plain.length - extension.length)));
+      rotationSuffix.test(plain.slice(stem.length, plain.length - extension.length)));
   const names = await readdir(dir);
   const found = names.sort().filter((other) => {
     const plain = basename(other, gzipped);

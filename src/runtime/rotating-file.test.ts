@@ -55,7 +55,7 @@ describe("a rotating log", () => {
     file.rotate();
     file.rotate();
     file.close();
-    await file.tidied();
+    await file.cleanupDone();
     const names = ["etcd-2026-01-02T03-04-05.006.log", "etcd-2026-01-02T03-04-05.007.log", "etcd.log"];
     assert.deepEqual(readdirSync(dir).sort(), names);
   });
@@ -63,9 +63,9 @@ describe("a rotating log", () => {
   it("reopens the file after it is removed or renamed", () => {
     let wallMs = nowMs;
     const file = new RotatingFile(path(), rotation, () => wallMs);
-    for (const takeAway of [() => rmSync(path()), () => renameSync(path(), `${path()}.1`)]) {
+    for (const remove of [() => rmSync(path()), () => renameSync(path(), `${path()}.1`)]) {
       writeSync(file.fd, "old");
-      takeAway();
+      remove();
       wallMs += 1_000;
       file.follow();
       writeSync(file.fd, "new");
@@ -78,13 +78,13 @@ describe("a rotating log", () => {
   it("continues in the old file if a new one cannot be created", async () => {
     const file = new RotatingFile(path(), rotation, () => nowMs);
     file.grow(100);
-    assert.ok(!file.hasRoom(1));
+    assert.ok(!file.fits(1));
     rmSync(dir, { recursive: true, force: true });
     file.rotate();
     writeSync(file.fd, "still a file");
-    assert.ok(file.hasRoom(100));
+    assert.ok(file.fits(100));
     file.close();
-    await file.tidied();
+    await file.cleanupDone();
   });
 
   /**
@@ -96,7 +96,7 @@ describe("a rotating log", () => {
       const file = new RotatingFile(path(), { ...rotation, ...limits }, () => Date.parse(time));
       writeSync(file.fd, `${at}`);
       file.rotate();
-      await file.tidied();
+      await file.cleanupDone();
       file.close();
     }
     const full = readdirSync(dir).filter((name) => name !== "etcd.log");
@@ -112,9 +112,9 @@ describe("a rotating log", () => {
     const times = ["2026-05-01", "2026-05-02", "1970-01-01", "2099-01-01", "2026-05-03", "1970-01-02"];
     for (const compress of [false, true]) {
       for (let count = 1; count <= times.length; count++) {
-        const newest = ["0", "1", "2", "3", "4", "5"].slice(0, count).slice(-3);
+        const latest = ["0", "1", "2", "3", "4", "5"].slice(0, count).slice(-3);
         const left = await leftAfter(times.slice(0, count), { maxBackups: 3, compress });
-        assert.deepEqual(left, newest);
+        assert.deepEqual(left, latest);
         rmSync(dir, { recursive: true });
       }
     }
@@ -131,26 +131,26 @@ describe("a rotating log", () => {
   it("deletes only its own files beyond the count or age limit", async () => {
     const days = (ago: number) =>
       new Date(nowMs - ago * dayMs).toISOString().replaceAll(":", "-").slice(0, -1);
-    const ours = [1, 2, 3, 9].map((ago) => `etcd-${days(ago)}.log`);
+    const rotated = [1, 2, 3, 9].map((ago) => `etcd-${days(ago)}.log`);
     const others = ["etcd-other.log", `peer-${days(9)}.log`, "etcd-2026.log.gz"];
-    for (const name of [...ours, ...others]) writeFileSync(join(dir, name), name);
+    for (const name of [...rotated, ...others]) writeFileSync(join(dir, name), name);
     // The first file has the latest mtime.
-    for (const [at, name] of ours.entries()) utimesSync(join(dir, name), 9 - at, 9 - at);
+    for (const [at, name] of rotated.entries()) utimesSync(join(dir, name), 9 - at, 9 - at);
     const old = new RotatingFile(path(), { ...rotation, maxAgeDays: 5 }, () => nowMs);
-    await old.tidied();
+    await old.cleanupDone();
     old.close();
-    assert.deepEqual(readdirSync(dir).sort(), [...ours.slice(0, 3), ...others, "etcd.log"].sort());
+    assert.deepEqual(readdirSync(dir).sort(), [...rotated.slice(0, 3), ...others, "etcd.log"].sort());
     const many = new RotatingFile(path(), { ...rotation, maxBackups: 2 }, () => nowMs);
-    await many.tidied();
+    await many.cleanupDone();
     many.close();
-    assert.deepEqual(readdirSync(dir).sort(), [...ours.slice(0, 2), ...others, "etcd.log"].sort());
+    assert.deepEqual(readdirSync(dir).sort(), [...rotated.slice(0, 2), ...others, "etcd.log"].sort());
   });
 
   it("compresses rotated files", async () => {
     const file = new RotatingFile(path(), { ...rotation, compress: true }, () => nowMs);
     writeFileSync(file.fd, "a line\n");
     file.rotate();
-    await file.tidied();
+    await file.cleanupDone();
     file.close();
     const name = "etcd-2026-01-02T03-04-05.006.log.gz";
     assert.deepEqual(readdirSync(dir).sort(), [name, "etcd.log"]);

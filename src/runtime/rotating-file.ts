@@ -40,17 +40,17 @@ export interface LogRotation {
 
 const dayMs = 24 * 60 * 60 * 1000;
 /** A larger gap between two consecutive files is treated as a clock change. */
-const clockSetMs = 365 * dayMs;
+const clockJumpMs = 365 * dayMs;
 /** Deno loses up to 1 ms of precision when it sets an mtime. */
 const changeStepMs = 2;
 /** Minimum interval between checks for whether the file was renamed or removed. */
-const lookEveryMs = 1_000;
+const checkIntervalMs = 1_000;
 const compressed = ".gz";
 const unfinished = ".part";
 /** As in etcd, a new log is readable only by its owner. */
 const newFileMode = 0o600;
 
-interface FullFile {
+interface RotatedFile {
   readonly path: string;
   /** The rotation time according to the file name. */
   readonly atMs: number;
@@ -64,11 +64,11 @@ export class RotatingFile {
   readonly #rotation: LogRotation;
   readonly #wallMs: () => number;
   #sizeBytes: number;
-  #lookedMs: number;
+  #checkedMs: number;
   /** `changedMs` of the most recently rotated file. */
   #changedMs: number;
   /** Background deletion and compression of rotated files. Never rejects. */
-  #tidying: Promise<void> = Promise.resolve();
+  #cleanup: Promise<void> = Promise.resolve();
 
   /** Opens `path` for appending. Throws the system error. */
   constructor(path: string, rotation: LogRotation, wallMs: () => number) {
@@ -78,9 +78,9 @@ export class RotatingFile {
     mkdirSync(dirname(path), { recursive: true });
     this.fd = openSync(path, "a", newFileMode);
     this.#sizeBytes = fstatSync(this.fd).size;
-    this.#lookedMs = wallMs();
-    this.#changedMs = this.#newestChangeMs();
-    this.#tidyLater();
+    this.#checkedMs = wallMs();
+    this.#changedMs = this.#latestChangeMs();
+    this.#scheduleCleanup();
   }
 
   /**
@@ -89,8 +89,8 @@ export class RotatingFile {
    */
   follow(): void {
     const nowMs = this.#wallMs();
-    if (Math.abs(nowMs - this.#lookedMs) < lookEveryMs) return;
-    this.#lookedMs = nowMs;
+    if (Math.abs(nowMs - this.#checkedMs) < checkIntervalMs) return;
+    this.#checkedMs = nowMs;
     let next: number;
     try {
       const named = statSync(this.#path, { throwIfNoEntry: false });
@@ -107,13 +107,13 @@ export class RotatingFile {
   }
 
   /** Whether `bytes` more bytes fit in the current file. */
-  hasRoom(bytes: number): boolean {
+  fits(bytes: number): boolean {
     return this.#sizeBytes + bytes <= this.#rotation.maxBytes;
   }
 
   /** Like `fits`, but for a line, which is never split: an empty file accepts a line of any length. */
-  takesLine(bytes: number): boolean {
-    return this.#sizeBytes === 0 || this.hasRoom(bytes);
+  fitsLine(bytes: number): boolean {
+    return this.#sizeBytes === 0 || this.fits(bytes);
   }
 
   /** Accounts for bytes that are about to be written. */
@@ -126,29 +126,29 @@ export class RotatingFile {
     const backup = this.#backupName();
     let next: number;
     try {
-      next = this.#exchange(backup);
+      next = this.#renameAndReopen(backup);
     } catch {
       this.#sizeBytes = 0;
       return;
     }
-    this.#markAsNewest();
+    this.#markAsLatest();
     closeSync(this.fd);
     this.fd = next;
     this.#sizeBytes = fstatSync(next).size;
-    this.#tidyLater();
+    this.#scheduleCleanup();
   }
 
   /** Returns the mtime of the most recently rotated file, or 0. */
-  #newestChangeMs(): number {
+  #latestChangeMs(): number {
     try {
-      return this.#fullFiles()[0]?.changedMs ?? 0;
+      return this.#rotatedFiles()[0]?.changedMs ?? 0;
     } catch {
       // The directory may be writable but not listable. No files are deleted in that case either.
       return 0;
     }
   }
 
-  #markAsNewest(): void {
+  #markAsLatest(): void {
     this.#changedMs = Math.max(this.#wallMs(), this.#changedMs + changeStepMs);
     try {
       futimesSync(this.fd, this.#changedMs / 1000, this.#changedMs / 1000);
@@ -159,7 +159,7 @@ export class RotatingFile {
   }
 
   /** Renames the current file to `backup` and opens a new one. Throws the system error. */
-  #exchange(backup: string): number {
+  #renameAndReopen(backup: string): number {
     const { mode } = statSync(this.#path, { throwIfNoEntry: false }) ?? { mode: newFileMode };
     let isMoved = true;
     try {
@@ -177,8 +177,8 @@ export class RotatingFile {
   }
 
   /** Resolves when the pending deletion and compression have finished. */
-  tidied(): Promise<void> {
-    return this.#tidying;
+  cleanupDone(): Promise<void> {
+    return this.#cleanup;
   }
 
   close(): void {
@@ -216,24 +216,24 @@ export class RotatingFile {
     const text = plain.slice(this.#prefix.length, plain.length - extension.length);
     const match = /^(\d{4}-\d\d-\d\d)T(\d\d)-(\d\d)-(\d\d\.\d{3})$/.exec(text);
     if (!match) return undefined;
-    const shownMs = Date.parse(`${match[1]}T${match[2]}:${match[3]}:${match[4]}Z`);
-    return Number.isNaN(shownMs) ? undefined : shownMs - this.#offsetMs(shownMs);
+    const nameMs = Date.parse(`${match[1]}T${match[2]}:${match[3]}:${match[4]}Z`);
+    return Number.isNaN(nameMs) ? undefined : nameMs - this.#offsetMs(nameMs);
   }
 
-  #tidyLater(): void {
-    this.#tidying = this.#tidying.then(() => this.#tidy()).catch(() => {});
+  #scheduleCleanup(): void {
+    this.#cleanup = this.#cleanup.then(() => this.#cleanUp()).catch(() => {});
   }
 
-  async #tidy(): Promise<void> {
+  async #cleanUp(): Promise<void> {
     const { maxAgeDays, maxBackups, compress } = this.#rotation;
     if (maxAgeDays === 0 && maxBackups === 0 && !compress) return;
     const oldestMs = maxAgeDays > 0 ? this.#wallMs() - maxAgeDays * dayMs : Number.NEGATIVE_INFINITY;
-    let fullMs = this.#wallMs();
+    let rotatedMs = this.#wallMs();
     const kept: string[] = [];
-    for (const [at, { path, atMs }] of this.#fullFiles().entries()) {
+    for (const [at, { path, atMs }] of this.#rotatedFiles().entries()) {
       // Across a clock change, the older file is assigned the rotation time of the newer one.
-      if (Math.abs(fullMs - atMs) < clockSetMs) fullMs = atMs;
-      if ((maxBackups > 0 && at >= maxBackups) || fullMs < oldestMs) await unlink(path);
+      if (Math.abs(rotatedMs - atMs) < clockJumpMs) rotatedMs = atMs;
+      if ((maxBackups > 0 && at >= maxBackups) || rotatedMs < oldestMs) await unlink(path);
       else kept.push(path);
     }
     // Compress last, because a full disk may have no space until old files are deleted.
@@ -241,9 +241,9 @@ export class RotatingFile {
   }
 
   /** Returns the rotated files, most recent first. */
-  #fullFiles(): FullFile[] {
+  #rotatedFiles(): RotatedFile[] {
     const dir = dirname(this.#path);
-    const files: FullFile[] = [];
+    const files: RotatedFile[] = [];
     for (const name of readdirSync(dir)) {
       const atMs = this.#timeOf(name);
       const path = join(dir, name);

@@ -35,7 +35,7 @@ const shutdownMsMax = 1_000;
 const waitingSpansMax = 2048;
 
 /** The gRPC codes that OpenTelemetry's semantic conventions treat as errors in a server span. */
-const faults: ReadonlySet<number> = new Set([2, 4, 12, 13, 14, 15]);
+const serverErrorCodes: ReadonlySet<number> = new Set([2, 4, 12, 13, 14, 15]);
 
 /** Status names as spelled in the semantic conventions: "OUT_OF_RANGE", and "CANCELLED" with two Ls. */
 const statusNames: ReadonlyMap<number, string> = new Map(
@@ -105,7 +105,7 @@ class ExportedSpan {
 
   #setStatus(code: number, message: string | undefined): void {
     this.#span.setAttribute("rpc.response.status_code", statusNames.get(code) ?? `CODE(${code})`);
-    if (faults.has(code)) {
+    if (serverErrorCodes.has(code)) {
       this.#span.setStatus({ code: SpanStatusCode.ERROR, ...(message === undefined ? {} : { message }) });
     }
   }

@@ -94,14 +94,14 @@ const codeOfName: ReadonlyMap<string, number> = new Map([
 ]);
 
 /** SQLITE_IOERR_SHMSIZE: the -shm file could not be extended, which indicates a full disk. */
-const noRoomForSharedMemory = 4874;
+const ioErrorShmSize = 4874;
 
 /** The primary result code of an error thrown by any of the drivers; undefined if SQLite did not throw it. */
 export function sqliteCodeOf(error: unknown): number | undefined {
   if (typeof error !== "object" || error === null) return undefined;
   const { code, errno, errcode } = error as { code?: unknown; errno?: unknown; errcode?: unknown };
   // node:sqlite has the (extended) code as `errcode`, bun:sqlite as `errno`; better-sqlite3 has only the name.
-  if (errcode === noRoomForSharedMemory || errno === noRoomForSharedMemory) return SqliteCode.full;
+  if (errcode === ioErrorShmSize || errno === ioErrorShmSize) return SqliteCode.full;
   if (code === "SQLITE_IOERR_SHMSIZE") return SqliteCode.full;
   if (code === "ERR_SQLITE_ERROR" && typeof errcode === "number") return errcode & 0xff;
   if (typeof code !== "string" || !code.startsWith("SQLITE_")) return undefined;

@@ -5,7 +5,7 @@ let originMs = Number.NaN;
  * If the wall clock and the monotonic clock diverge by this much, the wall clock is considered to have been
  * set.
  */
-const apartMsMax = 20;
+const skewMsMax = 20;
 /** Maximum attempts to read both clocks without the process being paused in between. */
 const readsMax = 5;
 
@@ -19,7 +19,7 @@ export function preciseWallMs(): number {
     const coarse = Date.now();
     const monotonic = performance.now();
     const precise = originMs + monotonic;
-    if (Math.abs(precise - coarse) < apartMsMax) return precise;
+    if (Math.abs(precise - coarse) < skewMsMax) return precise;
     // Resynchronize only if the difference was not caused by a process pause between the two readings.
     if (monotonic - beforeMs < 1 || reads === readsMax) {
       originMs = coarse - monotonic;

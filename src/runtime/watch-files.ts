@@ -8,19 +8,20 @@ import { stat } from "node:fs/promises";
 const defaultIntervalMs = 2_000;
 
 /** The attributes that change when a file is written or replaced. */
-interface Seen {
+interface FileStats {
   readonly mtimeMs: number;
   readonly ctimeMs: number;
   readonly size: number;
   readonly ino: number;
 }
 
-const mark = ({ mtimeMs, ctimeMs, size, ino }: Seen): string => `${mtimeMs} ${ctimeMs} ${size} ${ino}`;
+const fingerprint = ({ mtimeMs, ctimeMs, size, ino }: FileStats): string =>
+  `${mtimeMs} ${ctimeMs} ${size} ${ino}`;
 const gone = "gone";
 
-function markNow(path: string): string {
+function fingerprintSync(path: string): string {
   const seen = statSync(path, { throwIfNoEntry: false });
-  return seen ? mark(seen) : gone;
+  return seen ? fingerprint(seen) : gone;
 }
 
 /**
@@ -32,21 +33,21 @@ export function watchFiles(
   changed: () => void,
   intervalMs = defaultIntervalMs,
 ): { close(): void } {
-  let marks = paths.map(markNow).join();
-  let looking = false;
-  const look = async () => {
-    const now = await Promise.all(paths.map((path) => stat(path).then(mark, () => gone)));
-    looking = false;
-    if (now.join() === marks) return;
-    marks = now.join();
+  let fingerprints = paths.map(fingerprintSync).join();
+  let isPolling = false;
+  const poll = async () => {
+    const now = await Promise.all(paths.map((path) => stat(path).then(fingerprint, () => gone)));
+    isPolling = false;
+    if (now.join() === fingerprints) return;
+    fingerprints = now.join();
     if (!closed) changed();
   };
   let closed = false;
   const timer = setInterval(() => {
     // A poll can take a long time on a network file system.
-    if (looking) return;
-    looking = true;
-    void look();
+    if (isPolling) return;
+    isPolling = true;
+    void poll();
   }, intervalMs);
   timer.unref?.();
   return {

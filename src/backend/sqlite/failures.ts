@@ -1,5 +1,5 @@
 /** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
-import { refusalOfDatabase } from "../../runtime/refusal.ts";
+import { diagnoseDatabaseAccess } from "../../runtime/access-error.ts";
 import { SqliteCode, sqliteCodeOf } from "../../runtime/sqlite.ts";
 import { BackendClosedError, BackendCopyError, BackendCorruptError, BackendIoError } from "../errors.ts";
 
@@ -24,8 +24,13 @@ export function toBackendError(error: unknown, file: string): Error {
       return new BackendIoError(file, "no space left on the disk", true, error);
     case SqliteCode.readOnly:
     case SqliteCode.cannotOpen: {
-      const accessError = refusalOfDatabase(file);
-      return new BackendIoError(accessError?.path ?? file, accessError?.why ?? error.message, false, error);
+      const accessError = diagnoseDatabaseAccess(file);
+      return new BackendIoError(
+        accessError?.path ?? file,
+        accessError?.reason ?? error.message,
+        false,
+        error,
+      );
     }
     case SqliteCode.ioError:
     case SqliteCode.busy:

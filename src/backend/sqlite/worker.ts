@@ -1,6 +1,6 @@
 /** Entry point of the writer thread. */
 import { parentPort, workerData } from "node:worker_threads";
-import { collectNow } from "../../runtime/garbage.ts";
+import { collectNow } from "../../runtime/release-memory.ts";
 import { sqliteDriver } from "../../runtime/sqlite.ts";
 import { verifyIfCopied } from "./check.ts";
 import { toBackendError, toFailure } from "./failures.ts";

@@ -3,7 +3,7 @@
  * lookup is a binary search.
  */
 import { type FileHandle, open } from "node:fs/promises";
-import { gzipped, withOlder } from "../../runtime/rotated-files.ts";
+import { gzipped, listLogFiles } from "../../runtime/rotated-files.ts";
 
 /** The end of a line that has a revision. JSON contains no line feed. */
 const lineEnd = /"revision":(\d+)\}\n/g;
@@ -19,7 +19,7 @@ const readBytes = 32 * 1024;
  */
 export async function auditLinesAt(path: string, revisions: readonly number[]): Promise<string[]> {
   const lines: string[] = [];
-  const files = (await withOlder(path)).filter((file) => !file.endsWith(gzipped));
+  const files = (await listLogFiles(path)).filter((file) => !file.endsWith(gzipped));
   for (const file of files) {
     const handle = await open(file, "r");
     try {

@@ -1,8 +1,8 @@
 /** Checks at startup that the data directory can be created and written. Error texts match etcd's. */
 import { access, constants, stat } from "node:fs/promises";
 import type { Logger } from "../../lib/logger.ts";
+import { describeAccessError } from "../../runtime/access-error.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
-import { refusalWords } from "../../runtime/refusal.ts";
 
 /** Owner-only access, as in etcd. */
 export const dirMode = 0o700;
@@ -17,7 +17,7 @@ export async function ensureAccessibleDir(
   logger: Logger,
 ): Promise<void> {
   const accessError = (operation: string, path: string, cause: unknown) =>
-    new Error(`cannot access ${what} directory: ${operation} ${path}: ${refusalWords(cause)}`, {
+    new Error(`cannot access ${what} directory: ${operation} ${path}: ${describeAccessError(cause)}`, {
       cause,
     });
   const found = await stat(dir).catch(() => undefined);

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { takeBlocks } from "../../runtime/take-blocks.ts";
+import { preallocate } from "../../runtime/preallocate.ts";
 import { dataDisksOf, reserveName } from "./data-disks.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-disks-"));
@@ -57,7 +57,7 @@ describe("a data disk", () => {
 
 it("preallocation allocates disk blocks", async () => {
   const path = join(dir, "blocks");
-  await takeBlocks(path, 3 * MiB + 5, running);
+  await preallocate(path, 3 * MiB + 5, running);
   assert.equal(statSync(path).size, 3 * MiB + 5);
   assert.ok(takenBytes(path) >= 3 * MiB);
 });

@@ -6,7 +6,7 @@ import { rename, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { diskSpace } from "../../runtime/disk-space.ts";
 import { existingDir } from "../../runtime/exists.ts";
-import { takeBlocks } from "../../runtime/take-blocks.ts";
+import { preallocate } from "../../runtime/preallocate.ts";
 import type { DataDisk } from "../../server/disk/disk-space-monitor.ts";
 import type { DataPaths } from "../../utl/data-dir/data-paths.ts";
 
@@ -43,7 +43,7 @@ async function openDisk(dir: string): Promise<DataDisk> {
     },
     async createReserve(signal) {
       try {
-        await takeBlocks(tempPath, reserveBytes, signal);
+        await preallocate(tempPath, reserveBytes, signal);
         if (!signal.aborted) await rename(tempPath, path);
         return true;
       } catch (error) {

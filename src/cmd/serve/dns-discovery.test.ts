@@ -4,10 +4,10 @@ import { after, before, describe, it } from "node:test";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { lookupSrv } from "../../runtime/lookup-srv.ts";
-import { type FakeDns, type SrvAnswers, startFakeDns } from "../../runtime/testing/fake-dns.ts";
+import { type FakeDns, type SrvRecords, startFakeDns } from "../../runtime/testing/fake-dns.ts";
 import { clusterFromDns } from "./dns-discovery.ts";
 
-const records: SrvAnswers = {
+const records: SrvRecords = {
   "_etcd-server._tcp.plain.test": [
     ["one.plain.test", 2380],
     ["two.plain.test", 2380],

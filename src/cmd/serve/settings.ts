@@ -1,6 +1,6 @@
 /** Derives the server's settings from the configuration. */
 import type { Config } from "../../config/config.ts";
-import { machineMemoryBytes } from "../../runtime/process-stats.ts";
+import { hostMemoryBytes } from "../../runtime/process-stats.ts";
 import type { EtcdServerSettings } from "../../server/etcd-server.ts";
 
 const MiB = 1024 * 1024;
@@ -10,7 +10,7 @@ const rowCacheBytesMax = 256 * MiB;
 
 /** Caps `bytes` at 1/`divisor` of the memory of the host or container. */
 const capByMemory = (bytes: number, divisor: number): number =>
-  Math.min(bytes, Math.floor(machineMemoryBytes() / divisor));
+  Math.min(bytes, Math.floor(hostMemoryBytes() / divisor));
 
 export const storeCacheBytes = ({ storageCacheBytes }: Config): number => capByMemory(storageCacheBytes, 64);
 

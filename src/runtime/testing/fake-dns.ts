@@ -2,7 +2,7 @@
 import { createSocket } from "node:dgram";
 
 /** Records by name. A record's priority is its index. */
-export type SrvAnswers = Readonly<Record<string, readonly (readonly [target: string, port: number])[]>>;
+export type SrvRecords = Readonly<Record<string, readonly (readonly [target: string, port: number])[]>>;
 
 export interface FakeDns {
   /** As `host:port`. */
@@ -10,9 +10,9 @@ export interface FakeDns {
   close(): void;
 }
 
-export async function startFakeDns(records: SrvAnswers): Promise<FakeDns> {
+export async function startFakeDns(records: SrvRecords): Promise<FakeDns> {
   const dns = createSocket("udp4");
-  dns.on("message", (query, from) => dns.send(answerTo(records, query), from.port, from.address));
+  dns.on("message", (query, from) => dns.send(responseTo(records, query), from.port, from.address));
   await new Promise<void>((resolve) => dns.bind(0, "127.0.0.1", resolve));
   return { server: `127.0.0.1:${dns.address().port}`, close: () => dns.close() };
 }
@@ -35,7 +35,7 @@ export function questionOf(query: Buffer): { readonly name: string; readonly end
 }
 
 /** Builds a response: the header, the echoed question, and the matching records. */
-function answerTo(records: SrvAnswers, query: Buffer): Buffer {
+function responseTo(records: SrvRecords, query: Buffer): Buffer {
   const { name, end } = questionOf(query);
   const found = records[name] ?? [];
   const header = Buffer.from(query.subarray(0, 12));

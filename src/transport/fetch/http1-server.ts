@@ -1,7 +1,7 @@
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { createRequire } from "node:module";
 import type { Socket } from "node:net";
-import { collectSoon } from "../../runtime/garbage.ts";
+import { collectSoon } from "../../runtime/release-memory.ts";
 import type { Peer } from "../grpc.ts";
 import { Unsent } from "../http2/unsent.ts";
 import { Waiting } from "../listen/waiting.ts";

@@ -19,7 +19,7 @@ import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
 import { textOf } from "../../requests/describe.ts";
 import type { RequestKind } from "../../requests/request-kind.ts";
-import { collectNow } from "../../runtime/garbage.ts";
+import { collectNow } from "../../runtime/release-memory.ts";
 import type { Replay } from "../../server/apply/replay.ts";
 
 const garbageBytesMax = 32 * 1024 * 1024;

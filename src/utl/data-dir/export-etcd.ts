@@ -16,9 +16,9 @@ import type { ConfState } from "../../lib/raft-entry.ts";
 import { finish, isPause } from "../../lib/steps.ts";
 import { storedConfState } from "../../membership/conf-state-row.ts";
 import { withoutV2 } from "../../requests/from-v2.ts";
+import { chownTreeToDirOwner, diskForOwner } from "../../runtime/dir-owner.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
-import { diskForOwner, giveTreeToOwner } from "../../runtime/folder-owner.ts";
 import { encodeRaftData } from "../../server/snapshot/raft-data.ts";
 import { bucketsAt, copyPlainBuckets } from "../../server/snapshot/store-buckets.ts";
 import { missingEntries } from "../../wal/missing-entries.ts";
@@ -115,7 +115,7 @@ async function publish(staging: string, to: string): Promise<void> {
   }
   await nodeDisk.rename(join(staging, "wal"), join(member, "wal"));
   for (const path of [to, member, snap, join(member, "wal")]) await chmod(path, dirMode);
-  for (const path of [databaseIn(staging), member]) giveTreeToOwner(to, path);
+  for (const path of [databaseIn(staging), member]) chownTreeToDirOwner(to, path);
   for (const path of [snap, member]) await nodeDisk.syncDir(path);
   await nodeDisk.rename(databaseIn(staging), databaseIn(member));
   await nodeDisk.syncDir(snap);

@@ -7,9 +7,9 @@ import { rm, rmdir } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { goQuote } from "../../lib/go-quote.ts";
 import { type DirLock, lockDir, lockFileName } from "../../runtime/dir-lock.ts";
+import { chownTreeToDirOwner, makeDirForOwner } from "../../runtime/dir-owner.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
-import { giveTreeToOwner, makeDirForOwner } from "../../runtime/folder-owner.ts";
 import { parseSegmentName, temporarySuffix } from "../../wal/segment-name.ts";
 import { type DataPaths, etcliteSubdir } from "./data-paths.ts";
 import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
@@ -104,11 +104,12 @@ export async function stageMember<T>(
     await writeEtcdGuardFile(staging);
     if (walDir !== undefined) {
       for (const name of await nodeDisk.list(walDir)) {
-        if (isWalFile(walDir, name) || name === lockFileName) giveTreeToOwner(dataDir, join(walDir, name));
+        if (isWalFile(walDir, name) || name === lockFileName)
+          chownTreeToDirOwner(dataDir, join(walDir, name));
       }
-      giveTreeToOwner(dataDir, walDir, { recursive: false });
+      chownTreeToDirOwner(dataDir, walDir, { recursive: false });
     }
-    giveTreeToOwner(dataDir, staging);
+    chownTreeToDirOwner(dataDir, staging);
     // Windows cannot rename a directory that contains an open file.
     if (process.platform === "win32") release();
     await nodeDisk.rename(staging, member);
@@ -120,7 +121,7 @@ export async function stageMember<T>(
     const hasMember = await exists(member);
     // The marker stays, or a server would start empty here. It must not block a server that came first.
     if (hasMember && !isRetry) await rm(staging, { recursive: true, force: true });
-    else if (await exists(staging)) giveTreeToOwner(dataDir, staging);
+    else if (await exists(staging)) chownTreeToDirOwner(dataDir, staging);
     if (isStarted && isWalDirNew && !hasMember) await removeEmptyWalDir(paths.log);
     throw error;
   } finally {

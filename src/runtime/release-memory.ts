@@ -3,7 +3,7 @@
  * a burst of requests otherwise stays resident while the server is idle. Only Bun can force a collection; on
  * other runtimes the collect functions do nothing.
  */
-import { releaseProgramPages } from "./program-pages.ts";
+import { releaseExecutablePages } from "./executable-pages.ts";
 
 interface Collector {
   gc(force: boolean): unknown;
@@ -25,45 +25,46 @@ export function collectSoon(): void {
  * Polling interval of `releaseMemoryWhenIdle`. The server is idle if the work counter is unchanged between
  * two polls.
  */
-const lookMs = 1_000;
+const pollIntervalMs = 1_000;
 
 /**
  * The executable's pages are released on the second idle poll, and again on this one. By then the backend has
  * finished flushing and cleaning up, which faults pages back in. Measured after 5,000 puts: of 42 MiB, 30 MiB
  * were resident again right after the first release, and 21 MiB remained after the second.
  */
-const pagesAgainLook = 18;
+const secondReleasePoll = 18;
 
 /** After only a little work, pages are released at most this often, because many are soon faulted back in. */
-const pagesEveryMs = 10 * 60_000;
-const muchWork = 1_000;
+const releaseIntervalMs = 10 * 60_000;
+const significantWork = 1_000;
 
 /**
  * Releases memory each time the server becomes idle. `work` returns a counter that increases with the work
  * done. The first poll that finds it unchanged collects garbage. Later polls release the executable's pages,
  * which the collection itself touches.
  */
-export function giveBackWhenQuiet(work: () => number): { stop(): void } {
+export function releaseMemoryWhenIdle(work: () => number): { stop(): void } {
   let last = work();
   /** Consecutive idle polls; undefined until some work has been done. */
-  let quietLooks: number | undefined;
+  let idlePolls: number | undefined;
   let releasedAt = { ms: Number.NEGATIVE_INFINITY, work: last };
-  let releases = false;
+  let shouldRelease = false;
   const timer = setInterval(() => {
     const now = work();
-    if (now !== last) quietLooks = 0;
-    else if (quietLooks !== undefined) quietLooks++;
+    if (now !== last) idlePolls = 0;
+    else if (idlePolls !== undefined) idlePolls++;
     last = now;
-    if (quietLooks === 1) {
-      releases = now - releasedAt.work >= muchWork || performance.now() - releasedAt.ms >= pagesEveryMs;
+    if (idlePolls === 1) {
+      shouldRelease =
+        now - releasedAt.work >= significantWork || performance.now() - releasedAt.ms >= releaseIntervalMs;
       collectSoon();
-    } else if (releases && quietLooks === pagesAgainLook - 1) {
+    } else if (shouldRelease && idlePolls === secondReleasePoll - 1) {
       collectSoon();
-    } else if (releases && (quietLooks === 2 || quietLooks === pagesAgainLook)) {
+    } else if (shouldRelease && (idlePolls === 2 || idlePolls === secondReleasePoll)) {
       releasedAt = { ms: performance.now(), work: now };
-      void releaseProgramPages();
+      void releaseExecutablePages();
     }
-  }, lookMs);
+  }, pollIntervalMs);
   timer.unref?.();
   return { stop: () => clearInterval(timer) };
 }

@@ -20,11 +20,12 @@ export interface Mapping {
  * Returns the mappings of `executable` that are identical to the file: read-only, and without private
  * modified pages (which the dynamic linker or a debugger can create).
  */
-export function cleanMappings(smaps: string, program: string): Mapping[] {
+export function cleanMappings(smaps: string, executable: string): Mapping[] {
   const found: Mapping[] = [];
   for (const entry of smaps.split(/^(?=[0-9a-f]+-[0-9a-f]+ )/m)) {
     const head = /^([0-9a-f]+)-([0-9a-f]+) r-[x-]p \S+ \S+ \d+ +(\/.*)$/m.exec(entry);
-    if (head?.[3] !== program || bytesOf(entry, "Anonymous") !== 0 || bytesOf(entry, "Swap") !== 0) continue;
+    if (head?.[3] !== executable || bytesOf(entry, "Anonymous") !== 0 || bytesOf(entry, "Swap") !== 0)
+      continue;
     const [start, end] = [Number.parseInt(head[1]!, 16), Number.parseInt(head[2]!, 16)];
     found.push({ start, end, residentBytes: bytesOf(entry, "Rss") });
   }
@@ -39,15 +40,15 @@ const bytesOf = (entry: string, name: string): number =>
  * Releases the executable's resident pages. Call it when the process is idle. Resolves to the number of bytes
  * released, or undefined if this is not supported.
  */
-export async function releaseProgramPages(): Promise<number | undefined> {
+export async function releaseExecutablePages(): Promise<number | undefined> {
   if (process.platform !== "linux") return undefined;
   const libc = await openLibc({ madvise: { parameters: ["u64", "u64", "i32"], result: "i32" } });
   if (!libc) return undefined;
   // Read asynchronously, because the kernel walks all of the process's pages to produce this file.
   const smaps = await readFile("/proc/self/smaps", "utf8").catch(() => "");
-  const program = await readlink("/proc/self/exe").catch(() => "");
+  const executable = await readlink("/proc/self/exe").catch(() => "");
   let released = 0;
-  for (const { start, end, residentBytes } of cleanMappings(smaps, program)) {
+  for (const { start, end, residentBytes } of cleanMappings(smaps, executable)) {
     if (libc.madvise(start, end - start, madvDontNeed) === 0) released += residentBytes;
   }
   return released;

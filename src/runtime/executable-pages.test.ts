@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { describe, it } from "node:test";
-import { cleanMappings, releaseProgramPages } from "./program-pages.ts";
+import { cleanMappings, releaseExecutablePages } from "./executable-pages.ts";
 
 const entry = (head: string, { rss = 8, anonymous = 0, swap = 0 }) =>
   `${head}\nSize:  16 kB\nRss:   ${rss} kB\nAnonymous:   ${anonymous} kB\nSwap:   ${swap} kB\nVmFlags: rd\n`;
@@ -35,7 +35,7 @@ describe("the executable's mappings", () => {
   });
 
   it("can be released while the process keeps running, if FFI is available", async () => {
-    const released = await releaseProgramPages();
+    const released = await releaseExecutablePages();
     const isPossible =
       process.platform === "linux" && ("bun" in process.versions || "deno" in process.versions);
     if (isPossible) assert.ok(released! > 1024 * 1024, `${released} bytes`);

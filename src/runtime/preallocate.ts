@@ -11,15 +11,15 @@ import { type FileHandle, open } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openLibc } from "./libc.ts";
 
-const portionBytes = 1024 * 1024;
+const chunkBytes = 1024 * 1024;
 /** The pause after each chunk, as a multiple of the time it took to write. */
-const restParts = 2;
+const pauseFactor = 2;
 
 /**
  * Creates or replaces `path` with `bytes` allocated bytes and syncs it. Stops early if `signal` is aborted.
  * Rejects with `node:fs` errors such as ENOSPC, which may leave a partial file.
  */
-export async function takeBlocks(
+export async function preallocate(
   path: string,
   bytes: number,
   signal: { readonly aborted: boolean },
@@ -46,12 +46,12 @@ async function allocate(fd: number, bytes: number): Promise<boolean> {
 }
 
 async function fill(file: FileHandle, bytes: number, signal: { readonly aborted: boolean }): Promise<void> {
-  const portion = new Uint8Array(Math.min(portionBytes, bytes));
-  for (let at = 0; at < bytes && !signal.aborted; at += portion.length) {
-    const begunMs = performance.now();
-    randomFillSync(portion);
-    await file.write(portion, 0, Math.min(portion.length, bytes - at), at);
+  const chunk = new Uint8Array(Math.min(chunkBytes, bytes));
+  for (let at = 0; at < bytes && !signal.aborted; at += chunk.length) {
+    const startMs = performance.now();
+    randomFillSync(chunk);
+    await file.write(chunk, 0, Math.min(chunk.length, bytes - at), at);
     await file.datasync();
-    await sleep((performance.now() - begunMs) * restParts);
+    await sleep((performance.now() - startMs) * pauseFactor);
   }
 }

@@ -10,7 +10,7 @@ import { nodeDisk } from "./disk.ts";
 import { existingDir } from "./exists.ts";
 
 /** Created by mkfs at the root of a file system, and left unchanged. */
-const filesOfDisk = "lost+found";
+const lostAndFound = "lost+found";
 
 interface Owner {
   readonly uid: number;
@@ -25,15 +25,15 @@ function otherOwner(dir: string): Owner | undefined {
 }
 
 /** Transfers a new file, open as `descriptor`, to the owner of `dir`. */
-export function giveFileToOwner(dir: string, descriptor: number): void {
+export function chownFileToDirOwner(dir: string, descriptor: number): void {
   const owner = otherOwner(dir);
-  if (owner !== undefined) unlessForbidden(() => fchownSync(descriptor, owner.uid, owner.gid));
+  if (owner !== undefined) ignoreEperm(() => fchownSync(descriptor, owner.uid, owner.gid));
 }
 
 /** Transfers the root-owned files at `path` to the owner of `dir`, recursively by default. */
-export function giveTreeToOwner(dir: string, path: string, { recursive = true } = {}): void {
+export function chownTreeToDirOwner(dir: string, path: string, { recursive = true } = {}): void {
   const owner = otherOwner(dir);
-  if (owner !== undefined) unlessForbidden(() => give(path, owner, recursive));
+  if (owner !== undefined) ignoreEperm(() => chownTree(path, owner, recursive));
 }
 
 /**
@@ -44,7 +44,7 @@ export async function makeDirForOwner(dir: string, child = ""): Promise<void> {
   const existing = resolve(await existingDir(dir));
   await nodeDisk.makeDir(join(dir, child));
   for (let created = resolve(dir); created !== existing; created = dirname(created)) {
-    giveTreeToOwner(existing, created, { recursive: false });
+    chownTreeToDirOwner(existing, created, { recursive: false });
   }
 }
 
@@ -54,7 +54,7 @@ export function diskForOwner(dir: string): Disk {
     ...nodeDisk,
     open: async (path, mode) => {
       const file = await nodeDisk.open(path, mode);
-      if (mode === "create") giveTreeToOwner(dir, path);
+      if (mode === "create") chownTreeToDirOwner(dir, path);
       return file;
     },
   };
@@ -64,15 +64,15 @@ export function diskForOwner(dir: string): Disk {
  * Changes children before their directory: while root owns the directory, no other user can replace its
  * entries.
  */
-function give(path: string, owner: Owner, recursive = true): void {
+function chownTree(path: string, owner: Owner, recursive = true): void {
   const found = lstatSync(path);
   if (recursive && found.isDirectory()) {
-    for (const name of readdirSync(path)) if (name !== filesOfDisk) give(join(path, name), owner);
+    for (const name of readdirSync(path)) if (name !== lostAndFound) chownTree(join(path, name), owner);
   }
   if (found.uid === 0) lchownSync(path, owner.uid, owner.gid);
 }
 
-function unlessForbidden(change: () => void): void {
+function ignoreEperm(change: () => void): void {
   try {
     change();
   } catch (error) {

@@ -3,17 +3,17 @@ import { accessSync, constants, mkdtempSync, rmdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { errnoMessage } from "../lib/errno-message.ts";
 
-export interface Refusal {
+export interface AccessFailure {
   readonly path: string;
   /** For example, "permission denied for user 1000". */
-  readonly why: string;
+  readonly reason: string;
 }
 
 /**
  * Describes a system error. Adds the user ID to EACCES, because in a container it is often unclear which user
  * must own the file.
  */
-export function refusalWords(cause: unknown): string {
+export function describeAccessError(cause: unknown): string {
   const userId = (cause as NodeJS.ErrnoException).code === "EACCES" ? process.geteuid?.() : undefined;
   return errnoMessage(cause) + (userId === undefined ? "" : ` for user ${userId}`);
 }
@@ -23,23 +23,23 @@ export function refusalWords(cause: unknown): string {
  * to write a readonly database", without the file or the reason, so this function repeats the accesses.
  * Returns undefined if they all succeed.
  */
-export function refusalOfDatabase(database: string): Refusal | undefined {
+export function diagnoseDatabaseAccess(database: string): AccessFailure | undefined {
   for (const path of [database, `${database}-wal`, `${database}-shm`]) {
-    const why = whyNot(() => accessSync(path, constants.R_OK | constants.W_OK));
-    if (why !== undefined) return { path, why };
+    const reason = accessError(() => accessSync(path, constants.R_OK | constants.W_OK));
+    if (reason !== undefined) return { path, reason };
   }
   // A file system that became read-only after an error can still report its files as writable. Only an actual
   // change fails.
   const dir = dirname(database);
-  const why = whyNot(() => rmdirSync(mkdtempSync(join(dir, "writable-"))));
-  return why === undefined ? undefined : { path: dir, why };
+  const reason = accessError(() => rmdirSync(mkdtempSync(join(dir, "writable-"))));
+  return reason === undefined ? undefined : { path: dir, reason };
 }
 
-function whyNot(attempt: () => void): string | undefined {
+function accessError(attempt: () => void): string | undefined {
   try {
     attempt();
     return undefined;
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code === "ENOENT" ? undefined : refusalWords(error);
+    return (error as NodeJS.ErrnoException).code === "ENOENT" ? undefined : describeAccessError(error);
   }
 }
