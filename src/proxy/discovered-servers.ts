@@ -1,8 +1,11 @@
-/** `--discovery-srv` of both proxies: the servers behind them, from DNS. */
+/** `--discovery-srv` for both proxies: finds the upstream servers in DNS. */
 import { type DiscoveredServer, discoverServers } from "../client/discovery/client-servers.ts";
 import type { FlagValues } from "../lib/command-line/flags.ts";
 
-/** Those for TLS, and with --insecure-discovery the others. Rejects if there are none. */
+/**
+ * Returns the TLS servers, and with `--insecure-discovery` also the plaintext ones. Rejects if there are
+ * none.
+ */
 export async function discoveredServers(flags: FlagValues): Promise<DiscoveredServer[]> {
   const domain = flags.string("discovery-srv");
   const all = await discoverServers(domain, flags.string("discovery-srv-name"));

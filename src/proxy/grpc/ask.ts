@@ -1,8 +1,11 @@
-/** One question of the proxy's own to a server, as bytes. */
+/** A unary call that the proxy makes on its own behalf, with encoded messages. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Upstream, UpstreamCallOptions } from "./upstream.ts";
 
-/** Rejects with the server's error. */
+/**
+ * Returns the response, resending the request if the server did not process it. Rejects with the server's
+ * error.
+ */
 export async function ask(
   upstream: Upstream,
   path: string,

@@ -1,4 +1,7 @@
-/** Which servers are behind the proxy: named, found in DNS, or told by the cluster now and then. */
+/**
+ * The proxy's upstream endpoints: given by flag, discovered in DNS, or synced periodically from the member
+ * list.
+ */
 import type { Client } from "../../client/client.ts";
 import { urlOfServer } from "../../client/discovery/client-servers.ts";
 import { memberList } from "../../client/methods/cluster.ts";
@@ -8,7 +11,7 @@ import { discoveredServers } from "../discovered-servers.ts";
 
 const syncTimeoutMs = 5_000;
 
-/** Rejects if there are none. */
+/** Returns the initial endpoints. Rejects if there are none. */
 export async function endpointsFrom(flags: FlagValues): Promise<readonly string[]> {
   const domain = flags.string("discovery-srv");
   if (domain === "") {
@@ -19,7 +22,7 @@ export async function endpointsFrom(flags: FlagValues): Promise<readonly string[
   return (await discoveredServers(flags)).map(urlOfServer);
 }
 
-/** `--endpoints-auto-sync-interval`. Gives what ends it. */
+/** Implements `--endpoints-auto-sync-interval`. Returns a function that stops the sync. */
 export function keepInSync(client: Client, intervalMs: number, logger: Logger): () => void {
   if (intervalMs <= 0) return () => {};
   const sync = async (): Promise<void> => {

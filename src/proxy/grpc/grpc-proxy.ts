@@ -1,4 +1,7 @@
-/** `etcd grpc-proxy start`: a proxy in front of a cluster that lets many clients share watches and renewals. */
+/**
+ * `etcd grpc-proxy start`: a proxy in front of a cluster that coalesces the watches and lease renewals of
+ * many clients.
+ */
 import type { Command, CommandCall } from "../../lib/command-line/command.ts";
 import { createLogger, type Logger } from "../../lib/logger.ts";
 import { notifySystemd } from "../../runtime/notify-systemd.ts";
@@ -8,7 +11,7 @@ import { problemOf, proxyFlags } from "./settings.ts";
 
 const stopGraceMs = 1_000;
 
-/** For words that begin with `grpc-proxy`. */
+/** The command tree for arguments that start with `grpc-proxy`. */
 export function grpcProxyCommands(environment: ProxyEnvironment): Command {
   const start: Command = {
     use: "start",

@@ -1,4 +1,4 @@
-/** Methods that go on to a server as they came: one request, and one answer or a stream of them. */
+/** Forwards unary and server-streaming calls to an upstream server. */
 import type { OpenCall } from "../../client/channel.ts";
 import type { StreamListener } from "../../client/http2/stream.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
@@ -13,16 +13,16 @@ import { deadlineOf, metadataOf, type Upstream } from "./upstream.ts";
 /** Smaller requests reach the limit on the number of calls before the limit on their bytes. */
 const retainedBytesMin = 8 * 1024;
 
-/** What happens to messages on their way. */
+/** Transformations applied to forwarded messages. */
 export interface Edits {
-  /** Throws an EtcdError for a request that is refused. */
+  /** Throws an EtcdError to reject the request. */
   readonly request?: (message: Uint8Array) => Uint8Array;
   readonly response?: (message: Uint8Array) => Steps<readonly Uint8Array[]>;
 }
 
 const forwardedFor = "x-forwarded-for";
 
-/** A larger answer is edited in slices, between which others have their turn. */
+/** Responses of at least this size are edited in steps that yield to the event loop. */
 const editAtOnceBytes = 128 * 1024;
 
 export function passUnary(upstream: Upstream, path: string, edits: Edits = {}): SingleRequestHandler {
@@ -45,19 +45,19 @@ export function passServerStream(upstream: Upstream, path: string, edits: Edits 
   };
 }
 
-/** One call on its way. */
+/** One forwarded call. */
 class Passage {
   readonly #upstream: Upstream;
   readonly #path: string;
   readonly #call: GrpcCall;
   readonly #edits: Edits;
-  /** While it waits for a connection. */
+  /** Aborts the wait for a connection. */
   #gone: AbortController | undefined;
   #leave: (() => void) | undefined;
   #isOver = false;
   #heard = false;
   #open: OpenCall | undefined;
-  /** The answer to a call that has one. */
+  /** The response of a unary call. */
   #answer: Uint8Array | undefined;
 
   constructor(upstream: Upstream, path: string, call: GrpcCall, edits: Edits) {
@@ -73,7 +73,8 @@ class Passage {
     try {
       request = this.#edits.request?.(message) ?? message;
       const leave = this.#upstream.enter(request.length);
-      // Counted against the request budget, large requests slow their sender down long before `enter` rejects any.
+      // Counting large requests against the request budget slows their sender down long before `admit`
+      // rejects any.
       const release =
         request.length > retainedBytesMin ? call.peer.requests?.retain(request.length) : undefined;
       this.#leave = () => {
@@ -101,7 +102,7 @@ class Passage {
       onMessage: (message) => (isStream ? this.#onPart(message) : this.#onAnswer(message)),
       onEnd: (error, isUnseen) => {
         if (this.#isOver) return;
-        // It was never taken up, so that it may be made again without a word.
+        // The server did not process the call, so it can be resent transparently.
         if (isUnseen && !this.#heard) this.#begin(request, isStream, options);
         else if (error !== undefined) this.#fail(error);
         else this.#succeed(isStream);
@@ -145,7 +146,7 @@ class Passage {
   #onPart(message: Uint8Array): boolean {
     this.#heard = true;
     if (this.#edits.response === undefined) return this.#call.write(message);
-    // Parts of a stream are small.
+    // Stream messages are small, so they are edited synchronously.
     return this.#call.write(joinParts(finish(this.#edits.response(message))));
   }
 
@@ -183,7 +184,10 @@ class Passage {
   }
 }
 
-/** The metadata, and whose they are: the server sees the proxy's own address, and its audit log tells both. */
+/**
+ * The call's metadata plus `x-forwarded-for`. The server sees only the proxy's address, and its audit log
+ * records both.
+ */
 function forwarded({ metadata, peer }: GrpcCall): Field[] {
   const fields = metadataOf(metadata).filter(([name]) => name !== forwardedFor);
   const before = metadata.get(forwardedFor);
@@ -202,7 +206,7 @@ async function inSlices<T>(steps: Steps<T>): Promise<T> {
   }
 }
 
-/** A request that cannot be read is refused in grpc-go's words. */
+/** Converts an error for the client. A malformed request gets grpc-go's text. */
 export function refusalOf(error: unknown): EtcdError {
   if (!(error instanceof DecodeError)) return EtcdError.from(error);
   return new EtcdError(GrpcCode.internal, `grpc: error unmarshalling request: ${error.message}`);

@@ -1,16 +1,16 @@
-/** What the proxy counts, by etcd's names. */
+/** The proxy's metrics, under etcd's names. */
 import type { Counter, Gauge, Metrics } from "../../lib/metrics.ts";
 
 export interface ProxyMetrics {
-  /** Watches that share another's. */
+  /** Watches that share an upstream watch with another. */
   readonly watchersCoalescing: Gauge;
-  /** Events that did not have to come from a server again. */
+  /** Event deliveries that needed no separate upstream response. */
   readonly eventsCoalescing: Counter;
 }
 
 export function proxyMetrics(metrics: Metrics): ProxyMetrics {
   const name = (last: string) => `etcd_grpc_proxy_${last}`;
-  // There is no cache of answers; whoever plots these finds them.
+  // There is no response cache. These metrics exist so that dashboards that use them keep working.
   metrics.gauge(name("cache_keys_total"), "Total number of keys/ranges cached");
   metrics.gauge(name("cache_hits_total"), "Total number of cache hits");
   metrics.gauge(name("cache_misses_total"), "Total number of cache misses");

@@ -1,4 +1,4 @@
-/** A running gRPC proxy, put together from its flags. */
+/** Assembles and starts a gRPC proxy from its flags. */
 import type { ConnectionOptions } from "node:tls";
 import { Channel } from "../../client/channel.ts";
 import { Client } from "../../client/client.ts";
@@ -25,30 +25,30 @@ import { dialTls, listenTls } from "./tls.ts";
 import { Upstream } from "./upstream.ts";
 import type { WatchHub } from "./watch/watch-hub.ts";
 
-/** What belongs to the process and not to the proxy. */
+/** Process-level facilities that the caller provides. */
 export interface ProxyEnvironment {
   readonly registerMetrics?: (metrics: Metrics) => void;
   readonly profiles?: () => Promise<Profiles>;
 }
 
 export interface RunningProxy {
-  /** Where clients connect. */
+  /** The client port. */
   readonly port: number | undefined;
   readonly metricsPort: number | undefined;
   readonly watches: WatchHub;
-  /** For tests: ends the connections to the servers, which are made again. */
+  /** For tests: closes the upstream connections, which then reconnect. */
   dropConnections(): void;
-  /** Ends what is under way in so many milliseconds. */
+  /** Stops the proxy, giving calls in progress up to `graceMs` to finish. */
   stop(graceMs: number): Promise<void>;
 }
 
-/** As grpc-go's servers have it, if the servers take no more. */
+/** grpc-go's default receive limit. A larger `--max-send-bytes` raises it. */
 const receiveBytesMin = 4 * 1024 * 1024;
-/** A server that is pinged more often ends the connection; grpc-go does not do it either. */
+/** Minimum ping interval, as in grpc-go. Servers close connections that ping too often. */
 const pingMsMin = 10_000;
 const selfTimeoutMs = 5_000;
 
-/** Resolves when it serves. Rejects with what is wrong with files or addresses. */
+/** Resolves once the proxy is serving. Rejects if a file or an address is unusable. */
 export async function startProxy(
   flags: FlagValues,
   logger: Logger,
@@ -117,7 +117,7 @@ export async function startProxy(
   }
 }
 
-/** `--resolver-prefix`: who is there, and that we are; undefined without. */
+/** Registers this proxy and tracks the others. Returns undefined without `--resolver-prefix`. */
 function makeResolver(parts: {
   readonly flags: FlagValues;
   readonly client: Client;
@@ -137,7 +137,7 @@ function makeResolver(parts: {
       const registered = keepRegistered({ client, logger, prefix, address, ttlSeconds, signal });
       running = Promise.all([registered, knownProxies.follow()]);
     },
-    /** The registration has been taken back. */
+    /** Resolves once the proxy has deregistered. */
     ended: () => running,
   };
 }
@@ -174,7 +174,7 @@ function limitsFrom(flags: FlagValues): GrpcLimits {
   };
 }
 
-/** `--experimental-enable-grpc-logging`: every call with one request is told. */
+/** `--experimental-enable-grpc-logging`: logs every call that has a single request message. */
 function timesFor(flags: FlagValues, logger: Logger): CallTimes | undefined {
   if (!flags.bool("experimental-enable-grpc-logging")) return undefined;
   return {
@@ -192,7 +192,7 @@ function timesFor(flags: FlagValues, logger: Logger): CallTimes | undefined {
   };
 }
 
-/** Asks the proxy itself, as its clients do. */
+/** Creates a client of the proxy's own advertised address, for health checks. */
 async function selfClient(flags: FlagValues, tls: TlsIdentity | undefined): Promise<Client | undefined> {
   const url = flags.string("advertise-client-url");
   if (url === "") return undefined;

@@ -1,4 +1,4 @@
-/** All methods that the proxy serves, by path. */
+/** The gRPC methods that the proxy serves, by path. */
 import { methodsOf } from "../../codec/message-table.ts";
 import { services } from "../../rpc/services.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
@@ -18,7 +18,7 @@ export interface RoutesOptions {
   readonly upstream: Upstream;
   readonly metrics: ProxyMetrics;
   readonly namespace: Namespace | undefined;
-  /** `--advertise-client-url`; empty: the members of the cluster are told. */
+  /** `--advertise-client-url`. If empty, MemberList returns the cluster's members. */
   readonly advertiseClientUrl: string;
   readonly knownProxies: KnownProxies | undefined;
 }
@@ -45,7 +45,7 @@ export function createProxyRoutes(options: RoutesOptions): ProxyRoutes {
   return { routes, watches };
 }
 
-/** As in etcd, names of locks and elections stay as they are: their services are not under the namespace. */
+/** As in etcd, the Lock and Election services are not namespaced. */
 function editsOf(namespace: Namespace): Map<string, Edits> {
   const edit = (request: shapes.Shape | undefined, response: shapes.Shape): Edits => ({
     ...(request === undefined ? {} : { request: (message) => namespace.edit(message, request) }),

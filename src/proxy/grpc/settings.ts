@@ -1,4 +1,4 @@
-/** The flags of `etcd grpc-proxy start`, and what they say. */
+/** The flags of `etcd grpc-proxy start` and their validation. */
 import type { Flag, FlagValues } from "../../lib/command-line/flags.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 
@@ -140,7 +140,7 @@ export const proxyFlags: readonly Flag[] = [
   },
 ];
 
-/** What is wrong with the flags, in etcd's words; undefined if nothing is. */
+/** Returns an error message for invalid flags, in etcd's wording, or undefined if they are valid. */
 export function problemOf(flags: FlagValues): string | undefined {
   const prefix = flags.string("resolver-prefix");
   const ttl = flags.int("resolver-ttl");

@@ -1,4 +1,4 @@
-/** TLS on both sides of the proxy: for its clients, and to the servers. */
+/** TLS configuration for the proxy's listener and for its upstream connections. */
 import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,7 +12,9 @@ import { type TlsSettings, withoutTls } from "../../transport/tls/tls-settings.t
 
 const versions = { "TLS1.2": "TLSv1.2", "TLS1.3": "TLSv1.3" } as const;
 
-/** For the proxy's own port; undefined for one without TLS. Rejects with what is wrong with the files. */
+/**
+ * Returns the listener's TLS identity, or undefined for plaintext. Rejects if a file is missing or invalid.
+ */
 export async function listenTls(flags: FlagValues, logger: Logger): Promise<TlsIdentity | undefined> {
   let certFile = flags.string("cert-file");
   let keyFile = flags.string("key-file");
@@ -55,7 +57,10 @@ function suiteOf(name: string): string {
 
 export const hostOf = (address: string): string => address.replace(/:\d*$/, "").replace(/^\[(.*)\]$/, "$1");
 
-/** For connections to the servers; undefined for those without TLS. Rejects with what is wrong with the files. */
+/**
+ * Returns the TLS options for upstream connections, or undefined for plaintext. Rejects if a file is missing
+ * or invalid.
+ */
 export async function dialTls(flags: FlagValues, logger: Logger): Promise<ConnectionOptions | undefined> {
   const [cert, key, cacert] = ["cert", "key", "cacert"].map((name) => flags.string(name)) as [
     string,
@@ -88,7 +93,7 @@ export async function dialTls(flags: FlagValues, logger: Logger): Promise<Connec
   return options;
 }
 
-/** With a name in it a server may take every client of the proxy for the user of that name. */
+/** With a Common Name, a server might authenticate every client of the proxy as that user. */
 function refuseName(pem: Buffer, path: string): void {
   const name = /^CN=(.+)$/m.exec(new X509Certificate(pem).subject)?.[1];
   if (name !== undefined) throw new Error(`cert has non empty Common Name (${name}): ${path}`);

@@ -1,4 +1,4 @@
-/** Calls to the servers behind the proxy: what a client sent goes on as it came, with its metadata and its deadline. */
+/** Calls to the upstream servers. A client's request is forwarded with its metadata and deadline. */
 import type { CallChannel, OpenCall } from "../../client/channel.ts";
 import type { StreamListener } from "../../client/http2/stream.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
@@ -6,18 +6,18 @@ import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import type { GrpcCall, Metadata } from "../../transport/grpc.ts";
 import type { Field } from "../../transport/hpack/encoder.ts";
 
-/** A call waits so long for a connection; then its client may better ask another proxy. */
+/** How long a call waits for a connection. After that, the client is better off trying another proxy. */
 const connectWaitMs = 5_000;
-/** More calls at once are refused, and so are more bytes of their requests. */
+/** Limits on concurrent calls and on the total size of their requests. */
 const callsMax = 65_536;
 const requestBytesMax = 512 * 1024 * 1024;
 
-/** Said by us for ourselves, and not passed on. */
+/** Headers that apply to one hop only and are not forwarded. */
 const ownFields: ReadonlySet<string> = new Set(["user-agent", "grpc-accept-encoding", "accept-encoding"]);
 
 export interface UpstreamCallOptions {
   readonly metadata: readonly Field[];
-  /** By `performance.now()`. */
+  /** On the `performance.now()` clock. */
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -33,12 +33,15 @@ export class Upstream {
     this.#connectWaitMs = options.connectWaitMs ?? connectWaitMs;
   }
 
-  /** Calls that clients wait for. */
+  /** The number of client calls in progress. */
   get calls(): number {
     return this.#calls;
   }
 
-  /** Counts a client's call, until what it gives back is called. Throws ResourceExhausted if there are too many. */
+  /**
+   * Counts a client call against the limits until the returned function is called.
+   * @throws EtcdError ResourceExhausted if a limit would be exceeded.
+   */
   enter(requestBytes: number): () => void {
     if (this.#calls >= callsMax || this.#requestBytes + requestBytes > requestBytesMax) {
       throw new EtcdError(GrpcCode.resourceExhausted, "etcdserver: too many requests");
@@ -51,7 +54,7 @@ export class Upstream {
     };
   }
 
-  /** As `open`, for one whose listener gives up by `cancel` alone: undefined if no connection stands just now. */
+  /** Synchronous version of `open`, without a signal. Returns undefined if no connection is ready. */
   openNow(
     path: string,
     listener: StreamListener,
@@ -61,8 +64,8 @@ export class Upstream {
   }
 
   /**
-   * Begins a call. Rejects with Unavailable if no server can be reached for some seconds, and as Channel does. The
-   * listener is told of the end of a call that is open, and of nothing else.
+   * Starts a call. Rejects like `Channel.open`, or with Unavailable if no server is reachable within
+   * `connectWaitMs`. The listener's `onEnd` is called only for a call that was opened.
    */
   async open(path: string, listener: StreamListener, options: UpstreamCallOptions): Promise<OpenCall> {
     const { metadata, deadlineMs, signal } = options;
@@ -91,7 +94,7 @@ export class Upstream {
   }
 }
 
-/** Hears of the end of a call in the words that are for clients. */
+/** Wraps a listener to translate the call's final error into one that suits the proxy's clients. */
 function guarded(listener: StreamListener, atEnd?: () => void): StreamListener {
   return {
     onMessage: (message) => listener.onMessage(message),
@@ -102,7 +105,10 @@ function guarded(listener: StreamListener, atEnd?: () => void): StreamListener {
   };
 }
 
-/** A server that is no longer among the endpoints: nobody gave the call up, and another server may take it. */
+/**
+ * Whether the proxy closed the connection because the server left the endpoint list. The client did not
+ * cancel, and may retry on another server.
+ */
 function isOurClosing(error: EtcdError | undefined): boolean {
   return error?.code === GrpcCode.canceled && error.message === "grpc: the client connection is closing";
 }
@@ -111,7 +117,7 @@ function unreachable(why: string | undefined): EtcdError {
   return new EtcdError(GrpcCode.unavailable, why ?? "no server behind the proxy can be reached");
 }
 
-/** What goes on of a call's metadata: all but what belongs to the connection. */
+/** Returns the metadata to forward: everything except transport and per-hop headers. */
 export function metadataOf(metadata: Metadata): Field[] {
   const fields: Field[] = [];
   for (const [name, value] of metadata.entries()) {
@@ -121,7 +127,7 @@ export function metadataOf(metadata: Metadata): Field[] {
   return fields;
 }
 
-/** When `call` has to be over, by `performance.now()`. */
+/** The deadline of `call` on the `performance.now()` clock. */
 export function deadlineOf(call: GrpcCall): number | undefined {
   return call.timeoutMs === undefined ? undefined : performance.now() + call.timeoutMs;
 }

@@ -1,4 +1,4 @@
-/** `etcd gateway start`: a TCP proxy in front of a cluster, for clients that know one address only. */
+/** `etcd gateway start`: a TCP proxy in front of a cluster, for clients that know only one address. */
 import { randomInt } from "node:crypto";
 import type { Command, CommandCall } from "../../lib/command-line/command.ts";
 import type { Flag } from "../../lib/command-line/flags.ts";
@@ -42,7 +42,7 @@ const flags: readonly Flag[] = [
   },
 ];
 
-/** For words that begin with `gateway`. */
+/** The command tree for arguments that start with `gateway`. */
 export const gatewayCommands: Command = {
   use: "etcd",
   short: "",
@@ -98,7 +98,9 @@ async function endpointsOf(values: CommandCall["flags"]): Promise<Endpoint[]> {
   });
 }
 
-/** A gateway that passes connections on to itself would do so for ever. */
+/**
+ * Rejects endpoints that resolve to the gateway itself, which would forward connections in an endless loop.
+ */
 async function refuseLoop(
   endpoints: readonly Endpoint[],
   listen: { readonly host: string; readonly port: number },
@@ -123,7 +125,7 @@ async function resolve(host: string, what: string) {
   }
 }
 
-/** `host:port`, or `[host]:port` for an address with colons. */
+/** Parses `host:port`, or `[host]:port` for an IPv6 address. */
 function hostAndPort(words: string): { host: string; port: number } | undefined {
   const [, bracketed, plain, digits] = /^(?:\[([^\]]*)\]|([^:]*)):(\d{1,5})$/.exec(words) ?? [];
   const port = Number(digits);

@@ -1,16 +1,16 @@
-/** The servers behind the gateway, and which of them the next connection goes to, by the rules of RFC 2782. */
+/** The gateway's upstream servers. The server for each connection is selected according to RFC 2782. */
 
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
-  /** The lowest is taken, as long as one of it works. */
+  /** The lowest priority with an active server is used. */
   readonly priority: number;
-  /** How often it is taken among those of its priority; those without one take turns. */
+  /** Relative share of the connections within its priority. Servers with weight 0 are used round-robin. */
   readonly weight: number;
 }
 
 export interface Remote extends Endpoint {
-  /** As `host:port`. */
+  /** `host:port`. */
   readonly address: string;
   isActive: boolean;
 }
@@ -25,7 +25,9 @@ export class Remotes {
     this.all = endpoints.map((endpoint) => ({ ...endpoint, address: addressOf(endpoint), isActive: true }));
   }
 
-  /** An active one, or any other if there is none. Undefined if all were tried. */
+  /**
+   * Picks a server that is not in `tried`, preferring active ones. Returns undefined if all have been tried.
+   */
   pick(tried: ReadonlySet<Remote> = new Set()): Remote | undefined {
     const left = this.all.filter((remote) => !tried.has(remote));
     const active = left.filter(({ isActive }) => isActive);
@@ -34,7 +36,7 @@ export class Remotes {
     const candidates = possible.filter(({ priority }) => priority === best);
     const weighted = candidates.filter(({ weight }) => weight > 0);
     const unweighted = candidates.filter(({ weight }) => weight === 0);
-    // Where others have weights, one without is meant to be taken hardly ever.
+    // If some servers have weights, those with weight 0 get only 1% of the connections.
     if (weighted.length > 0 && (unweighted.length === 0 || this.#randomBelow(100) > 0)) {
       return this.#byWeight(weighted);
     }

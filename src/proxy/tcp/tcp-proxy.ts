@@ -1,4 +1,4 @@
-/** Passes connections on, byte for byte, to a server that can be reached. */
+/** Forwards TCP connections unchanged to a reachable server. */
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
@@ -12,16 +12,16 @@ export interface TcpProxyOptions {
   readonly host: string;
   readonly port: number;
   readonly remotes: Remotes;
-  /** How long a server that could not be reached is left alone. */
+  /** Interval between attempts to reactivate an unreachable server. */
   readonly retryDelayMs: number;
   readonly logger: Logger;
 }
 
-/** A server that does not answer within this is as good as gone. */
+/** A server that does not accept a connection within this time counts as unreachable. */
 const connectTimeoutMs = 10_000;
-/** Connections at once; each takes two sockets. */
+/** Maximum number of concurrent connections. Each uses two sockets. */
 const connectionsMax = Math.min(10_000, connectionsMaxFor(openFilesMax()) >> 1);
-/** As in etcd: the kernel looks whether a silent side is still there. */
+/** Idle time before TCP keepalive probes start, as in etcd. */
 const keepAliveMs = 15_000;
 
 export class TcpProxy {
@@ -38,7 +38,7 @@ export class TcpProxy {
     this.#monitor = setInterval(() => this.#retry(), options.retryDelayMs);
   }
 
-  /** Resolves when it listens; rejects with the system's error if it cannot. */
+  /** Resolves once the proxy is listening, or rejects with the system error. */
   static async listen(options: TcpProxyOptions): Promise<TcpProxy> {
     const proxy = new TcpProxy(options);
     const { host, port } = options;
@@ -77,8 +77,9 @@ export class TcpProxy {
   }
 
   /**
-   * To the first that can be reached; undefined if none can be, or nobody waits any more. Those that could not be reached lately come
-   * last, so that a client need not wait for the next round when all were away and are back.
+   * Connects to the first reachable server. Returns undefined if there is none or the client has
+   * disconnected. Inactive servers are tried last, so after a full outage a client does not have to wait for
+   * the next retry interval.
    */
   async #connect(client: Socket): Promise<Socket | undefined> {
     const { remotes, logger, retryDelayMs } = this.#options;
@@ -117,7 +118,7 @@ export class TcpProxy {
     this.#options.logger.info("activated", { address: remote.address });
   }
 
-  /** Those that could not be reached may be back. */
+  /** Probes the inactive servers and reactivates those that accept a connection. */
   #retry(): void {
     const { remotes, logger, retryDelayMs } = this.#options;
     for (const remote of remotes.all.filter(({ isActive }) => !isActive)) {
@@ -140,7 +141,7 @@ export class TcpProxy {
 
 function ignore(): void {}
 
-/** Passes on what comes and its end; a side that breaks off takes the other with it. */
+/** Pipes data and EOF from one socket to the other. An abrupt close of `from` also destroys `to`. */
 function pass(from: Socket, to: Socket): void {
   from.pipe(to);
   from.on("error", () => to.destroy());

@@ -1,4 +1,4 @@
-/** What the proxy answers beside gRPC: whether it and the servers are well, and what they count. */
+/** The proxy's HTTP endpoints: health checks and metrics, for both the proxy and its upstream servers. */
 import { Hono } from "hono";
 import type { Client } from "../../../client/client.ts";
 import { ClientError } from "../../../client/client-error.ts";
@@ -16,16 +16,16 @@ import type { FetchHandler } from "../../../transport/grpc.ts";
 
 const readTimeoutMs = 1_000;
 const watchTimeoutMs = 3_000;
-/** Read to see whether reading works; it need not be there. */
+/** The key that health checks read. It does not have to exist. */
 const probeKey = Buffer.from("a");
 
 export interface ProxyHttpOptions {
-  /** Of the servers behind the proxy. */
+  /** A client of the upstream servers. */
   readonly client: Client;
-  /** Of the proxy itself, by the address that its clients use; undefined without such an address. */
+  /** A client of the proxy itself, at its advertised address; undefined if none is advertised. */
   readonly self: Client | undefined;
   readonly metrics: Metrics;
-  /** What a server's /metrics says. Rejects if none says anything. */
+  /** Fetches an upstream server's /metrics. Rejects if that fails. */
   readonly serverMetrics: () => Promise<string>;
   readonly logger: Logger;
   readonly profiles?: (() => Promise<Profiles>) | undefined;
@@ -64,7 +64,7 @@ export function createProxyHttp(options: ProxyHttpOptions): FetchHandler {
   return (request) => app.fetch(request);
 }
 
-/** Empty if all is well: also when nobody in particular may not read. */
+/** Returns why a read failed, or an empty string if it succeeded. Permission denied counts as success. */
 async function whyNotHealthy(client: Client): Promise<string> {
   try {
     await client.unary(range, { key: probeKey }, { timeoutMs: readTimeoutMs });
@@ -81,7 +81,10 @@ async function whyNotWorking(self: Client | undefined): Promise<string> {
   return reason === "" ? whyNotWatching(self) : reason;
 }
 
-/** A watch is answered at once, whether or not it is allowed. */
+/**
+ * Returns an error text if a watch gets no response. A server responds immediately whether or not the watch
+ * is permitted.
+ */
 async function whyNotWatching(self: Client): Promise<string> {
   const watcher = new Watcher(self, { requireLeader: false });
   const answered = Promise.withResolvers<string>();

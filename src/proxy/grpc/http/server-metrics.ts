@@ -1,4 +1,4 @@
-/** The metrics of a server behind the proxy, over plain HTTP or with the proxy's certificate. */
+/** Fetches an upstream server's metrics over HTTP, or over HTTPS with the proxy's client certificate. */
 import { type IncomingMessage, request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import type { ConnectionOptions } from "node:tls";
@@ -6,7 +6,7 @@ import type { ConnectionOptions } from "node:tls";
 const timeoutMs = 10_000;
 const bytesMax = 64 * 1024 * 1024;
 
-/** Rejects if the server cannot be reached, or with what it says too much. */
+/** Rejects if the server is unreachable, times out, or sends more than 64 MiB. */
 export function fetchServerMetrics(endpoint: string, tls: ConnectionOptions | undefined): Promise<string> {
   const scheme = tls === undefined ? "http" : "https";
   const url = new URL("/metrics", /^https?:\/\//.test(endpoint) ? endpoint : `${scheme}://${endpoint}`);

@@ -1,6 +1,7 @@
 /**
- * Renewals of leases. Clients that want the same lease renewed at about the same time share one renewal, and all of
- * them share one stream to a server for each token. Nobody is told of a renewal that was asked for before he asked.
+ * Coalesces lease renewals. Clients that renew the same lease at about the same time share one upstream
+ * renewal, and all clients with the same token share one upstream stream. A client only gets the response to
+ * a renewal that was sent after its own request.
  */
 import type { OpenCall } from "../../../client/channel.ts";
 import { encodeLeaseId } from "../../../codec/lease.ts";
@@ -13,22 +14,24 @@ import type { Upstream } from "../upstream.ts";
 import { identityOf } from "../watch/watch-hub.ts";
 
 const keepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
-/** How long a renewal waits for others that want the same, if others wanted it lately: part of the time to live. */
+/**
+ * How long a renewal waits for others if another client renewed the lease recently, as a fraction of the TTL.
+ */
 const gatherShare = 0.1;
 const gatherMsMax = 500;
 
-/** Who asks. */
+/** A client that waits for a renewal. */
 export interface Renewer {
   renewed(message: Uint8Array): void;
   failed(error: EtcdError): void;
 }
 
 interface LeaseState {
-  /** Whom the renewal that is under way is for. */
+  /** The clients served by the renewal in flight. */
   asked: Renewer[];
-  /** For the next one. */
+  /** The clients that wait for the next renewal. */
   waiting: Renewer[];
-  /** Who was answered last. */
+  /** The client that received the last response. */
   lastFor: Renewer | undefined;
   lastMs: number;
   ttlMs: number;
@@ -43,7 +46,9 @@ export class KeepAliveHub {
     this.#upstream = upstream;
   }
 
-  /** For a client's stream, until it is left. */
+  /**
+   * Returns the session for a client stream's identity. The caller must `release` it when the stream closes.
+   */
   enter(metadata: Metadata): KeepAliveSession {
     const fields = identityOf(metadata);
     const name = JSON.stringify(fields);
@@ -73,7 +78,7 @@ export class KeepAliveSession {
     this.#onUnused = onUnused;
   }
 
-  /** `renewer` is told when the lease has been renewed. */
+  /** Requests a renewal and reports the result to `renewer`. */
   renew(id: LeaseId, renewer: Renewer): void {
     let lease = this.#leases.get(id);
     if (lease === undefined) {
@@ -140,7 +145,7 @@ export class KeepAliveSession {
     else this.#forgetLater(id, lease);
   }
 
-  /** A lease that nobody renews any more is not kept in mind. */
+  /** Drops the lease's state once it is idle. */
   #forgetLater(id: LeaseId, lease: LeaseState): void {
     const timer = setTimeout(() => {
       const isIdle = lease.asked.length === 0 && lease.waiting.length === 0;
@@ -149,7 +154,7 @@ export class KeepAliveSession {
     timer.unref?.();
   }
 
-  /** Those who wait are told; others' renewals begin a new stream. */
+  /** Fails all pending renewals. The next renewal opens a new stream. */
   #onEnd(error: EtcdError | undefined): void {
     this.#call = undefined;
     const ending = error ?? new EtcdError(GrpcCode.unavailable, "the server ended the renewals");
@@ -172,7 +177,10 @@ export class KeepAliveSession {
   }
 }
 
-/** One client's renewals are not held up; those of several at about the same time become one. */
+/**
+ * How long to delay a renewal so that other clients can share it. A lease with a single client is not
+ * delayed.
+ */
 function gatherMs(lease: LeaseState, renewer: Renewer): number {
   if (lease.lastFor === undefined || lease.lastFor === renewer) return 0;
   const windowMs = Math.min(gatherMsMax, lease.ttlMs * gatherShare);

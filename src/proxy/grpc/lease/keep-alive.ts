@@ -1,4 +1,4 @@
-/** Lease.LeaseKeepAlive as a client sees it. */
+/** The client-facing side of Lease.LeaseKeepAlive. */
 import { decodeLeaseId } from "../../../codec/lease.ts";
 import type { EtcdError } from "../../../errors/etcd-error.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../../transport/grpc.ts";

@@ -1,4 +1,4 @@
-/** The proxies that have registered themselves under the same prefix, kept up to date by a watch. */
+/** The proxies registered under the same prefix, kept up to date by a watch. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../client/client.ts";
 import { range } from "../../../client/methods/kv.ts";
@@ -16,7 +16,7 @@ export interface KnownProxy {
 export interface KnownProxiesOptions {
   readonly client: Client;
   readonly logger: Logger;
-  /** `--namespace` and `--resolver-prefix` together. */
+  /** `--namespace` followed by `--resolver-prefix`. */
   readonly prefix: string;
   readonly signal: AbortSignal;
 }
@@ -33,7 +33,7 @@ export class KnownProxies {
     return [...this.#byKey.values()];
   }
 
-  /** Follows them until told to stop. Never rejects. */
+  /** Watches the registrations until the signal aborts. Never rejects. */
   async follow(): Promise<void> {
     const { signal, logger, prefix } = this.#options;
     while (!signal.aborted) {
@@ -72,7 +72,7 @@ export class KnownProxies {
     }
   }
 
-  /** What somebody else has put there is left aside. */
+  /** Ignores values that cannot be parsed as a registration. */
   #set(key: Uint8Array, value: Uint8Array): void {
     try {
       const { Addr, Metadata } = JSON.parse(Buffer.from(value).toString()) as Record<string, unknown>;

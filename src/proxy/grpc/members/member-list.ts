@@ -1,6 +1,6 @@
 /**
- * Cluster.MemberList: clients that look for members are to find proxies, or they would go past them. The registered
- * ones if there are any, otherwise this one.
+ * Cluster.MemberList returns proxies instead of members, so that clients that sync their endpoints do not
+ * bypass the proxy. It lists the registered proxies, or this one if there are none.
  */
 import { hostname } from "node:os";
 import { encode } from "../../../codec/messages.ts";

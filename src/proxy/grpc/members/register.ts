@@ -1,6 +1,6 @@
 /**
- * `--resolver-prefix`: the proxy's address as a key with a lease, in the form of etcd's naming packages, so that clients
- * and other proxies find it, and lose it when it is gone.
+ * `--resolver-prefix`: registers the proxy's address in the format of etcd's naming packages, so that clients
+ * and other proxies can discover it. The key has a lease, so it disappears when the proxy dies.
  */
 import { hostname } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
@@ -15,7 +15,7 @@ const retryMs = 1_000;
 export interface RegisterOptions {
   readonly client: Client;
   readonly logger: Logger;
-  /** `--namespace` and `--resolver-prefix` together. */
+  /** `--namespace` followed by `--resolver-prefix`. */
   readonly prefix: string;
   /** `--advertise-client-url`. */
   readonly address: string;
@@ -23,7 +23,7 @@ export interface RegisterOptions {
   readonly signal: AbortSignal;
 }
 
-/** Keeps the address registered until told to stop; then it takes it back. Never rejects. */
+/** Keeps the address registered until the signal aborts, then deregisters it. Never rejects. */
 export async function keepRegistered(options: RegisterOptions): Promise<void> {
   const { client, logger, signal } = options;
   while (!signal.aborted) {

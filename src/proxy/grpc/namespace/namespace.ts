@@ -1,6 +1,6 @@
 /**
- * `--namespace`: a prefix that is put before the keys in requests and taken off those in answers, in the bytes
- * themselves, so that everything else of a message stays as it was, also what this version does not know.
+ * `--namespace`: adds a prefix to the keys in requests and strips it from the keys in responses. Messages are
+ * edited in their encoded form, so all other fields are preserved, including those unknown to this version.
  */
 import { prefixEnd } from "../../../client/prefix-end.ts";
 import { Reader } from "../../../codec/protowire-read.ts";
@@ -10,9 +10,9 @@ import { assert } from "../../../lib/assert.ts";
 import { finish, type Steps } from "../../../lib/steps.ts";
 import type { KeyEdit, Shape } from "./shapes.ts";
 
-/** How many fields are edited before others may have their turn. */
+/** Fields edited between two yields. */
 const fieldsPerStep = 256;
-/** How many pieces of a message are joined into one. */
+/** Number of chunks that are concatenated into one buffer. */
 const piecesMax = 256;
 
 export class Namespace {
@@ -24,13 +24,16 @@ export class Namespace {
     this.#end = prefixEnd(this.#prefix);
   }
 
-  /** Throws etcd's error for a request without a key that needs one, and a DecodeError for what is no message. */
+  /**
+   * Rewrites the keys of `message`.
+   * @throws EtcdError `emptyKey` if a required key is missing, DecodeError if the message is malformed.
+   */
   edit(message: Uint8Array, shape: Shape): Uint8Array {
     const parts = finish(this.editLarge(message, shape));
     return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
   }
 
-  /** The same in steps; the parts one after the other are the message. */
+  /** Like `edit`, but in steps. The result is the concatenation of the returned parts. */
   *editLarge(message: Uint8Array, shape: Shape): Steps<readonly Uint8Array[]> {
     const pieces = new Pieces();
     yield* this.#edit(new Reader(message), shape, pieces);
@@ -82,13 +85,13 @@ export class Namespace {
     return undefined;
   }
 
-  /** A range of keys as it is behind the proxy. An empty key stands for the first of the namespace. */
+  /** Maps a client's key range to the upstream range. An empty key means the start of the namespace. */
   range(key: Uint8Array, rangeEnd: Uint8Array): { key: Uint8Array; rangeEnd: Uint8Array } {
     return { key: this.#editKey(key, "key")!, rangeEnd: this.#editKey(rangeEnd, "end")! };
   }
 }
 
-/** A message that is being put together. */
+/** Accumulates the chunks of an edited message. */
 class Pieces {
   #list: Uint8Array[] = [];
   readonly #full: Uint8Array[] = [];
@@ -111,7 +114,7 @@ class Pieces {
     for (const piece of body) this.push(piece);
   }
 
-  /** At least one, which may be empty. */
+  /** Returns at least one part, which may be empty. */
   joined(): readonly Uint8Array[] {
     return [...this.#full, Buffer.concat(this.#list)];
   }

@@ -1,18 +1,21 @@
-/** Where keys stand in the messages that carry them: by tag (field number * 8 + wire type), as in etcd's .proto files. */
+/** The locations of keys in etcd's messages, by protobuf tag (field number * 8 + wire type). */
 
-/** What is done with a field that holds a key. */
+/** How to edit a field that holds a key. */
 export type KeyEdit =
-  /** The prefix is put before it. */
+  /** Add the prefix. */
   | "key"
-  /** The end of a range: the same, except that a zero byte, the end of all keys, becomes the end of the namespace. */
+  /**
+   * Add the prefix to a range end. A single zero byte (the end of the key space) becomes the end of the
+   * namespace.
+   */
   | "end"
-  /** The prefix is taken off. */
+  /** Strip the prefix. */
   | "strip"
-  /** The same, and keys of others are left out. */
+  /** Strip the prefix, and drop keys outside the namespace. */
   | "stripOrDrop";
 
 export interface Shape {
-  /** Refused without a key. */
+  /** Reject the message if it has no key. */
   readonly needsKey?: boolean;
   readonly fields: ReadonlyMap<number, KeyEdit | Shape>;
 }
@@ -30,7 +33,7 @@ const keyAndEnd = [
 export const rangeRequest = shape(keyAndEnd, true);
 export const putRequest = shape([[0x0a, "key"]], true);
 export const deleteRangeRequest = shape(keyAndEnd, true);
-/** An empty key stands for the first of all, here the first of the namespace. */
+/** An empty key is allowed and means the start of the namespace. */
 export const watchRequest = shape([[0x0a, shape(keyAndEnd)]]);
 
 const compare = shape(
@@ -41,7 +44,7 @@ const compare = shape(
   true,
 );
 
-/** Transactions hold transactions. */
+/** Filled in below, because transactions nest. */
 const txnRequestFields = new Map<number, KeyEdit | Shape>();
 export const txnRequest: Shape = { fields: txnRequestFields };
 const requestOp = shape([
@@ -71,7 +74,7 @@ txnResponseFields.set(
 );
 
 export const leaseTimeToLiveResponse = shape([[0x2a, "stripOrDrop"]]);
-/** One event, without the tag and the length before it. */
+/** One event, without its tag and length prefix. */
 export const event = shape([
   [0x12, keyValue],
   [0x1a, keyValue],

@@ -1,4 +1,4 @@
-/** One watch on a server behind the proxy, and the clients' watches that its events go to. */
+/** One upstream watch and the client watches that receive its events. */
 import type { Receiver } from "./receiver.ts";
 import type { UpstreamAnswer } from "./watch-answer.ts";
 import type { WatchGroup } from "./watch-group.ts";
@@ -8,11 +8,11 @@ export class Broadcast {
   readonly group: WatchGroup;
   readonly receivers = new Set<Receiver>();
   readonly session: WatchSession;
-  /** The server's name for it; undefined until the server has said that it is there. */
+  /** The upstream watch ID; undefined until the server has created the watch. */
   watchId: bigint | undefined;
-  /** All events before this revision have come. */
+  /** All events before this revision have been received. */
   nextRevision: number;
-  /** The newest revision that the server has told with events or progress; 0 before the first. */
+  /** The latest revision that the server has reported through events or progress; initially 0. */
   seenRevision = 0;
 
   constructor(group: WatchGroup, session: WatchSession, nextRevision: number) {
@@ -21,26 +21,27 @@ export class Broadcast {
     this.nextRevision = nextRevision;
   }
 
-  /** An answer with events, or with progress. */
+  /** Handles a response with events or a progress notification. */
   onAnswer(answer: UpstreamAnswer): void {
     const { events, header } = answer;
     const last = events.lastRevision ?? header.revision;
     const before = this.nextRevision;
     if (events.count > 0) this.group.countEvents(this.receivers.size);
     for (const receiver of [...this.receivers]) {
-      // One that is full leaves while others are served.
+      // A receiver leaves during this loop if its client's stream fills up.
       if (receiver.broadcast !== this) continue;
       if (events.count > 0) receiver.takeEvents(answer);
       else receiver.takeProgress(answer);
     }
-    // Behind the others: one that leaves among them has not been sent this. And of many events what is left comes
-    // later, though the header has the newest revision already.
+    // Advance only after delivery, because a receiver that left during the loop was not sent this response.
+    // Use the last event's revision: a long history arrives in several responses, whose headers already carry
+    // the latest revision.
     this.seenRevision = Math.max(this.seenRevision, last);
     this.nextRevision = Math.max(before, last + 1);
     this.group.onAdvance(this, before);
   }
 
-  /** All events up to that revision have come, says the server. */
+  /** Records that the server has sent all events up to `revision`. */
   onProgress(revision: number): void {
     const before = this.nextRevision;
     this.seenRevision = Math.max(this.seenRevision, revision);
@@ -48,7 +49,7 @@ export class Broadcast {
     this.group.onAdvance(this, before);
   }
 
-  /** The server ended it: compacted, or no longer allowed. */
+  /** The server canceled the watch, because of a compaction or a lost permission. */
   onCanceled(answer: UpstreamAnswer): void {
     this.watchId = undefined;
     this.group.onCanceled(this, answer);

@@ -1,4 +1,4 @@
-/** Watch.Watch as a client sees it: any number of watches on one stream. */
+/** The client-facing side of Watch.Watch: any number of watches on one stream. */
 import type { HeaderFields } from "../../../codec/header.ts";
 import { encode } from "../../../codec/messages.ts";
 import {
@@ -21,13 +21,16 @@ import type { WatchHub } from "./watch-hub.ts";
 import { identityOf } from "./watch-hub.ts";
 import type { WatchSession } from "./watch-session.ts";
 
-/** A client that has so much to read takes no more for now; it goes on where it was, once it has read that. */
+/**
+ * A client with more unread bytes than this is paused. Its watches resume where they stopped once it has
+ * caught up.
+ */
 export const slowBytesMax = 4 * 1024 * 1024;
-/** The id of what is refused, and of progress for all. */
+/** The watch ID of rejections and of stream-wide progress notifications. */
 const noWatchId = -1n;
-/** An empty key stands for this one. */
+/** An empty key is treated as this one. */
 const smallestKey = Uint8Array.of(0);
-/** Answers to the question who may watch that a watch is refused for; others end the stream. */
+/** Errors of the permission check that reject only the watch. Any other error fails the stream. */
 const refusals: ReadonlySet<GrpcCode> = new Set([
   GrpcCode.permissionDenied,
   GrpcCode.unauthenticated,
@@ -45,13 +48,16 @@ export class ClientWatches {
   readonly #receivers = new Map<bigint, Receiver>();
   readonly #gone = new AbortController();
   #nextId = 0n;
-  /** Requests that came while the one before them waits for an answer. */
+  /** Requests queued behind a create request whose permission check is in flight. */
   #waiting: Uint8Array[] | undefined;
   #isHeld = false;
-  /** Responses that arose while the stream was held, such as the remaining fragments of a revision. */
+  /** Responses produced while the stream was paused, such as the remaining fragments of a revision. */
   readonly #unsent: { readonly head: Uint8Array; readonly events: readonly Uint8Array[] }[] = [];
   #isClosed = false;
-  /** Sessions that have not said yet how far they are, and the least that the others have said. */
+  /**
+   * A pending progress request: the sessions that have not responded yet, and the lowest revision reported so
+   * far.
+   */
   #progress: { readonly sessions: Set<WatchSession>; revision: number } | undefined;
 
   constructor(hub: WatchHub, call: GrpcCall) {
@@ -77,7 +83,7 @@ export class ClientWatches {
     }
   }
 
-  /** A client that has no more to ask goes on to get its events. */
+  /** A client that half-closes keeps receiving events. */
   onHalfClose(): void {}
 
   #handle(message: Uint8Array): void {
@@ -87,7 +93,10 @@ export class ClientWatches {
     else if (request.kind === "progress") this.#requestProgress();
   }
 
-  /** A watch is shared with others, so whoever wants it has to be allowed to read the range. */
+  /**
+   * The watch may share an existing upstream watch, so the proxy first checks that the client may read the
+   * range.
+   */
   #createLater(create: WatchCreateRequest): void {
     if (create.startRevision < 0) {
       this.#refuse(errors.compacted.text);
@@ -198,7 +207,9 @@ export class ClientWatches {
     this.#answer({ ...emptyWatchResponse, watchId, canceled: true }, this.session.header);
   }
 
-  /** One answer for all its watches, when all the servers that they come from have said how far they are. */
+  /**
+   * Sends one progress response for all watches, once every session that they use has reported its revision.
+   */
   #requestProgress(): void {
     const sessions = new Set<WatchSession>([this.session]);
     for (const { broadcast } of this.#receivers.values()) if (broadcast) sessions.add(broadcast.session);
@@ -218,7 +229,7 @@ export class ClientWatches {
     this.#answer({ ...emptyWatchResponse, watchId: noWatchId }, { ...header, revision });
   }
 
-  /** As a server does that is behind: it does not answer. */
+  /** Drops the progress request without responding, as a lagging server does. */
   onNoProgress(): void {
     this.#progress = undefined;
   }
@@ -227,18 +238,20 @@ export class ClientWatches {
     this.send(encodeWatchResponse(header, answer));
   }
 
-  /** Sends the concatenation of `head` and `events`. A client that does not read is not read from either. */
+  /**
+   * Sends the concatenation of `head` and `events`. The proxy stops reading from a client that does not read.
+   */
   send(head: Uint8Array, events: readonly Uint8Array[] = []): void {
     if (this.#isHeld) this.#unsent.push({ head, events });
     else if (!this.#write(head, events)) this.#hold();
   }
 
-  /** Returns false if the client has too much to read. */
+  /** Returns false if the client has too many unread bytes. */
   #write(head: Uint8Array, events: readonly Uint8Array[]): boolean {
     return this.#call.writeNews(head, events) || this.#call.pendingBytes <= slowBytesMax;
   }
 
-  /** Its watches leave those they share with others, so that nothing is kept for it. */
+  /** Detaches the client's watches from their broadcasts, so that no events are buffered for it. */
   #hold(): void {
     if (this.#isHeld || this.#isClosed) return;
     this.#isHeld = true;
@@ -257,13 +270,13 @@ export class ClientWatches {
     this.#isHeld = false;
     if (this.#waiting === undefined) this.#call.resume();
     for (const receiver of [...this.#receivers.values()]) {
-      // One that has filled the stream again holds the others back.
+      // If a watch has filled the stream again, the rest wait for the next drain.
       if (this.#isHeld) return;
       if (receiver.broadcast === undefined) this.#hub.join(receiver);
     }
   }
 
-  /** The server has ended a watch; `message` says so to the client. */
+  /** Removes a watch that the server canceled, and sends `message` to the client. */
   ended(receiver: Receiver, message: Uint8Array): void {
     this.#receivers.delete(receiver.id);
     this.send(message);
@@ -285,7 +298,7 @@ export class ClientWatches {
   }
 }
 
-/** A zero byte as the end stands for the end of all keys. */
+/** A range end of a single zero byte means the end of the key space. */
 function isEmpty(key: Uint8Array, rangeEnd: Uint8Array): boolean {
   if (rangeEnd.length === 0 || (rangeEnd.length === 1 && rangeEnd[0] === 0)) return false;
   return Buffer.compare(key.length === 0 ? smallestKey : key, rangeEnd) >= 0;

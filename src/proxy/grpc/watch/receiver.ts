@@ -1,20 +1,20 @@
-/** One watch of a client: what it has been sent, and what it wants. */
+/** One client watch: its options and its delivery position. */
 import { emptyWatchResponse, encodeWatchHead, encodeWatchResponse } from "../../../codec/watch.ts";
 import type { Broadcast } from "./broadcast.ts";
 import type { ClientWatches } from "./client-watches.ts";
 import type { UpstreamAnswer } from "./watch-answer.ts";
 import type { WatchGroup } from "./watch-group.ts";
 
-/** As large as a fragment of an answer may be, for clients that want fragments: etcd's `--max-request-bytes`. */
+/** Maximum fragment size for clients that request fragments: etcd's default `--max-request-bytes`. */
 const fragmentBytesMax = 1.5 * 1024 * 1024;
 
 export interface ReceiverOptions {
   readonly id: bigint;
   readonly owner: ClientWatches;
   readonly group: WatchGroup;
-  /** The first revision whose events it wants. */
+  /** The first revision to deliver. */
   readonly nextRevision: number;
-  /** The newest revision that there is, as far as is known. */
+  /** The latest known store revision. */
   readonly knownRevision: number;
   readonly wantsProgress: boolean;
   readonly wantsFragments: boolean;
@@ -23,20 +23,21 @@ export interface ReceiverOptions {
 export class Receiver {
   readonly id: bigint;
   readonly owner: ClientWatches;
-  /** Set by whoever lets it join. */
+  /** Updated by `WatchHub.join`. */
   group: WatchGroup;
   readonly #wantsProgress: boolean;
   readonly #wantsFragments: boolean;
-  /** Only revisions that preceded the watch may share a response, as in etcd. */
+  /** Only revisions from before the watch was created may share a response, as in etcd. */
   readonly #replayUpTo: number;
-  /** It is sent no events before this revision, which may be far ahead. */
+  /** No events before this revision are delivered. It may be far in the future. */
   nextRevision: number;
   /**
-   * All events before this revision have been sent, or are not wanted: where a watch at a server would begin. Servers
-   * do not say how far they are to a stream with a watch on the future, so that is never asked for.
+   * The revision at which an upstream watch for this receiver would start; all earlier events were delivered
+   * or are not wanted. It is never far in the future, because servers send no progress on a stream that
+   * watches a future revision.
    */
   from: number;
-  /** Where its events come from; undefined while its client does not take what it is sent. */
+  /** The source of its events; undefined while its client is paused. */
   broadcast: Broadcast | undefined;
 
   constructor(options: ReceiverOptions) {
@@ -50,12 +51,12 @@ export class Receiver {
     this.#replayUpTo = options.knownRevision;
   }
 
-  /** As `from`, as of now. */
+  /** Like `from`, but including the progress of the current broadcast. */
   get reached(): number {
     return Math.max(this.from, this.broadcast?.nextRevision ?? 0);
   }
 
-  /** Sends the events that the client has not seen, up to the revision that fills its stream. */
+  /** Sends the events that the client has not seen, stopping after the revision that fills its stream. */
   takeEvents({ header, events }: UpstreamAnswer): void {
     const fragmentBytes = this.#wantsFragments ? fragmentBytesMax : Number.POSITIVE_INFINITY;
     const replayUpTo = this.#replayUpTo;
@@ -75,12 +76,12 @@ export class Receiver {
   }
 
   takeProgress({ header }: UpstreamAnswer): void {
-    // A server may be behind the one that the watch was begun with.
+    // After a reconnect, the server may lag behind the one on which the watch started.
     if (!this.#wantsProgress || header.revision < this.nextRevision - 1) return;
     this.owner.send(encodeWatchResponse(header, { ...emptyWatchResponse, watchId: this.id }));
   }
 
-  /** The server has ended it, and says why. */
+  /** Forwards the server's cancellation and its reason. */
   takeEnd({ header, compactRevision, cancelReason }: UpstreamAnswer): void {
     const end = { ...emptyWatchResponse, watchId: this.id, canceled: true, compactRevision, cancelReason };
     this.owner.ended(this, encodeWatchResponse(header, end));

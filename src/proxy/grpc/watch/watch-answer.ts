@@ -1,4 +1,4 @@
-/** WatchResponses of the servers behind the proxy, read as far as needed: events stay bytes. */
+/** Partially decodes upstream WatchResponses. Events stay encoded. */
 import { type HeaderFields, headerPrefix } from "../../../codec/header.ts";
 import { noBytes, Reader } from "../../../codec/protowire-read.ts";
 import { lengthFieldSize, writeLength } from "../../../codec/protowire-write.ts";
@@ -20,7 +20,8 @@ export interface UpstreamAnswer {
 export const noHeader: HeaderFields = { prefix: noBytes, revision: 0, raftTerm: 0 };
 
 /**
- * `editEvent` is given an event without its tag and length. `events` are those of the preceding fragments, and are appended to.
+ * Decodes a WatchResponse. `editEvent` receives each event without its tag and length. New events are
+ * appended to `events`, which holds those of the preceding fragments.
  * @throws DecodeError
  */
 export function readWatchAnswer(
@@ -52,7 +53,7 @@ export function readWatchAnswer(
   return { header, watchId, created, canceled, compactRevision, cancelReason, fragment, events };
 }
 
-/** The header that an answer begins with; undefined without one. */
+/** Returns the header of a response, or undefined if it has none. */
 export function headerOf(message: Uint8Array): HeaderFields | undefined {
   const reader = new Reader(message);
   while (reader.more()) {

@@ -1,13 +1,13 @@
 /**
- * All watches of clients with one token, on one range and with the same filters: they share one watch on a server. One that begins further
- * back has a watch of its own until it has caught up with the others.
+ * All client watches with the same token, range and filters, which share one upstream watch. A watch that
+ * starts at an earlier revision has its own upstream watch until it catches up.
  */
 import { Broadcast } from "./broadcast.ts";
 import type { Receiver } from "./receiver.ts";
 import type { UpstreamAnswer } from "./watch-answer.ts";
 import type { WatchHub } from "./watch-hub.ts";
 
-/** What is asked of the server, but for the revision. */
+/** The parameters of the upstream watch, except for the start revision. */
 export interface GroupOptions {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -37,14 +37,17 @@ export class WatchGroup {
     this.options = options;
   }
 
-  /** Where a watch from now on may begin: behind what others have been sent, if that is newer than `revision`. */
+  /**
+   * Returns the start revision for a watch that specifies none: the one after `revision`, or after the latest
+   * that the group has seen if that is later.
+   */
   startFromNow(revision: number): number {
     let start = revision + 1;
     for (const { seenRevision } of this.broadcasts) start = Math.max(start, seenRevision + 1);
     return start;
   }
 
-  /** Gives a watch its events from its next revision on. */
+  /** Attaches a receiver to a broadcast that delivers from its next revision, creating one if necessary. */
   join(receiver: Receiver): void {
     let best: Broadcast | undefined;
     for (const broadcast of this.broadcasts) {
@@ -61,7 +64,7 @@ export class WatchGroup {
     receiver.broadcast = best;
   }
 
-  /** The watch is over, or its client takes nothing for now. */
+  /** Detaches a receiver because its watch ended or its client is paused. */
   leave(receiver: Receiver): void {
     const { broadcast } = receiver;
     if (broadcast === undefined) return;
@@ -77,7 +80,10 @@ export class WatchGroup {
     if (this.broadcasts.size === 0) this.#hub.forgetGroup(this);
   }
 
-  /** Joins `broadcast`, which was at `before` until now, with one that it has caught up with. */
+  /**
+   * Merges `broadcast`, which has just advanced from revision `before`, into a broadcast that it has caught
+   * up with.
+   */
   onAdvance(broadcast: Broadcast, before: number): void {
     if (this.broadcasts.size < 2 || !this.broadcasts.has(broadcast)) return;
     let ahead: Broadcast | undefined;
@@ -87,7 +93,7 @@ export class WatchGroup {
       if (ahead === undefined || nextRevision > ahead.nextRevision) ahead = other;
     }
     if (ahead === undefined) return;
-    // Each of them knows what it has been sent, so that nothing comes twice.
+    // Each receiver tracks what it has been sent, so no event is delivered twice.
     for (const receiver of broadcast.receivers) {
       receiver.from = receiver.reached;
       receiver.broadcast = ahead;
@@ -106,7 +112,7 @@ export class WatchGroup {
     broadcast.receivers.clear();
     this.#drop(broadcast);
     for (const receiver of receivers) {
-      // The range was quiet for this one, which needs none of what is gone.
+      // This receiver needs none of the compacted revisions, so it can continue on another broadcast.
       const isBehind = compactRevision > 0 && receiver.nextRevision > compactRevision;
       if (isBehind) receiver.from = Math.max(receiver.from, compactRevision + 1);
       if (isBehind) this.#hub.join(receiver);

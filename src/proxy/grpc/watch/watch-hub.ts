@@ -19,7 +19,7 @@ export class WatchHub {
   readonly upstream: Upstream;
   readonly namespace: Namespace | undefined;
   readonly metrics: ProxyMetrics;
-  /** Takes the namespace off an event's keys. */
+  /** Strips the namespace from an event's keys. */
   readonly editEvent: ((bytes: Uint8Array) => Uint8Array) | undefined;
   readonly #groups = new Map<string, WatchGroup>();
   readonly #sessions = new Map<string, WatchSession>();
@@ -31,7 +31,7 @@ export class WatchHub {
     this.editEvent = namespace && ((bytes) => namespace.edit(bytes, event));
   }
 
-  /** Where the watches of a client belong, by what it shows. */
+  /** Returns the session for the identity in a client's metadata. */
   sessionFor(metadata: Metadata): WatchSession {
     const fields = identityOf(metadata);
     const name = JSON.stringify(fields);
@@ -58,9 +58,9 @@ export class WatchHub {
     return group;
   }
 
-  /** Gives a watch its events from its next revision on. */
+  /** Starts delivering events to `receiver` from its next revision. */
   join(receiver: Receiver): void {
-    // While it took nothing, its group may have been forgotten.
+    // The group may have been removed while the client was paused.
     receiver.group = this.groupFor(receiver.group.options);
     receiver.group.join(receiver);
   }
@@ -69,7 +69,7 @@ export class WatchHub {
     if (this.#groups.get(group.name) === group) this.#groups.delete(group.name);
   }
 
-  /** For tests: watches on servers, streams to servers. */
+  /** For tests: the numbers of upstream watches, upstream streams and groups. */
   get counts(): { readonly broadcasts: number; readonly sessions: number; readonly groups: number } {
     let broadcasts = 0;
     for (const group of this.#groups.values()) broadcasts += group.broadcasts.size;
@@ -77,7 +77,7 @@ export class WatchHub {
   }
 }
 
-/** What of a client's metadata says who it is and what it wants of a stream. */
+/** Returns the metadata that identifies a client and its leader requirement. */
 export function identityOf(metadata: Metadata): Field[] {
   const fields: Field[] = [["client-api-version", "3.7"]];
   for (const name of ["token", "authorization", "hasleader"]) {

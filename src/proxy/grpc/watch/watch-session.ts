@@ -1,6 +1,6 @@
 /**
- * One stream of watches to a server, for all clients with the same token. When it breaks it is made again, and each
- * watch goes on behind what has come of it; clients that want to hear of a lost leader are told instead.
+ * One upstream watch stream, shared by all clients with the same token. If it breaks, it is reopened and each
+ * watch resumes after the last revision received. Clients that require a leader get the error instead.
  */
 import type { OpenCall } from "../../../client/channel.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
@@ -17,19 +17,19 @@ import { noHeader, readWatchAnswer, type UpstreamAnswer } from "./watch-answer.t
 import type { WatchHub } from "./watch-hub.ts";
 
 export const watchPath = "/etcdserverpb.Watch/Watch";
-/** Between a broken stream and the next. */
+/** Backoff before reopening a broken stream. */
 const resumeMs = { first: 50, max: 2_000 } as const;
-/** Two watches of a group that differ in how far they are: how often the server is asked how far it is. */
+/** Interval between progress requests while a group has several broadcasts that could be merged. */
 const progressMs = 500;
-/** A request for progress is dropped by a server that is behind, and made again after this. */
+/** A lagging server drops progress requests, so a request may be resent after this time. */
 const progressLostMs = 400;
-/** The number type of JavaScript ends before that of protobuf does. */
+/** The largest JavaScript number that fits in an int64. */
 const revisionMax = 2 ** 63 - 1024;
 const forAll = -1n;
 
 export interface SessionOptions {
   readonly name: string;
-  /** Who is asking. */
+  /** The clients' identity. */
   readonly metadata: readonly Field[];
   readonly requireLeader: boolean;
 }
@@ -42,24 +42,27 @@ interface Creating {
 export class WatchSession {
   readonly options: SessionOptions;
   readonly clients = new Set<ClientWatches>();
-  /** The newest header that came. */
+  /** The latest response header. */
   header: HeaderFields = noHeader;
   readonly #hub: WatchHub;
   readonly #broadcasts = new Set<Broadcast>();
   readonly #live = new Map<bigint, Broadcast>();
-  /** Asked for, and not answered: in order. */
+  /** Create requests that await a response, in request order. */
   #creating: Creating[] = [];
   #call: OpenCall | undefined;
-  /** The events received so far of a fragmented revision. A server sends its fragments consecutively. */
+  /** The events received so far for a fragmented revision. A server sends its fragments consecutively. */
   #fragments: EncodedEvents | undefined;
   #isOpening = false;
   #isClosed = false;
   #waitMs: number = resumeMs.first;
   #resumeTimer: ReturnType<typeof setTimeout> | undefined;
   #progressTimer: ReturnType<typeof setInterval> | undefined;
-  /** What an answer to a request for progress speaks of: those that the server had when it was asked. */
+  /**
+   * The progress request in flight. Its response covers only the broadcasts that were live when it was first
+   * sent.
+   */
   #asked: { readonly of: ReadonlySet<Broadcast>; atMs: number } | undefined;
-  /** With when they asked. */
+  /** Clients that wait for progress, with the time of their request. */
   readonly #wantProgress = new Map<ClientWatches, number>();
 
   constructor(hub: WatchHub, options: SessionOptions) {
@@ -67,7 +70,7 @@ export class WatchSession {
     this.options = options;
   }
 
-  /** With its first client the stream is opened, so that a lost leader is heard of. */
+  /** The first client opens the stream, so that a lost leader is detected even without watches. */
   addClient(client: ClientWatches): void {
     this.clients.add(client);
     this.#open();
@@ -102,7 +105,7 @@ export class WatchSession {
     this.#send({ cancel_request: { watch_id: watchId } });
   }
 
-  /** Asks now and then how far the server is, while watches could be joined by that or a client wants to know. */
+  /** Requests progress periodically while there are broadcasts to merge or clients waiting for it. */
   wantProgress(): void {
     if (this.#progressTimer !== undefined || this.#isClosed) return;
     this.#progressTimer = setInterval(() => {
@@ -117,14 +120,14 @@ export class WatchSession {
     this.#progressTimer.unref?.();
   }
 
-  /** `client` is told how far the server is. */
+  /** Requests the server's progress on behalf of `client`. */
   requestProgress(client: ClientWatches): void {
     this.#wantProgress.set(client, performance.now());
     this.#askProgress();
     this.wantProgress();
   }
 
-  /** A server that says nothing may have nothing new: what has come so far is an answer too. */
+  /** A silent server may have nothing new, so overdue requests get the latest header received. */
   #answerLate(): void {
     const now = performance.now();
     for (const [client, askedMs] of this.#wantProgress) {
@@ -138,7 +141,7 @@ export class WatchSession {
     if (this.#call === undefined) return;
     const now = performance.now();
     if (this.#asked !== undefined && now - this.#asked.atMs < progressLostMs) return;
-    // A late answer to an earlier request must not be taken for one about watches that are newer than that.
+    // Keep the original set: a late response to an earlier request must not be applied to newer watches.
     this.#asked = { of: this.#asked?.of ?? new Set(this.#live.values()), atMs: now };
     this.#send({ progress_request: {} });
   }
@@ -159,7 +162,8 @@ export class WatchSession {
           progress_notify: true,
           filters: [...(noPut ? [0] : []), ...(noDelete ? [1] : [])],
           prev_kv: prevKv,
-          // A large revision is then parsed in parts, and stays below --max-recv-bytes.
+          // With fragments, a large revision is parsed incrementally and each message stays below
+          // --max-recv-bytes.
           fragment: true,
         },
       }),
@@ -228,7 +232,7 @@ export class WatchSession {
     else if (response.watchId === forAll) this.#onProgress(response);
     else {
       const broadcast = this.#live.get(response.watchId);
-      if (broadcast === undefined) return; // canceled by us a moment ago
+      if (broadcast === undefined) return; // the proxy has just canceled it
       if (!response.canceled) broadcast.onAnswer(response);
       else {
         this.#live.delete(response.watchId);
