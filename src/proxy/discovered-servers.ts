@@ -10,6 +10,6 @@ export async function discoveredServers(flags: FlagValues): Promise<DiscoveredSe
   const domain = flags.string("discovery-srv");
   const all = await discoverServers(domain, flags.string("discovery-srv-name"));
   const found = flags.bool("insecure-discovery") ? all : all.filter(({ isSecure }) => isSecure);
-  if (found.length === 0) throw new Error(`no endpoints for TLS in ${domain}`);
+  if (found.length === 0) throw new Error(`no TLS endpoints found in ${domain}`);
   return found;
 }

@@ -25,7 +25,10 @@ export async function ask(
         onEnd: (error, isUnseen) => {
           if (isUnseen) ended.resolve(undefined);
           else if (error === undefined && answer !== undefined) ended.resolve(answer);
-          else ended.reject(error ?? new EtcdError(GrpcCode.internal, "cardinality violation: no answer"));
+          else
+            ended.reject(
+              error ?? new EtcdError(GrpcCode.internal, "cardinality violation: no response message"),
+            );
         },
       },
       options,

@@ -153,7 +153,7 @@ class Passage {
   #succeed(isStream: boolean): void {
     const answer = this.#answer;
     if (!isStream && answer === undefined) {
-      this.#fail(new EtcdError(GrpcCode.internal, "cardinality violation: no answer"));
+      this.#fail(new EtcdError(GrpcCode.internal, "cardinality violation: no response message"));
       return;
     }
     this.#end();

@@ -210,10 +210,13 @@ function observerOf(logger: Logger): TransportObserver {
   return {
     onFault: (cause) => {
       const error = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
-      logger.error("a handler failed", { error });
+      logger.error("gRPC handler failed", { error });
     },
     onConnectionError: (cause, peer) =>
-      logger.warn("closed a connection", { "remote-addr": peer.address, error: cause.message }),
+      logger.warn("closed client connection after an error", {
+        "remote-addr": peer.address,
+        error: cause.message,
+      }),
     onTlsError: (cause, address) => logger.warn(refused, { "remote-addr": address, error: cause.message }),
     onWrongStart: (error, address) => logger.warn(refused, { "remote-addr": address, error }),
   };

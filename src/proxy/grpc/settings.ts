@@ -159,10 +159,10 @@ export function problemOf(flags: FlagValues): string | undefined {
     return "cipher suites cannot be configured when only TLS1.3 is enabled";
   }
   if (flags.bool("experimental-serializable-ordering")) {
-    return "--experimental-serializable-ordering is not in this version";
+    return "--experimental-serializable-ordering is not supported by etclite";
   }
   if (flags.string("experimental-leasing-prefix") !== "") {
-    return "--experimental-leasing-prefix is not in this version";
+    return "--experimental-leasing-prefix is not supported by etclite";
   }
   return undefined;
 }

@@ -114,7 +114,7 @@ function isOurClosing(error: EtcdError | undefined): boolean {
 }
 
 function unreachable(why: string | undefined): EtcdError {
-  return new EtcdError(GrpcCode.unavailable, why ?? "no server behind the proxy can be reached");
+  return new EtcdError(GrpcCode.unavailable, why ?? "no upstream server is reachable");
 }
 
 /** Returns the metadata to forward: everything except transport and per-hop headers. */

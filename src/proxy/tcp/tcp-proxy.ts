@@ -153,7 +153,9 @@ function pass(from: Socket, to: Socket): void {
 function dial({ host, port, address }: Remote): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, lookup: lookupForSocket, allowHalfOpen: true, noDelay: true });
-    const timer = new IoAwareTimer(connectTimeoutMs, () => fail(new Error(`no answer from ${address}`)));
+    const timer = new IoAwareTimer(connectTimeoutMs, () =>
+      fail(new Error(`timed out connecting to ${address}`)),
+    );
     const fail = (error: Error) => {
       timer.cancel();
       socket.destroy();

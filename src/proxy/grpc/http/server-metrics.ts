@@ -17,7 +17,7 @@ export function fetchServerMetrics(endpoint: string, tls: ConnectionOptions | un
       answer.on("data", (chunk: Buffer) => {
         chunks.push(chunk);
         bytes += chunk.length;
-        if (bytes > bytesMax) call.destroy(new Error("the server's metrics are too long"));
+        if (bytes > bytesMax) call.destroy(new Error("upstream metrics response is too large"));
       });
       answer.on("error", reject);
       answer.on("end", () => resolve(Buffer.concat(chunks).toString()));
@@ -26,7 +26,7 @@ export function fetchServerMetrics(endpoint: string, tls: ConnectionOptions | un
       url.protocol === "https:"
         ? requestHttps(url, { ...tls, timeout: timeoutMs }, onAnswer)
         : requestHttp(url, { timeout: timeoutMs }, onAnswer);
-    call.on("timeout", () => call.destroy(new Error("the server does not answer")));
+    call.on("timeout", () => call.destroy(new Error("upstream metrics request timed out")));
     call.on("error", reject);
     call.end();
   });

@@ -157,7 +157,8 @@ export class KeepAliveSession {
   /** Fails all pending renewals. The next renewal opens a new stream. */
   #onEnd(error: EtcdError | undefined): void {
     this.#call = undefined;
-    const ending = error ?? new EtcdError(GrpcCode.unavailable, "the server ended the renewals");
+    const ending =
+      error ?? new EtcdError(GrpcCode.unavailable, "upstream server closed the keepalive stream");
     const failed = [...this.#leases.values()].flatMap((lease) => {
       clearTimeout(lease.timer);
       return [...lease.asked, ...lease.waiting];

@@ -81,7 +81,7 @@ export class Namespace {
     }
     const isOurs = value.length >= prefix.length && prefix.equals(value.subarray(0, prefix.length));
     if (isOurs) return value.subarray(prefix.length);
-    assert(edit === "stripOrDrop", "an answer has a key of another namespace");
+    assert(edit === "stripOrDrop", "response contains a key outside the namespace");
     return undefined;
   }
 

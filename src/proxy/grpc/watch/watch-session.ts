@@ -211,7 +211,7 @@ export class WatchSession {
   #onEnd(error: EtcdError | undefined): void {
     if (this.#isClosed) return;
     this.#reset();
-    const ending = error ?? new EtcdError(GrpcCode.unavailable, "the server ended the watches");
+    const ending = error ?? new EtcdError(GrpcCode.unavailable, "upstream server closed the watch stream");
     const mayResume = ending.code === GrpcCode.unavailable || ending.code === GrpcCode.internal;
     if (!mayResume || this.options.requireLeader) {
       for (const client of [...this.clients]) client.fail(ending);
