@@ -7,7 +7,7 @@ import { createLogger, type Logger } from "../../lib/logger.ts";
 import { notifySystemd } from "../../runtime/notify-systemd.ts";
 import { localZone, preciseWallMs } from "../../runtime/wall-clock.ts";
 import { type ProxyEnvironment, startProxy } from "./proxy-server.ts";
-import { problemOf, proxyFlags } from "./settings.ts";
+import { proxyFlags, validateFlags } from "./settings.ts";
 
 const stopGraceMs = 1_000;
 
@@ -24,7 +24,7 @@ export function grpcProxyCommands(environment: ProxyEnvironment): Command {
 }
 
 async function run({ flags, output }: CommandCall, environment: ProxyEnvironment): Promise<number> {
-  const problem = problemOf(flags);
+  const problem = validateFlags(flags);
   if (problem !== undefined) {
     output.err(`${problem}\n`);
     return 1;
@@ -38,15 +38,15 @@ async function run({ flags, output }: CommandCall, environment: ProxyEnvironment
     caller: "proxy/grpc/grpc-proxy.ts",
   });
   try {
-    const stopAsked = new Promise<void>((resolve) => {
+    const stopRequested = new Promise<void>((resolve) => {
       process.once("SIGTERM", resolve);
       process.once("SIGINT", resolve);
     });
     const proxy = await startProxy(flags, logger, environment);
     logger.info("started gRPC proxy", { address: flags.string("listen-addr") });
-    tellSystemd(logger, "READY=1");
-    await stopAsked;
-    tellSystemd(logger, "STOPPING=1");
+    reportToSystemd(logger, "READY=1");
+    await stopRequested;
+    reportToSystemd(logger, "STOPPING=1");
     await proxy.stop(stopGraceMs);
     return 0;
   } catch (error) {
@@ -55,7 +55,7 @@ async function run({ flags, output }: CommandCall, environment: ProxyEnvironment
   }
 }
 
-function tellSystemd(logger: Logger, state: string): void {
+function reportToSystemd(logger: Logger, state: string): void {
   notifySystemd(state).catch((error: Error) =>
     logger.warn("failed to notify systemd", { state, error: error.message }),
   );

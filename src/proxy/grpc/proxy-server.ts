@@ -68,7 +68,7 @@ export async function startProxy(
     client.close();
   };
   try {
-    const resolver = makeResolver({ flags, client, logger, signal: ended.signal });
+    const resolver = createResolver({ flags, client, logger, signal: ended.signal });
     const name = flags.string("namespace");
     const { routes, watches } = createProxyRoutes({
       upstream: new Upstream(channel),
@@ -97,16 +97,16 @@ export async function startProxy(
       tls,
     });
     resolver?.start();
-    const endSync = keepInSync(client, flags.durationMs("endpoints-auto-sync-interval"), logger);
+    const stopSync = keepInSync(client, flags.durationMs("endpoints-auto-sync-interval"), logger);
     return {
       port,
       metricsPort,
       watches,
       dropConnections: () => reconnect(channel),
       stop: async (graceMs) => {
-        endSync();
+        stopSync();
         ended.abort();
-        await Promise.all([resolver?.ended(), ...servers.map((one) => one.shutdown(graceMs))]);
+        await Promise.all([resolver?.ended(), ...servers.map((started) => started.shutdown(graceMs))]);
         close();
         logger.info("stop listening gRPC proxy client requests", { address: flags.string("listen-addr") });
       },
@@ -118,13 +118,13 @@ export async function startProxy(
 }
 
 /** Registers this proxy and tracks the others. Returns undefined without `--resolver-prefix`. */
-function makeResolver(parts: {
+function createResolver(options: {
   readonly flags: FlagValues;
   readonly client: Client;
   readonly logger: Logger;
   readonly signal: AbortSignal;
 }) {
-  const { flags, client, logger, signal } = parts;
+  const { flags, client, logger, signal } = options;
   if (flags.string("resolver-prefix") === "") return undefined;
   const prefix = `${flags.string("namespace")}${flags.string("resolver-prefix")}`;
   const knownProxies = new KnownProxies({ client, logger, prefix, signal });
@@ -206,7 +206,7 @@ function anyServerMetrics(channel: Channel, tls: ConnectionOptions | undefined):
 }
 
 function observerOf(logger: Logger): TransportObserver {
-  const refused = "rejected connection on proxy endpoint";
+  const rejectedMessage = "rejected connection on proxy endpoint";
   return {
     onFault: (cause) => {
       const error = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
@@ -217,8 +217,9 @@ function observerOf(logger: Logger): TransportObserver {
         "remote-addr": peer.address,
         error: cause.message,
       }),
-    onTlsError: (cause, address) => logger.warn(refused, { "remote-addr": address, error: cause.message }),
-    onWrongStart: (error, address) => logger.warn(refused, { "remote-addr": address, error }),
+    onTlsError: (cause, address) =>
+      logger.warn(rejectedMessage, { "remote-addr": address, error: cause.message }),
+    onWrongStart: (error, address) => logger.warn(rejectedMessage, { "remote-addr": address, error }),
   };
 }
 
@@ -226,13 +227,13 @@ async function listen(
   flags: FlagValues,
   logger: Logger,
   server: RpcServer,
-  beside: {
+  options: {
     readonly fetch: FetchHandler;
     readonly tls: TlsIdentity | undefined;
     readonly admission: Admission;
   },
 ) {
-  const { fetch, tls, admission } = beside;
+  const { fetch, tls, admission } = options;
   const servers = [server];
   const address = flags.string("listen-addr");
   const metricsUrl = flags.string("metrics-addr");
@@ -249,7 +250,7 @@ async function listen(
     }
     return { servers, port, metricsPort };
   } catch (error) {
-    await Promise.all(servers.map((one) => one.shutdown(0)));
+    await Promise.all(servers.map((started) => started.shutdown(0)));
     throw error;
   }
 }

@@ -2,13 +2,13 @@
 import { methodsOf } from "../../codec/message-table.ts";
 import { services } from "../../rpc/services.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
+import { type Edits, forwardServerStream, forwardUnary } from "./forward.ts";
 import { keepAliveHandler } from "./lease/keep-alive.ts";
 import { KeepAliveHub } from "./lease/keep-alive-hub.ts";
 import type { KnownProxies } from "./members/known-proxies.ts";
 import { memberListHandler } from "./members/member-list.ts";
 import type { Namespace } from "./namespace/namespace.ts";
 import * as shapes from "./namespace/shapes.ts";
-import { type Edits, passServerStream, passUnary } from "./pass-on.ts";
 import type { ProxyMetrics } from "./proxy-metrics.ts";
 import type { Upstream } from "./upstream.ts";
 import { watchHandler } from "./watch/client-watches.ts";
@@ -34,8 +34,8 @@ export function createProxyRoutes(options: RoutesOptions): ProxyRoutes {
   const edits = namespace === undefined ? new Map<string, Edits>() : editsOf(namespace);
   const routes = new Map<string, GrpcHandler>();
   for (const { path, kind } of services.flatMap(methodsOf)) {
-    if (kind === "unary") routes.set(path, passUnary(upstream, path, edits.get(path)));
-    if (kind === "server_streaming") routes.set(path, passServerStream(upstream, path, edits.get(path)));
+    if (kind === "unary") routes.set(path, forwardUnary(upstream, path, edits.get(path)));
+    if (kind === "server_streaming") routes.set(path, forwardServerStream(upstream, path, edits.get(path)));
   }
   routes.set("/etcdserverpb.Watch/Watch", watchHandler(watches));
   routes.set("/etcdserverpb.Lease/LeaseKeepAlive", keepAliveHandler(new KeepAliveHub(upstream)));

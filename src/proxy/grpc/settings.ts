@@ -141,7 +141,7 @@ export const proxyFlags: readonly Flag[] = [
 ];
 
 /** Returns an error message for invalid flags, in etcd's wording, or undefined if they are valid. */
-export function problemOf(flags: FlagValues): string | undefined {
+export function validateFlags(flags: FlagValues): string | undefined {
   const prefix = flags.string("resolver-prefix");
   const ttl = flags.int("resolver-ttl");
   if (prefix !== "" && ttl < 1n) return `invalid resolver-ttl ${ttl}`;

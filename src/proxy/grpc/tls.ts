@@ -19,17 +19,17 @@ export async function listenTls(flags: FlagValues, logger: Logger): Promise<TlsI
   let certFile = flags.string("cert-file");
   let keyFile = flags.string("key-file");
   const trustedCaFile = flags.string("trusted-ca-file");
-  const isGiven = certFile !== "" || keyFile !== "" || trustedCaFile !== "";
-  if (!isGiven && !flags.bool("auto-tls")) return undefined;
-  if (!isGiven) {
-    const made = await selfSigned({
+  const hasFiles = certFile !== "" || keyFile !== "" || trustedCaFile !== "";
+  if (!hasFiles && !flags.bool("auto-tls")) return undefined;
+  if (!hasFiles) {
+    const generated = await selfSigned({
       dir: join(flags.string("data-dir"), "fixtures", "proxy"),
       hosts: [hostOf(flags.string("listen-addr"))],
       validityYears: Number(flags.uint("self-signed-cert-validity")),
       logger,
       nowMs: Date.now(),
     });
-    ({ certFile, keyFile } = made);
+    ({ certFile, keyFile } = generated);
   }
   const settings: TlsSettings = {
     ...withoutTls("client"),
@@ -37,7 +37,7 @@ export async function listenTls(flags: FlagValues, logger: Logger): Promise<TlsI
     keyFile,
     trustedCaFile,
     crlFile: flags.string("client-crl-file"),
-    selfSigned: !isGiven,
+    selfSigned: !hasFiles,
     cipherSuites: flags.strings("listen-cipher-suites").map(suiteOf),
     minVersion: versions[flags.string("tls-min-version") as keyof typeof versions] ?? "TLSv1.2",
     maxVersion: versions[flags.string("tls-max-version") as keyof typeof versions],
@@ -76,7 +76,7 @@ export async function dialTls(flags: FlagValues, logger: Logger): Promise<Connec
   if (cert !== "") {
     options.cert = await readFile(cert);
     options.key = await readFile(key);
-    refuseName(options.cert, cert);
+    rejectCommonName(options.cert, cert);
   }
   if (cacert !== "") {
     options.ca = await readFile(cacert);
@@ -94,7 +94,7 @@ export async function dialTls(flags: FlagValues, logger: Logger): Promise<Connec
 }
 
 /** With a Common Name, a server might authenticate every client of the proxy as that user. */
-function refuseName(pem: Buffer, path: string): void {
+function rejectCommonName(pem: Buffer, path: string): void {
   const name = /^CN=(.+)$/m.exec(new X509Certificate(pem).subject)?.[1];
   if (name !== undefined) throw new Error(`cert has non empty Common Name (${name}): ${path}`);
 }

@@ -32,11 +32,11 @@ describe("calls to servers behind the proxy", () => {
 
   it("are limited in number and in bytes", async () => {
     await withUpstream(async (upstream) => {
-      const leave = upstream.enter(512 * 1024 * 1024);
-      assert.throws(() => upstream.enter(1), hasCode(GrpcCode.resourceExhausted));
+      const leave = upstream.admit(512 * 1024 * 1024);
+      assert.throws(() => upstream.admit(1), hasCode(GrpcCode.resourceExhausted));
       leave();
-      const left = Array.from({ length: 65_536 }, () => upstream.enter(1));
-      assert.throws(() => upstream.enter(1), hasCode(GrpcCode.resourceExhausted));
+      const left = Array.from({ length: 65_536 }, () => upstream.admit(1));
+      assert.throws(() => upstream.admit(1), hasCode(GrpcCode.resourceExhausted));
       for (const one of left) one();
       assert.equal(upstream.calls, 0);
     });

@@ -13,7 +13,7 @@ const callsMax = 65_536;
 const requestBytesMax = 512 * 1024 * 1024;
 
 /** Headers that apply to one hop only and are not forwarded. */
-const ownFields: ReadonlySet<string> = new Set(["user-agent", "grpc-accept-encoding", "accept-encoding"]);
+const perHopHeaders: ReadonlySet<string> = new Set(["user-agent", "grpc-accept-encoding", "accept-encoding"]);
 
 export interface UpstreamCallOptions {
   readonly metadata: readonly Field[];
@@ -42,7 +42,7 @@ export class Upstream {
    * Counts a client call against the limits until the returned function is called.
    * @throws EtcdError ResourceExhausted if a limit would be exceeded.
    */
-  enter(requestBytes: number): () => void {
+  admit(requestBytes: number): () => void {
     if (this.#calls >= callsMax || this.#requestBytes + requestBytes > requestBytesMax) {
       throw new EtcdError(GrpcCode.resourceExhausted, "etcdserver: too many requests");
     }
@@ -60,7 +60,7 @@ export class Upstream {
     listener: StreamListener,
     options: Omit<UpstreamCallOptions, "signal">,
   ): OpenCall | undefined {
-    return this.channel.openNow(path, guarded(listener), options);
+    return this.channel.openNow(path, wrapListener(listener), options);
   }
 
   /**
@@ -69,23 +69,27 @@ export class Upstream {
    */
   async open(path: string, listener: StreamListener, options: UpstreamCallOptions): Promise<OpenCall> {
     const { metadata, deadlineMs, signal } = options;
-    const giveUp = new AbortController();
-    const onAbort = (): void => giveUp.abort();
+    const controller = new AbortController();
+    const onAbort = (): void => controller.abort();
     if (signal?.aborted) onAbort();
     signal?.addEventListener("abort", onAbort, { once: true });
-    let isLate = false;
+    let isTimedOut = false;
     const timer = new IoAwareTimer(this.#connectWaitMs, () => {
-      isLate = true;
+      isTimedOut = true;
       onAbort();
     });
     let isOpen = false;
     try {
-      const heard = guarded(listener, () => signal?.removeEventListener("abort", onAbort));
-      const call = await this.channel.open(path, heard, { metadata, deadlineMs, signal: giveUp.signal });
+      const wrapped = wrapListener(listener, () => signal?.removeEventListener("abort", onAbort));
+      const call = await this.channel.open(path, wrapped, {
+        metadata,
+        deadlineMs,
+        signal: controller.signal,
+      });
       isOpen = true;
       return call;
     } catch (error) {
-      if (isLate && !signal?.aborted) throw unreachable(this.channel.connectError);
+      if (isTimedOut && !signal?.aborted) throw unreachable(this.channel.connectError);
       throw error;
     } finally {
       timer.cancel();
@@ -95,12 +99,12 @@ export class Upstream {
 }
 
 /** Wraps a listener to translate the call's final error into one that suits the proxy's clients. */
-function guarded(listener: StreamListener, atEnd?: () => void): StreamListener {
+function wrapListener(listener: StreamListener, onEnd?: () => void): StreamListener {
   return {
     onMessage: (message) => listener.onMessage(message),
-    onEnd: (error, isUnseen) => {
-      atEnd?.();
-      listener.onEnd(isOurClosing(error) ? unreachable(error?.message) : error, isUnseen);
+    onEnd: (error, isUnprocessed) => {
+      onEnd?.();
+      listener.onEnd(isClosedByProxy(error) ? unreachable(error?.message) : error, isUnprocessed);
     },
   };
 }
@@ -109,19 +113,19 @@ function guarded(listener: StreamListener, atEnd?: () => void): StreamListener {
  * Whether the proxy closed the connection because the server left the endpoint list. The client did not
  * cancel, and may retry on another server.
  */
-function isOurClosing(error: EtcdError | undefined): boolean {
+function isClosedByProxy(error: EtcdError | undefined): boolean {
   return error?.code === GrpcCode.canceled && error.message === "grpc: the client connection is closing";
 }
 
-function unreachable(why: string | undefined): EtcdError {
-  return new EtcdError(GrpcCode.unavailable, why ?? "no upstream server is reachable");
+function unreachable(reason: string | undefined): EtcdError {
+  return new EtcdError(GrpcCode.unavailable, reason ?? "no upstream server is reachable");
 }
 
 /** Returns the metadata to forward: everything except transport and per-hop headers. */
 export function metadataOf(metadata: Metadata): Field[] {
   const fields: Field[] = [];
   for (const [name, value] of metadata.entries()) {
-    if (name.startsWith(":") || name.startsWith("grpc-") || ownFields.has(name)) continue;
+    if (name.startsWith(":") || name.startsWith("grpc-") || perHopHeaders.has(name)) continue;
     fields.push([name, name.endsWith("-bin") ? Buffer.from(value, "latin1").toString("base64") : value]);
   }
   return fields;

@@ -56,20 +56,20 @@ export const gatewayCommands: Command = {
 };
 
 async function start({ flags: values, args, output }: CommandCall): Promise<number> {
-  const refuse = (message: string): number => {
+  const fail = (message: string): number => {
     output.err(`${message}\n`);
     return 1;
   };
-  if (args.length > 0) return refuse(`unexpected argument ${goQuote(args[0]!)}`);
+  if (args.length > 0) return fail(`unexpected argument ${goQuote(args[0]!)}`);
   const listen = hostAndPort(values.string("listen-addr"));
-  if (!listen) return refuse(`failed to validate listen address: ${values.string("listen-addr")}`);
+  if (!listen) return fail(`failed to validate listen address: ${values.string("listen-addr")}`);
   const retryDelayMs = values.durationMs("retry-delay");
-  if (retryDelayMs <= 0) return refuse("--retry-delay must be positive");
+  if (retryDelayMs <= 0) return fail("--retry-delay must be positive");
   const logger = gatewayLogger((line) => output.err(line));
   try {
     const endpoints = await endpointsOf(values);
     const remotes = new Remotes(endpoints, (limit) => randomInt(limit));
-    await refuseLoop(endpoints, listen, values.string("listen-addr"));
+    await checkNoLoop(endpoints, listen, values.string("listen-addr"));
     const proxy = await TcpProxy.listen({ ...listen, remotes, retryDelayMs, logger });
     logger.info("ready to proxy client requests", { endpoints: remotes.all.map(({ address }) => address) });
     notifySystemd("READY=1").catch((error: Error) =>
@@ -82,18 +82,18 @@ async function start({ flags: values, args, output }: CommandCall): Promise<numb
     proxy.close();
     return 0;
   } catch (error) {
-    return refuse((error as Error).message);
+    return fail((error as Error).message);
   }
 }
 
 async function endpointsOf(values: CommandCall["flags"]): Promise<Endpoint[]> {
   const domain = values.string("discovery-srv");
   if (domain !== "") return discoveredServers(values);
-  const named = values.strings("endpoints").filter((word) => word !== "");
+  const named = values.strings("endpoints").filter((endpoint) => endpoint !== "");
   if (named.length === 0) throw new Error("no endpoints found");
-  return named.map((word) => {
-    const found = hostAndPort(word.replace(/^[a-z]+:\/\//, "").replace(/\/.*$/, ""));
-    if (!found || found.port === 0) throw new Error(`error parsing endpoint ${goQuote(word)}`);
+  return named.map((endpoint) => {
+    const found = hostAndPort(endpoint.replace(/^[a-z]+:\/\//, "").replace(/\/.*$/, ""));
+    if (!found || found.port === 0) throw new Error(`error parsing endpoint ${goQuote(endpoint)}`);
     return { ...found, priority: 0, weight: 0 };
   });
 }
@@ -101,7 +101,7 @@ async function endpointsOf(values: CommandCall["flags"]): Promise<Endpoint[]> {
 /**
  * Rejects endpoints that resolve to the gateway itself, which would forward connections in an endless loop.
  */
-async function refuseLoop(
+async function checkNoLoop(
   endpoints: readonly Endpoint[],
   listen: { readonly host: string; readonly port: number },
   listenText: string,
@@ -117,17 +117,17 @@ async function refuseLoop(
   }
 }
 
-async function resolve(host: string, what: string) {
+async function resolve(host: string, role: string) {
   try {
     return await lookupHost(host);
   } catch {
-    throw new Error(`failed to resolve ${what} host: ${host}`);
+    throw new Error(`failed to resolve ${role} host: ${host}`);
   }
 }
 
 /** Parses `host:port`, or `[host]:port` for an IPv6 address. */
-function hostAndPort(words: string): { host: string; port: number } | undefined {
-  const [, bracketed, plain, digits] = /^(?:\[([^\]]*)\]|([^:]*)):(\d{1,5})$/.exec(words) ?? [];
+function hostAndPort(address: string): { host: string; port: number } | undefined {
+  const [, bracketed, plain, digits] = /^(?:\[([^\]]*)\]|([^:]*)):(\d{1,5})$/.exec(address) ?? [];
   const port = Number(digits);
   if (digits === undefined || port > 65_535) return undefined;
   return { host: bracketed ?? plain ?? "", port };

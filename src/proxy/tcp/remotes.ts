@@ -18,7 +18,7 @@ export interface Remote extends Endpoint {
 export class Remotes {
   readonly all: readonly Remote[];
   readonly #randomBelow: (limit: number) => number;
-  #turn = 0;
+  #nextIndex = 0;
 
   constructor(endpoints: readonly Endpoint[], randomBelow: (limit: number) => number) {
     this.#randomBelow = randomBelow;
@@ -40,7 +40,7 @@ export class Remotes {
     if (weighted.length > 0 && (unweighted.length === 0 || this.#randomBelow(100) > 0)) {
       return this.#byWeight(weighted);
     }
-    return unweighted.length === 0 ? undefined : unweighted[this.#turn++ % unweighted.length];
+    return unweighted.length === 0 ? undefined : unweighted[this.#nextIndex++ % unweighted.length];
   }
 
   #byWeight(weighted: readonly Remote[]): Remote {

@@ -65,14 +65,14 @@ export class TcpProxy {
   }
 
   async #serve(client: Socket): Promise<void> {
-    this.#keep(client);
+    this.#track(client);
     const remote = await this.#connect(client);
     if (!remote) {
       client.destroy();
       return;
     }
-    pass(client, remote);
-    pass(remote, client);
+    pipe(client, remote);
+    pipe(remote, client);
     client.resume();
   }
 
@@ -88,7 +88,7 @@ export class TcpProxy {
       tried.add(remote);
       try {
         const socket = await dial(remote);
-        this.#keep(socket);
+        this.#track(socket);
         this.#activate(remote);
         return socket;
       } catch (error) {
@@ -105,7 +105,7 @@ export class TcpProxy {
     return undefined;
   }
 
-  #keep(socket: Socket): void {
+  #track(socket: Socket): void {
     this.#open.add(socket);
     socket.setKeepAlive(true, keepAliveMs);
     socket.on("error", ignore); // "close" follows
@@ -142,7 +142,7 @@ export class TcpProxy {
 function ignore(): void {}
 
 /** Pipes data and EOF from one socket to the other. An abrupt close of `from` also destroys `to`. */
-function pass(from: Socket, to: Socket): void {
+function pipe(from: Socket, to: Socket): void {
   from.pipe(to);
   from.on("error", () => to.destroy());
   from.on("close", () => {

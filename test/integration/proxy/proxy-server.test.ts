@@ -8,7 +8,7 @@ import { snapshot, status } from "../../../src/client/methods/maintenance.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { startProxy } from "../../../src/proxy/grpc/proxy-server.ts";
-import { problemOf } from "../../../src/proxy/grpc/settings.ts";
+import { validateFlags } from "../../../src/proxy/grpc/settings.ts";
 import { metricIn, proxyFlagsFrom, waitUntil, withProxy } from "./with-proxy.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -164,7 +164,7 @@ describe("the gRPC proxy", () => {
   });
 
   it("rejects conflicting flags", () => {
-    const validate = (args: string[]) => problemOf(proxyFlagsFrom(args));
+    const validate = (args: string[]) => validateFlags(proxyFlagsFrom(args));
     assert.equal(validate(["--resolver-prefix=x"]), "invalid resolver-ttl 0");
     assert.equal(validate(["--resolver-ttl=5"]), 'invalid resolver-prefix ""');
     assert.match(

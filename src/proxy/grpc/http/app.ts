@@ -49,15 +49,15 @@ export function createProxyHttp(options: ProxyHttpOptions): FetchHandler {
     "The total number of successful health checks",
   );
   const failures = metrics.counter("etcd_server_health_failures", "The total number of failed health checks");
-  const answer = (reason: string): Response => {
+  const response = (reason: string): Response => {
     const body = JSON.stringify({ health: reason === "" ? "true" : "false", reason });
     (reason === "" ? success : failures).inc();
     if (reason === "") return textResponse(body);
     logger.warn("/health error", { output: body, "status-code": 503 });
     return textResponse(`${body}\n`, 503);
   };
-  app.get("/health", async () => answer(await whyNotHealthy(client)));
-  app.get("/proxy/health", async () => answer(await whyNotWorking(self)));
+  app.get("/health", async () => response(await checkRead(client)));
+  app.get("/proxy/health", async () => response(await checkProxy(self)));
   for (const path of ["/health", "/proxy/health"]) rejectOtherMethods(app, path);
   if (profiles !== undefined) addPprof(app, profiles);
   app.notFound(() => httpError("404 page not found\n", 404));
@@ -65,37 +65,37 @@ export function createProxyHttp(options: ProxyHttpOptions): FetchHandler {
 }
 
 /** Returns why a read failed, or an empty string if it succeeded. Permission denied counts as success. */
-async function whyNotHealthy(client: Client): Promise<string> {
+async function checkRead(client: Client): Promise<string> {
   try {
     await client.unary(range, { key: probeKey }, { timeoutMs: readTimeoutMs });
     return "";
   } catch (error) {
-    const isRefused = error instanceof ClientError && error.text === errors.permissionDenied.text;
-    return isRefused ? "" : `GET ERROR:${(error as Error).message}`;
+    const isDenied = error instanceof ClientError && error.text === errors.permissionDenied.text;
+    return isDenied ? "" : `GET ERROR:${(error as Error).message}`;
   }
 }
 
-async function whyNotWorking(self: Client | undefined): Promise<string> {
+async function checkProxy(self: Client | undefined): Promise<string> {
   if (self === undefined) return "no connection to proxy";
-  const reason = await whyNotHealthy(self);
-  return reason === "" ? whyNotWatching(self) : reason;
+  const reason = await checkRead(self);
+  return reason === "" ? checkWatch(self) : reason;
 }
 
 /**
  * Returns an error text if a watch gets no response. A server responds immediately whether or not the watch
  * is permitted.
  */
-async function whyNotWatching(self: Client): Promise<string> {
+async function checkWatch(self: Client): Promise<string> {
   const watcher = new Watcher(self, { requireLeader: false });
-  const answered = Promise.withResolvers<string>();
-  const timer = new IoAwareTimer(watchTimeoutMs, () => answered.resolve("WATCH TIMEOUT"));
+  const result = Promise.withResolvers<string>();
+  const timer = new IoAwareTimer(watchTimeoutMs, () => result.resolve("WATCH TIMEOUT"));
   const watch = watcher.watch({ key: probeKey });
   const poll = setInterval(() => {
-    if (watch.id !== undefined) answered.resolve("");
+    if (watch.id !== undefined) result.resolve("");
   }, 5);
-  void watch.next().then(() => answered.resolve(""));
+  void watch.next().then(() => result.resolve(""));
   try {
-    return await answered.promise;
+    return await result.promise;
   } finally {
     timer.cancel();
     clearInterval(poll);

@@ -11,21 +11,21 @@ export function fetchServerMetrics(endpoint: string, tls: ConnectionOptions | un
   const scheme = tls === undefined ? "http" : "https";
   const url = new URL("/metrics", /^https?:\/\//.test(endpoint) ? endpoint : `${scheme}://${endpoint}`);
   return new Promise((resolve, reject) => {
-    const onAnswer = (answer: IncomingMessage): void => {
+    const onResponse = (response: IncomingMessage): void => {
       const chunks: Buffer[] = [];
       let bytes = 0;
-      answer.on("data", (chunk: Buffer) => {
+      response.on("data", (chunk: Buffer) => {
         chunks.push(chunk);
         bytes += chunk.length;
         if (bytes > bytesMax) call.destroy(new Error("upstream metrics response is too large"));
       });
-      answer.on("error", reject);
-      answer.on("end", () => resolve(Buffer.concat(chunks).toString()));
+      response.on("error", reject);
+      response.on("end", () => resolve(Buffer.concat(chunks).toString()));
     };
     const call =
       url.protocol === "https:"
-        ? requestHttps(url, { ...tls, timeout: timeoutMs }, onAnswer)
-        : requestHttp(url, { timeout: timeoutMs }, onAnswer);
+        ? requestHttps(url, { ...tls, timeout: timeoutMs }, onResponse)
+        : requestHttp(url, { timeout: timeoutMs }, onResponse);
     call.on("timeout", () => call.destroy(new Error("upstream metrics request timed out")));
     call.on("error", reject);
     call.end();

@@ -17,22 +17,22 @@ const keepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
 /**
  * How long a renewal waits for others if another client renewed the lease recently, as a fraction of the TTL.
  */
-const gatherShare = 0.1;
-const gatherMsMax = 500;
+const coalesceFraction = 0.1;
+const coalesceMsMax = 500;
 
 /** A client that waits for a renewal. */
 export interface Renewer {
-  renewed(message: Uint8Array): void;
-  failed(error: EtcdError): void;
+  onRenewed(message: Uint8Array): void;
+  onFailed(error: EtcdError): void;
 }
 
 interface LeaseState {
   /** The clients served by the renewal in flight. */
-  asked: Renewer[];
+  inFlight: Renewer[];
   /** The clients that wait for the next renewal. */
   waiting: Renewer[];
   /** The client that received the last response. */
-  lastFor: Renewer | undefined;
+  lastRenewer: Renewer | undefined;
   lastMs: number;
   ttlMs: number;
   timer: ReturnType<typeof setTimeout> | undefined;
@@ -49,7 +49,7 @@ export class KeepAliveHub {
   /**
    * Returns the session for a client stream's identity. The caller must `release` it when the stream closes.
    */
-  enter(metadata: Metadata): KeepAliveSession {
+  acquire(metadata: Metadata): KeepAliveSession {
     const fields = identityOf(metadata);
     const name = JSON.stringify(fields);
     let session = this.#sessions.get(name);
@@ -82,23 +82,23 @@ export class KeepAliveSession {
   renew(id: LeaseId, renewer: Renewer): void {
     let lease = this.#leases.get(id);
     if (lease === undefined) {
-      lease = { asked: [], waiting: [], lastFor: undefined, lastMs: 0, ttlMs: 0, timer: undefined };
+      lease = { inFlight: [], waiting: [], lastRenewer: undefined, lastMs: 0, ttlMs: 0, timer: undefined };
       this.#leases.set(id, lease);
     }
     lease.waiting.push(renewer);
-    if (lease.asked.length > 0 || lease.timer !== undefined) return;
-    const known = lease;
-    const restMs = gatherMs(known, renewer);
-    if (restMs <= 0) this.#ask(id, known);
-    else known.timer = setTimeout(() => this.#ask(id, known), restMs);
+    if (lease.inFlight.length > 0 || lease.timer !== undefined) return;
+    const state = lease;
+    const remainingMs = coalesceDelayMs(state, renewer);
+    if (remainingMs <= 0) this.#sendRenewal(id, state);
+    else state.timer = setTimeout(() => this.#sendRenewal(id, state), remainingMs);
   }
 
-  #ask(id: LeaseId, lease: LeaseState): void {
+  #sendRenewal(id: LeaseId, lease: LeaseState): void {
     clearTimeout(lease.timer);
     lease.timer = undefined;
-    lease.asked = lease.waiting;
+    lease.inFlight = lease.waiting;
     lease.waiting = [];
-    if (lease.asked.length === 0) return;
+    if (lease.inFlight.length === 0) return;
     if (this.#call !== undefined) this.#call.send(encodeLeaseId(id));
     else this.#open();
   }
@@ -121,7 +121,7 @@ export class KeepAliveSession {
           return;
         }
         this.#call = call;
-        for (const [id, { asked }] of this.#leases) if (asked.length > 0) call.send(encodeLeaseId(id));
+        for (const [id, { inFlight }] of this.#leases) if (inFlight.length > 0) call.send(encodeLeaseId(id));
       },
       (error: unknown) => {
         this.#isOpening = false;
@@ -131,44 +131,44 @@ export class KeepAliveSession {
   }
 
   #onMessage(message: Uint8Array): void {
-    const { id, ttlSeconds } = readAnswer(message);
+    const { id, ttlSeconds } = readResponse(message);
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
-    const { asked } = lease;
-    lease.asked = [];
-    lease.lastFor = asked.at(-1);
+    const { inFlight } = lease;
+    lease.inFlight = [];
+    lease.lastRenewer = inFlight.at(-1);
     lease.lastMs = performance.now();
     lease.ttlMs = ttlSeconds * 1000;
-    for (const renewer of asked) renewer.renewed(message);
-    if (lease.waiting.length > 0) this.#ask(id, lease);
+    for (const renewer of inFlight) renewer.onRenewed(message);
+    if (lease.waiting.length > 0) this.#sendRenewal(id, lease);
     else if (ttlSeconds <= 0) this.#leases.delete(id);
-    else this.#forgetLater(id, lease);
+    else this.#evictWhenIdle(id, lease);
   }
 
   /** Drops the lease's state once it is idle. */
-  #forgetLater(id: LeaseId, lease: LeaseState): void {
+  #evictWhenIdle(id: LeaseId, lease: LeaseState): void {
     const timer = setTimeout(() => {
-      const isIdle = lease.asked.length === 0 && lease.waiting.length === 0;
-      if (isIdle && performance.now() - lease.lastMs >= gatherMsMax) this.#leases.delete(id);
-    }, gatherMsMax + 1);
+      const isIdle = lease.inFlight.length === 0 && lease.waiting.length === 0;
+      if (isIdle && performance.now() - lease.lastMs >= coalesceMsMax) this.#leases.delete(id);
+    }, coalesceMsMax + 1);
     timer.unref?.();
   }
 
   /** Fails all pending renewals. The next renewal opens a new stream. */
   #onEnd(error: EtcdError | undefined): void {
     this.#call = undefined;
-    const ending =
+    const endError =
       error ?? new EtcdError(GrpcCode.unavailable, "upstream server closed the keepalive stream");
     const failed = [...this.#leases.values()].flatMap((lease) => {
       clearTimeout(lease.timer);
-      return [...lease.asked, ...lease.waiting];
+      return [...lease.inFlight, ...lease.waiting];
     });
     this.#leases.clear();
-    for (const renewer of new Set(failed)) renewer.failed(ending);
+    for (const renewer of new Set(failed)) renewer.onFailed(endError);
   }
 
   /** Call when a client's stream closes. Its pending renewals still run, unless it was the session's last user. */
-  leave(): void {
+  release(): void {
     this.users--;
     if (this.users > 0) return;
     this.#isClosed = true;
@@ -182,13 +182,13 @@ export class KeepAliveSession {
  * How long to delay a renewal so that other clients can share it. A lease with a single client is not
  * delayed.
  */
-function gatherMs(lease: LeaseState, renewer: Renewer): number {
-  if (lease.lastFor === undefined || lease.lastFor === renewer) return 0;
-  const windowMs = Math.min(gatherMsMax, lease.ttlMs * gatherShare);
+function coalesceDelayMs(lease: LeaseState, renewer: Renewer): number {
+  if (lease.lastRenewer === undefined || lease.lastRenewer === renewer) return 0;
+  const windowMs = Math.min(coalesceMsMax, lease.ttlMs * coalesceFraction);
   return lease.lastMs + windowMs - performance.now();
 }
 
-function readAnswer(message: Uint8Array): { id: LeaseId; ttlSeconds: number } {
+function readResponse(message: Uint8Array): { id: LeaseId; ttlSeconds: number } {
   const reader = new Reader(message);
   let id = 0n;
   let ttlSeconds = 0;

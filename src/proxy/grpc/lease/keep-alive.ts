@@ -2,7 +2,7 @@
 import { decodeLeaseId } from "../../../codec/lease.ts";
 import type { EtcdError } from "../../../errors/etcd-error.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../../transport/grpc.ts";
-import { refusalOf } from "../pass-on.ts";
+import { toRequestError } from "../forward.ts";
 import type { KeepAliveHub, KeepAliveSession, Renewer } from "./keep-alive-hub.ts";
 
 /** Renewals in flight for one client stream; at the limit the stream is not read. */
@@ -15,31 +15,31 @@ export function keepAliveHandler(hub: KeepAliveHub): StreamRequestHandler {
 class ClientKeepAlive implements Renewer {
   readonly #call: GrpcCall;
   readonly #session: KeepAliveSession;
-  #underWay = 0;
+  #inFlight = 0;
   #isFull = false;
   #isHalfClosed = false;
-  #isOver = false;
+  #isClosed = false;
 
   constructor(hub: KeepAliveHub, call: GrpcCall) {
     this.#call = call;
-    this.#session = hub.enter(call.metadata);
+    this.#session = hub.acquire(call.metadata);
     call.onDrain(() => {
       this.#isFull = false;
-      this.#readOn();
+      this.#resumeReading();
     });
-    call.onCancel(() => this.#leave());
+    call.onCancel(() => this.#close());
     call.sendHeaders();
   }
 
   onMessage(message: Uint8Array): void {
-    if (this.#isOver) return;
+    if (this.#isClosed) return;
     try {
       const id = decodeLeaseId(message);
-      this.#underWay++;
-      if (this.#underWay >= renewalsMax) this.#call.pause();
+      this.#inFlight++;
+      if (this.#inFlight >= renewalsMax) this.#call.pause();
       this.#session.renew(id, this);
     } catch (error) {
-      this.failed(refusalOf(error));
+      this.onFailed(toRequestError(error));
     }
   }
 
@@ -48,36 +48,36 @@ class ClientKeepAlive implements Renewer {
     this.#endIfDone();
   }
 
-  renewed(message: Uint8Array): void {
-    if (this.#isOver) return;
-    this.#underWay--;
+  onRenewed(message: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.#inFlight--;
     if (!this.#call.write(message)) {
       this.#isFull = true;
       this.#call.pause();
     }
-    this.#readOn();
+    this.#resumeReading();
     this.#endIfDone();
   }
 
-  failed(error: EtcdError): void {
-    if (this.#isOver) return;
-    this.#leave();
+  onFailed(error: EtcdError): void {
+    if (this.#isClosed) return;
+    this.#close();
     this.#call.fail(error);
   }
 
-  #readOn(): void {
-    if (!this.#isFull && this.#underWay < renewalsMax) this.#call.resume();
+  #resumeReading(): void {
+    if (!this.#isFull && this.#inFlight < renewalsMax) this.#call.resume();
   }
 
   #endIfDone(): void {
-    if (!this.#isHalfClosed || this.#underWay > 0 || this.#isOver) return;
-    this.#leave();
+    if (!this.#isHalfClosed || this.#inFlight > 0 || this.#isClosed) return;
+    this.#close();
     this.#call.end();
   }
 
-  #leave(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#session.leave();
+  #close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#session.release();
   }
 }

@@ -42,8 +42,8 @@ export async function keepRegistered(options: RegisterOptions): Promise<void> {
       if (signal.aborted) return;
       logger.warn("failed to create a session", { error: (error as Error).message });
     }
-    const restMs = retryMs - (performance.now() - startedMs);
-    if (restMs > 0) await delay(restMs, undefined, { signal }).catch(() => {});
+    const remainingMs = retryMs - (performance.now() - startedMs);
+    if (remainingMs > 0) await delay(remainingMs, undefined, { signal }).catch(() => {});
   }
 }
 

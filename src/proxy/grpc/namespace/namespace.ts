@@ -13,7 +13,7 @@ import type { KeyEdit, Shape } from "./shapes.ts";
 /** Fields edited between two yields. */
 const fieldsPerStep = 256;
 /** Number of chunks that are concatenated into one buffer. */
-const piecesMax = 256;
+const chunksMax = 256;
 
 export class Namespace {
   readonly #prefix: Buffer;
@@ -35,12 +35,12 @@ export class Namespace {
 
   /** Like `edit`, but in steps. The result is the concatenation of the returned parts. */
   *editLarge(message: Uint8Array, shape: Shape): Steps<readonly Uint8Array[]> {
-    const pieces = new Pieces();
-    yield* this.#edit(new Reader(message), shape, pieces);
-    return pieces.joined();
+    const builder = new MessageBuilder();
+    yield* this.#edit(new Reader(message), shape, builder);
+    return builder.joined();
   }
 
-  *#edit(reader: Reader, shape: Shape, pieces: Pieces): Steps<void> {
+  *#edit(reader: Reader, shape: Shape, builder: MessageBuilder): Steps<void> {
     let from = reader.at;
     let edits = 0;
     let hasKey = false;
@@ -52,23 +52,23 @@ export class Namespace {
         reader.skip(tag);
         continue;
       }
-      pieces.push(reader.bytes.subarray(from, start));
+      builder.push(reader.bytes.subarray(from, start));
       if (typeof field === "string") {
         const value = reader.bytesField();
         if (field === "key") hasKey = value.length > 0;
         const edited = this.#editKey(value, field);
-        if (edited !== undefined) pieces.pushField(tag, [edited], edited.length);
+        if (edited !== undefined) builder.pushField(tag, [edited], edited.length);
       } else {
         const outer = reader.enter();
-        const inner = new Pieces();
+        const inner = new MessageBuilder();
         yield* this.#edit(reader, field, inner);
         reader.leave(outer);
-        pieces.pushField(tag, inner.joined(), inner.length);
+        builder.pushField(tag, inner.joined(), inner.length);
       }
       from = reader.at;
       if (++edits % fieldsPerStep === 0) yield;
     }
-    pieces.push(reader.bytes.subarray(from, reader.end));
+    builder.push(reader.bytes.subarray(from, reader.end));
     if (shape.needsKey && !hasKey) throw errors.emptyKey();
   }
 
@@ -79,8 +79,8 @@ export class Namespace {
       if (value.length === 0) return value;
       return value.length === 1 && value[0] === 0 ? this.#end : Buffer.concat([prefix, value]);
     }
-    const isOurs = value.length >= prefix.length && prefix.equals(value.subarray(0, prefix.length));
-    if (isOurs) return value.subarray(prefix.length);
+    const hasPrefix = value.length >= prefix.length && prefix.equals(value.subarray(0, prefix.length));
+    if (hasPrefix) return value.subarray(prefix.length);
     assert(edit === "stripOrDrop", "response contains a key outside the namespace");
     return undefined;
   }
@@ -92,16 +92,16 @@ export class Namespace {
 }
 
 /** Accumulates the chunks of an edited message. */
-class Pieces {
+class MessageBuilder {
   #list: Uint8Array[] = [];
   readonly #full: Uint8Array[] = [];
   length = 0;
 
-  push(piece: Uint8Array): void {
-    if (piece.length === 0) return;
-    this.#list.push(piece);
-    this.length += piece.length;
-    if (this.#list.length >= piecesMax) {
+  push(chunk: Uint8Array): void {
+    if (chunk.length === 0) return;
+    this.#list.push(chunk);
+    this.length += chunk.length;
+    if (this.#list.length >= chunksMax) {
       this.#full.push(Buffer.concat(this.#list));
       this.#list = [];
     }
@@ -111,7 +111,7 @@ class Pieces {
     const head = new Uint8Array(varintSize(tag) + varintSize(length));
     writeVarint(head, writeVarint(head, 0, tag), length);
     this.push(head);
-    for (const piece of body) this.push(piece);
+    for (const chunk of body) this.push(chunk);
   }
 
   /** Returns at least one part, which may be empty. */

@@ -1,6 +1,6 @@
 /** One upstream watch and the client watches that receive its events. */
 import type { Receiver } from "./receiver.ts";
-import type { UpstreamAnswer } from "./watch-answer.ts";
+import type { UpstreamResponse } from "./upstream-response.ts";
 import type { WatchGroup } from "./watch-group.ts";
 import type { WatchSession } from "./watch-session.ts";
 
@@ -22,16 +22,16 @@ export class Broadcast {
   }
 
   /** Handles a response with events or a progress notification. */
-  onAnswer(answer: UpstreamAnswer): void {
-    const { events, header } = answer;
+  onResponse(response: UpstreamResponse): void {
+    const { events, header } = response;
     const last = events.lastRevision ?? header.revision;
     const before = this.nextRevision;
     if (events.count > 0) this.group.countEvents(this.receivers.size);
     for (const receiver of [...this.receivers]) {
       // A receiver leaves during this loop if its client's stream fills up.
       if (receiver.broadcast !== this) continue;
-      if (events.count > 0) receiver.takeEvents(answer);
-      else receiver.takeProgress(answer);
+      if (events.count > 0) receiver.sendEvents(response);
+      else receiver.sendProgress(response);
     }
     // Advance only after delivery, because a receiver that left during the loop was not sent this response.
     // Use the last event's revision: a long history arrives in several responses, whose headers already carry
@@ -50,8 +50,8 @@ export class Broadcast {
   }
 
   /** The server canceled the watch, because of a compaction or a lost permission. */
-  onCanceled(answer: UpstreamAnswer): void {
+  onCanceled(response: UpstreamResponse): void {
     this.watchId = undefined;
-    this.group.onCanceled(this, answer);
+    this.group.onCanceled(this, response);
   }
 }

@@ -13,10 +13,10 @@ import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
 import { errors, goStatusText } from "../../../errors/table.ts";
 import { RangeRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../../transport/grpc.ts";
-import { ask } from "../ask.ts";
-import { refusalOf } from "../pass-on.ts";
+import { callUnary } from "../call-unary.ts";
+import { toRequestError } from "../forward.ts";
 import { Receiver } from "./receiver.ts";
-import { headerOf, noHeader } from "./watch-answer.ts";
+import { headerOf, noHeader } from "./upstream-response.ts";
 import type { WatchHub } from "./watch-hub.ts";
 import { identityOf } from "./watch-hub.ts";
 import type { WatchSession } from "./watch-session.ts";
@@ -31,7 +31,7 @@ const noWatchId = -1n;
 /** An empty key is treated as this one. */
 const smallestKey = Uint8Array.of(0);
 /** Errors of the permission check that reject only the watch. Any other error fails the stream. */
-const refusals: ReadonlySet<GrpcCode> = new Set([
+const rejectionCodes: ReadonlySet<GrpcCode> = new Set([
   GrpcCode.permissionDenied,
   GrpcCode.unauthenticated,
   GrpcCode.invalidArgument,
@@ -46,11 +46,11 @@ export class ClientWatches {
   readonly #hub: WatchHub;
   readonly #call: GrpcCall;
   readonly #receivers = new Map<bigint, Receiver>();
-  readonly #gone = new AbortController();
+  readonly #closed = new AbortController();
   #nextId = 0n;
   /** Requests queued behind a create request whose permission check is in flight. */
-  #waiting: Uint8Array[] | undefined;
-  #isHeld = false;
+  #queued: Uint8Array[] | undefined;
+  #isPaused = false;
   /** Responses produced while the stream was paused, such as the remaining fragments of a revision. */
   readonly #unsent: { readonly head: Uint8Array; readonly events: readonly Uint8Array[] }[] = [];
   #isClosed = false;
@@ -72,14 +72,14 @@ export class ClientWatches {
 
   onMessage(message: Uint8Array): void {
     if (this.#isClosed) return;
-    if (this.#waiting !== undefined) {
-      this.#waiting.push(message);
+    if (this.#queued !== undefined) {
+      this.#queued.push(message);
       return;
     }
     try {
       this.#handle(message);
     } catch (error) {
-      this.fail(refusalOf(error));
+      this.fail(toRequestError(error));
     }
   }
 
@@ -88,7 +88,7 @@ export class ClientWatches {
 
   #handle(message: Uint8Array): void {
     const request = decodeWatchRequest(message);
-    if (request.kind === "create") this.#createLater(request.create);
+    if (request.kind === "create") this.#checkAndCreate(request.create);
     else if (request.kind === "cancel") this.#cancel(request.watchId);
     else if (request.kind === "progress") this.#requestProgress();
   }
@@ -97,71 +97,71 @@ export class ClientWatches {
    * The watch may share an existing upstream watch, so the proxy first checks that the client may read the
    * range.
    */
-  #createLater(create: WatchCreateRequest): void {
+  #checkAndCreate(create: WatchCreateRequest): void {
     if (create.startRevision < 0) {
-      this.#refuse(errors.compacted.text);
+      this.#reject(errors.compacted.text);
       return;
     }
-    this.#waiting = [];
+    this.#queued = [];
     this.#call.pause();
-    this.#check(create)
+    this.#checkPermission(create)
       .then((header) => {
         if (!this.#isClosed) this.#create(create, header);
       })
-      .catch((error: unknown) => this.#onRefused(EtcdError.from(error)))
+      .catch((error: unknown) => this.#onCheckFailed(EtcdError.from(error)))
       .finally(() => {
-        const waiting = this.#waiting ?? [];
-        this.#waiting = undefined;
-        if (!this.#isHeld) this.#call.resume();
+        const waiting = this.#queued ?? [];
+        this.#queued = undefined;
+        if (!this.#isPaused) this.#call.resume();
         for (const message of waiting) this.onMessage(message);
       });
   }
 
-  async #check({ key, rangeEnd }: WatchCreateRequest): Promise<HeaderFields> {
-    const range = this.#behind(key.length === 0 ? smallestKey : key, rangeEnd);
-    const question = {
+  async #checkPermission({ key, rangeEnd }: WatchCreateRequest): Promise<HeaderFields> {
+    const range = this.#toUpstreamRange(key.length === 0 ? smallestKey : key, rangeEnd);
+    const request = {
       key: range.key,
       range_end: range.rangeEnd,
       serializable: true,
       count_only: true,
       limit: 1n,
     };
-    const answer = await ask(
+    const response = await callUnary(
       this.#hub.upstream,
       "/etcdserverpb.KV/Range",
-      encode(RangeRequestSchema, question),
+      encode(RangeRequestSchema, request),
       {
         metadata: identityOf(this.#call.metadata),
-        signal: this.#gone.signal,
+        signal: this.#closed.signal,
       },
     );
-    return headerOf(answer) ?? noHeader;
+    return headerOf(response) ?? noHeader;
   }
 
-  #behind(key: Uint8Array, rangeEnd: Uint8Array): { key: Uint8Array; rangeEnd: Uint8Array } {
+  #toUpstreamRange(key: Uint8Array, rangeEnd: Uint8Array): { key: Uint8Array; rangeEnd: Uint8Array } {
     return this.#hub.namespace?.range(key, rangeEnd) ?? { key, rangeEnd };
   }
 
-  #onRefused(error: EtcdError): void {
+  #onCheckFailed(error: EtcdError): void {
     if (this.#isClosed) return;
-    if (refusals.has(error.code)) this.#refuse(goStatusText(error));
+    if (rejectionCodes.has(error.code)) this.#reject(goStatusText(error));
     else this.fail(error);
   }
 
   #create(create: WatchCreateRequest, header: HeaderFields): void {
     const { key, rangeEnd, watchId, startRevision, filters, prevKv } = create;
     const isTaken = watchId !== 0n && this.#receivers.has(watchId);
-    const wrong = isEmpty(key, rangeEnd)
+    const error = isEmpty(key, rangeEnd)
       ? errors.emptyWatcherRange
       : isTaken
         ? errors.watcherDuplicateId
         : undefined;
-    if (wrong !== undefined) {
-      this.#refuse(wrong.text, header);
+    if (error !== undefined) {
+      this.#reject(error.text, header);
       return;
     }
     const group = this.#hub.groupFor({
-      ...this.#behind(key.length === 0 ? smallestKey : key, rangeEnd),
+      ...this.#toUpstreamRange(key.length === 0 ? smallestKey : key, rangeEnd),
       noPut: filters.includes(WatchFilter.noPut),
       noDelete: filters.includes(WatchFilter.noDelete),
       prevKv,
@@ -179,8 +179,8 @@ export class ClientWatches {
     });
     this.#receivers.set(receiver.id, receiver);
     const revision = startRevision === 0 ? fromNow - 1 : header.revision;
-    this.#answer({ ...emptyWatchResponse, watchId: receiver.id, created: true }, { ...header, revision });
-    if (!this.#isHeld) this.#hub.join(receiver);
+    this.#respond({ ...emptyWatchResponse, watchId: receiver.id, created: true }, { ...header, revision });
+    if (!this.#isPaused) this.#hub.join(receiver);
   }
 
   #freeId(): bigint {
@@ -188,15 +188,15 @@ export class ClientWatches {
     return this.#nextId++;
   }
 
-  #refuse(cancelReason: string, header: HeaderFields = this.session.header): void {
-    const refusal = {
+  #reject(cancelReason: string, header: HeaderFields = this.session.header): void {
+    const rejection = {
       ...emptyWatchResponse,
       watchId: noWatchId,
       created: true,
       canceled: true,
       cancelReason,
     };
-    this.#answer(refusal, header);
+    this.#respond(rejection, header);
   }
 
   #cancel(watchId: bigint): void {
@@ -204,7 +204,7 @@ export class ClientWatches {
     if (receiver === undefined) return;
     this.#receivers.delete(watchId);
     receiver.group.leave(receiver);
-    this.#answer({ ...emptyWatchResponse, watchId, canceled: true }, this.session.header);
+    this.#respond({ ...emptyWatchResponse, watchId, canceled: true }, this.session.header);
   }
 
   /**
@@ -226,7 +226,7 @@ export class ClientWatches {
     this.#progress = undefined;
     let { revision } = progress;
     for (const { reached } of this.#receivers.values()) revision = Math.min(revision, reached - 1);
-    this.#answer({ ...emptyWatchResponse, watchId: noWatchId }, { ...header, revision });
+    this.#respond({ ...emptyWatchResponse, watchId: noWatchId }, { ...header, revision });
   }
 
   /** Drops the progress request without responding, as a lagging server does. */
@@ -234,16 +234,16 @@ export class ClientWatches {
     this.#progress = undefined;
   }
 
-  #answer(answer: WatchResponse, header: HeaderFields): void {
-    this.send(encodeWatchResponse(header, answer));
+  #respond(response: WatchResponse, header: HeaderFields): void {
+    this.send(encodeWatchResponse(header, response));
   }
 
   /**
    * Sends the concatenation of `head` and `events`. The proxy stops reading from a client that does not read.
    */
   send(head: Uint8Array, events: readonly Uint8Array[] = []): void {
-    if (this.#isHeld) this.#unsent.push({ head, events });
-    else if (!this.#write(head, events)) this.#hold();
+    if (this.#isPaused) this.#unsent.push({ head, events });
+    else if (!this.#write(head, events)) this.#pause();
   }
 
   /** Returns false if the client has too many unread bytes. */
@@ -252,9 +252,9 @@ export class ClientWatches {
   }
 
   /** Detaches the client's watches from their broadcasts, so that no events are buffered for it. */
-  #hold(): void {
-    if (this.#isHeld || this.#isClosed) return;
-    this.#isHeld = true;
+  #pause(): void {
+    if (this.#isPaused || this.#isClosed) return;
+    this.#isPaused = true;
     this.#call.pause();
     for (const receiver of this.#receivers.values()) {
       receiver.from = receiver.reached;
@@ -263,21 +263,21 @@ export class ClientWatches {
   }
 
   #onDrain(): void {
-    if (!this.#isHeld || this.#isClosed) return;
+    if (!this.#isPaused || this.#isClosed) return;
     for (let next = this.#unsent.shift(); next !== undefined; next = this.#unsent.shift()) {
       if (!this.#write(next.head, next.events)) return;
     }
-    this.#isHeld = false;
-    if (this.#waiting === undefined) this.#call.resume();
+    this.#isPaused = false;
+    if (this.#queued === undefined) this.#call.resume();
     for (const receiver of [...this.#receivers.values()]) {
       // If a watch has filled the stream again, the rest wait for the next drain.
-      if (this.#isHeld) return;
+      if (this.#isPaused) return;
       if (receiver.broadcast === undefined) this.#hub.join(receiver);
     }
   }
 
   /** Removes a watch that the server canceled, and sends `message` to the client. */
-  ended(receiver: Receiver, message: Uint8Array): void {
+  onCanceled(receiver: Receiver, message: Uint8Array): void {
     this.#receivers.delete(receiver.id);
     this.send(message);
   }
@@ -291,7 +291,7 @@ export class ClientWatches {
   #close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#gone.abort();
+    this.#closed.abort();
     for (const receiver of this.#receivers.values()) receiver.group.leave(receiver);
     this.#receivers.clear();
     this.session.removeClient(this);

@@ -2,7 +2,7 @@
 import { emptyWatchResponse, encodeWatchHead, encodeWatchResponse } from "../../../codec/watch.ts";
 import type { Broadcast } from "./broadcast.ts";
 import type { ClientWatches } from "./client-watches.ts";
-import type { UpstreamAnswer } from "./watch-answer.ts";
+import type { UpstreamResponse } from "./upstream-response.ts";
 import type { WatchGroup } from "./watch-group.ts";
 
 /** Maximum fragment size for clients that request fragments: etcd's default `--max-request-bytes`. */
@@ -57,7 +57,7 @@ export class Receiver {
   }
 
   /** Sends the events that the client has not seen, stopping after the revision that fills its stream. */
-  takeEvents({ header, events }: UpstreamAnswer): void {
+  sendEvents({ header, events }: UpstreamResponse): void {
     const fragmentBytes = this.#wantsFragments ? fragmentBytesMax : Number.POSITIVE_INFINITY;
     const replayUpTo = this.#replayUpTo;
     for (const response of events.split({ fromRevision: this.nextRevision, replayUpTo, fragmentBytes })) {
@@ -75,15 +75,15 @@ export class Receiver {
     }
   }
 
-  takeProgress({ header }: UpstreamAnswer): void {
+  sendProgress({ header }: UpstreamResponse): void {
     // After a reconnect, the server may lag behind the one on which the watch started.
     if (!this.#wantsProgress || header.revision < this.nextRevision - 1) return;
     this.owner.send(encodeWatchResponse(header, { ...emptyWatchResponse, watchId: this.id }));
   }
 
   /** Forwards the server's cancellation and its reason. */
-  takeEnd({ header, compactRevision, cancelReason }: UpstreamAnswer): void {
+  sendCanceled({ header, compactRevision, cancelReason }: UpstreamResponse): void {
     const end = { ...emptyWatchResponse, watchId: this.id, canceled: true, compactRevision, cancelReason };
-    this.owner.ended(this, encodeWatchResponse(header, end));
+    this.owner.onCanceled(this, encodeWatchResponse(header, end));
   }
 }

@@ -4,7 +4,7 @@
  */
 import { Broadcast } from "./broadcast.ts";
 import type { Receiver } from "./receiver.ts";
-import type { UpstreamAnswer } from "./watch-answer.ts";
+import type { UpstreamResponse } from "./upstream-response.ts";
 import type { WatchHub } from "./watch-hub.ts";
 
 /** The parameters of the upstream watch, except for the start revision. */
@@ -58,7 +58,7 @@ export class WatchGroup {
       best = new Broadcast(this, receiver.owner.session, receiver.from);
       this.broadcasts.add(best);
       best.session.create(best);
-      if (this.broadcasts.size > 1) best.session.wantProgress();
+      if (this.broadcasts.size > 1) best.session.startProgressPolling();
     } else if (best.receivers.size > 0) this.#hub.metrics.watchersCoalescing.inc();
     best.receivers.add(receiver);
     receiver.broadcast = best;
@@ -77,7 +77,7 @@ export class WatchGroup {
   #drop(broadcast: Broadcast): void {
     this.broadcasts.delete(broadcast);
     broadcast.session.cancel(broadcast);
-    if (this.broadcasts.size === 0) this.#hub.forgetGroup(this);
+    if (this.broadcasts.size === 0) this.#hub.removeGroup(this);
   }
 
   /**
@@ -104,19 +104,19 @@ export class WatchGroup {
     this.#drop(broadcast);
   }
 
-  onCanceled(broadcast: Broadcast, answer: UpstreamAnswer): void {
+  onCanceled(broadcast: Broadcast, response: UpstreamResponse): void {
     const receivers = [...broadcast.receivers];
-    const { compactRevision } = answer;
+    const { compactRevision } = response;
     this.#hub.metrics.watchersCoalescing.inc(-Math.max(0, receivers.length - 1));
     for (const receiver of receivers) receiver.broadcast = undefined;
     broadcast.receivers.clear();
     this.#drop(broadcast);
     for (const receiver of receivers) {
       // This receiver needs none of the compacted revisions, so it can continue on another broadcast.
-      const isBehind = compactRevision > 0 && receiver.nextRevision > compactRevision;
-      if (isBehind) receiver.from = Math.max(receiver.from, compactRevision + 1);
-      if (isBehind) this.#hub.join(receiver);
-      else receiver.takeEnd(answer);
+      const isPastCompaction = compactRevision > 0 && receiver.nextRevision > compactRevision;
+      if (isPastCompaction) receiver.from = Math.max(receiver.from, compactRevision + 1);
+      if (isPastCompaction) this.#hub.join(receiver);
+      else receiver.sendCanceled(response);
     }
   }
 

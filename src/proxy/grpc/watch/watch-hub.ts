@@ -44,7 +44,7 @@ export class WatchHub {
     return session;
   }
 
-  forgetSession({ options: { name } }: WatchSession): void {
+  removeSession({ options: { name } }: WatchSession): void {
     this.#sessions.delete(name);
   }
 
@@ -65,7 +65,7 @@ export class WatchHub {
     receiver.group.join(receiver);
   }
 
-  forgetGroup(group: WatchGroup): void {
+  removeGroup(group: WatchGroup): void {
     if (this.#groups.get(group.name) === group) this.#groups.delete(group.name);
   }
 

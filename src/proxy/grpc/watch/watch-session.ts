@@ -13,7 +13,7 @@ import { WatchRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
 import type { Field } from "../../../transport/hpack/encoder.ts";
 import type { Broadcast } from "./broadcast.ts";
 import type { ClientWatches } from "./client-watches.ts";
-import { noHeader, readWatchAnswer, type UpstreamAnswer } from "./watch-answer.ts";
+import { noHeader, readWatchResponse, type UpstreamResponse } from "./upstream-response.ts";
 import type { WatchHub } from "./watch-hub.ts";
 
 export const watchPath = "/etcdserverpb.Watch/Watch";
@@ -22,10 +22,10 @@ const resumeMs = { first: 50, max: 2_000 } as const;
 /** Interval between progress requests while a group has several broadcasts that could be merged. */
 const progressMs = 500;
 /** A lagging server drops progress requests, so a request may be resent after this time. */
-const progressLostMs = 400;
+const progressRetryMs = 400;
 /** The largest JavaScript number that fits in an int64. */
 const revisionMax = 2 ** 63 - 1024;
-const forAll = -1n;
+const allWatchesId = -1n;
 
 export interface SessionOptions {
   readonly name: string;
@@ -34,9 +34,9 @@ export interface SessionOptions {
   readonly requireLeader: boolean;
 }
 
-interface Creating {
+interface PendingCreate {
   readonly broadcast: Broadcast;
-  isGone: boolean;
+  isCanceled: boolean;
 }
 
 export class WatchSession {
@@ -48,7 +48,7 @@ export class WatchSession {
   readonly #broadcasts = new Set<Broadcast>();
   readonly #live = new Map<bigint, Broadcast>();
   /** Create requests that await a response, in request order. */
-  #creating: Creating[] = [];
+  #pendingCreates: PendingCreate[] = [];
   #call: OpenCall | undefined;
   /** The events received so far for a fragmented revision. A server sends its fragments consecutively. */
   #fragments: EncodedEvents | undefined;
@@ -61,9 +61,9 @@ export class WatchSession {
    * The progress request in flight. Its response covers only the broadcasts that were live when it was first
    * sent.
    */
-  #asked: { readonly of: ReadonlySet<Broadcast>; atMs: number } | undefined;
+  #progressRequest: { readonly broadcasts: ReadonlySet<Broadcast>; atMs: number } | undefined;
   /** Clients that wait for progress, with the time of their request. */
-  readonly #wantProgress = new Map<ClientWatches, number>();
+  readonly #progressWaiters = new Map<ClientWatches, number>();
 
   constructor(hub: WatchHub, options: SessionOptions) {
     this.#hub = hub;
@@ -79,10 +79,10 @@ export class WatchSession {
   /** The session closes with its last client. */
   removeClient(client: ClientWatches): void {
     this.clients.delete(client);
-    this.#wantProgress.delete(client);
+    this.#progressWaiters.delete(client);
     if (this.clients.size > 0 || this.#isClosed) return;
     this.#isClosed = true;
-    this.#hub.forgetSession(this);
+    this.#hub.removeSession(this);
     clearTimeout(this.#resumeTimer);
     clearInterval(this.#progressTimer);
     this.#call?.cancel();
@@ -97,8 +97,10 @@ export class WatchSession {
 
   cancel(broadcast: Broadcast): void {
     this.#broadcasts.delete(broadcast);
-    const waiting = this.#creating.find((one) => one.broadcast === broadcast && !one.isGone);
-    if (waiting !== undefined) waiting.isGone = true;
+    const waiting = this.#pendingCreates.find(
+      (pending) => pending.broadcast === broadcast && !pending.isCanceled,
+    );
+    if (waiting !== undefined) waiting.isCanceled = true;
     const { watchId } = broadcast;
     if (watchId === undefined || this.#live.get(watchId) !== broadcast) return;
     this.#live.delete(watchId);
@@ -106,12 +108,12 @@ export class WatchSession {
   }
 
   /** Requests progress periodically while there are broadcasts to merge or clients waiting for it. */
-  wantProgress(): void {
+  startProgressPolling(): void {
     if (this.#progressTimer !== undefined || this.#isClosed) return;
     this.#progressTimer = setInterval(() => {
       const hasLaggards = [...this.#broadcasts].some(({ group }) => group.broadcasts.size > 1);
-      this.#answerLate();
-      if (hasLaggards || this.#wantProgress.size > 0) this.#askProgress();
+      this.#respondToOverdue();
+      if (hasLaggards || this.#progressWaiters.size > 0) this.#sendProgressRequest();
       else {
         clearInterval(this.#progressTimer);
         this.#progressTimer = undefined;
@@ -122,27 +124,30 @@ export class WatchSession {
 
   /** Requests the server's progress on behalf of `client`. */
   requestProgress(client: ClientWatches): void {
-    this.#wantProgress.set(client, performance.now());
-    this.#askProgress();
-    this.wantProgress();
+    this.#progressWaiters.set(client, performance.now());
+    this.#sendProgressRequest();
+    this.startProgressPolling();
   }
 
   /** A silent server may have nothing new, so overdue requests get the latest header received. */
-  #answerLate(): void {
+  #respondToOverdue(): void {
     const now = performance.now();
-    for (const [client, askedMs] of this.#wantProgress) {
-      if (now - askedMs < 2 * progressMs || this.header.revision === 0) continue;
-      this.#wantProgress.delete(client);
+    for (const [client, requestedMs] of this.#progressWaiters) {
+      if (now - requestedMs < 2 * progressMs || this.header.revision === 0) continue;
+      this.#progressWaiters.delete(client);
       client.onProgress(this, this.header);
     }
   }
 
-  #askProgress(): void {
+  #sendProgressRequest(): void {
     if (this.#call === undefined) return;
     const now = performance.now();
-    if (this.#asked !== undefined && now - this.#asked.atMs < progressLostMs) return;
+    if (this.#progressRequest !== undefined && now - this.#progressRequest.atMs < progressRetryMs) return;
     // Keep the original set: a late response to an earlier request must not be applied to newer watches.
-    this.#asked = { of: this.#asked?.of ?? new Set(this.#live.values()), atMs: now };
+    this.#progressRequest = {
+      broadcasts: this.#progressRequest?.broadcasts ?? new Set(this.#live.values()),
+      atMs: now,
+    };
     this.#send({ progress_request: {} });
   }
 
@@ -152,7 +157,7 @@ export class WatchSession {
 
   #sendCreate(call: OpenCall, broadcast: Broadcast): void {
     const { key, rangeEnd, noPut, noDelete, prevKv } = broadcast.group.options;
-    this.#creating.push({ broadcast, isGone: false });
+    this.#pendingCreates.push({ broadcast, isCanceled: false });
     call.send(
       encode(WatchRequestSchema, {
         create_request: {
@@ -201,20 +206,20 @@ export class WatchSession {
     this.#call = undefined;
     this.#fragments = undefined;
     this.#live.clear();
-    this.#creating = [];
-    this.#asked = undefined;
-    for (const client of this.#wantProgress.keys()) client.onNoProgress();
-    this.#wantProgress.clear();
+    this.#pendingCreates = [];
+    this.#progressRequest = undefined;
+    for (const client of this.#progressWaiters.keys()) client.onNoProgress();
+    this.#progressWaiters.clear();
     for (const broadcast of this.#broadcasts) broadcast.watchId = undefined;
   }
 
   #onEnd(error: EtcdError | undefined): void {
     if (this.#isClosed) return;
     this.#reset();
-    const ending = error ?? new EtcdError(GrpcCode.unavailable, "upstream server closed the watch stream");
-    const mayResume = ending.code === GrpcCode.unavailable || ending.code === GrpcCode.internal;
+    const endError = error ?? new EtcdError(GrpcCode.unavailable, "upstream server closed the watch stream");
+    const mayResume = endError.code === GrpcCode.unavailable || endError.code === GrpcCode.internal;
     if (!mayResume || this.options.requireLeader) {
-      for (const client of [...this.clients]) client.fail(ending);
+      for (const client of [...this.clients]) client.fail(endError);
       return;
     }
     this.#resumeTimer = setTimeout(() => this.#open(), this.#waitMs);
@@ -224,16 +229,16 @@ export class WatchSession {
   #onMessage(message: Uint8Array): void {
     if (this.#isClosed) return;
     this.#waitMs = resumeMs.first;
-    const response = readWatchAnswer(message, this.#hub.editEvent, this.#fragments);
+    const response = readWatchResponse(message, this.#hub.editEvent, this.#fragments);
     this.#fragments = response.fragment ? response.events : undefined;
     if (response.fragment) return;
     if (response.header.revision > 0) this.header = response.header;
     if (response.created) this.#onCreated(response);
-    else if (response.watchId === forAll) this.#onProgress(response);
+    else if (response.watchId === allWatchesId) this.#onProgress(response);
     else {
       const broadcast = this.#live.get(response.watchId);
       if (broadcast === undefined) return; // the proxy has just canceled it
-      if (!response.canceled) broadcast.onAnswer(response);
+      if (!response.canceled) broadcast.onResponse(response);
       else {
         this.#live.delete(response.watchId);
         broadcast.onCanceled(response);
@@ -241,29 +246,29 @@ export class WatchSession {
     }
   }
 
-  #onCreated(answer: UpstreamAnswer): void {
-    const creating = this.#creating.shift();
-    if (creating === undefined) return;
-    const { broadcast, isGone } = creating;
-    if (answer.canceled) {
-      if (!isGone) broadcast.onCanceled(answer);
-    } else if (isGone) this.#send({ cancel_request: { watch_id: answer.watchId } });
+  #onCreated(response: UpstreamResponse): void {
+    const pending = this.#pendingCreates.shift();
+    if (pending === undefined) return;
+    const { broadcast, isCanceled } = pending;
+    if (response.canceled) {
+      if (!isCanceled) broadcast.onCanceled(response);
+    } else if (isCanceled) this.#send({ cancel_request: { watch_id: response.watchId } });
     else {
-      broadcast.watchId = answer.watchId;
-      this.#live.set(answer.watchId, broadcast);
+      broadcast.watchId = response.watchId;
+      this.#live.set(response.watchId, broadcast);
     }
   }
 
-  #onProgress({ header }: UpstreamAnswer): void {
-    const asked = this.#asked?.of ?? [];
-    this.#asked = undefined;
-    for (const broadcast of asked) {
+  #onProgress({ header }: UpstreamResponse): void {
+    const covered = this.#progressRequest?.broadcasts ?? [];
+    this.#progressRequest = undefined;
+    for (const broadcast of covered) {
       const { watchId } = broadcast;
       const isLive = watchId !== undefined && this.#live.get(watchId) === broadcast;
       if (isLive) broadcast.onProgress(header.revision);
     }
-    const waiting = [...this.#wantProgress.keys()];
-    this.#wantProgress.clear();
+    const waiting = [...this.#progressWaiters.keys()];
+    this.#progressWaiters.clear();
     for (const client of waiting) client.onProgress(this, header);
   }
 }

@@ -23,42 +23,46 @@ export interface Edits {
 const forwardedFor = "x-forwarded-for";
 
 /** Responses of at least this size are edited in steps that yield to the event loop. */
-const editAtOnceBytes = 128 * 1024;
+const syncEditBytesMax = 128 * 1024;
 
-export function passUnary(upstream: Upstream, path: string, edits: Edits = {}): SingleRequestHandler {
+export function forwardUnary(upstream: Upstream, path: string, edits: Edits = {}): SingleRequestHandler {
   return {
     kind: "single",
     onRequest(call, message) {
-      const passage = new Passage(upstream, path, call, edits);
-      passage.run(message, false);
+      const forwardedCall = new ForwardedCall(upstream, path, call, edits);
+      forwardedCall.run(message, false);
     },
   };
 }
 
-export function passServerStream(upstream: Upstream, path: string, edits: Edits = {}): SingleRequestHandler {
+export function forwardServerStream(
+  upstream: Upstream,
+  path: string,
+  edits: Edits = {},
+): SingleRequestHandler {
   return {
     kind: "single",
     onRequest(call, message) {
-      const passage = new Passage(upstream, path, call, edits);
-      passage.run(message, true);
+      const forwardedCall = new ForwardedCall(upstream, path, call, edits);
+      forwardedCall.run(message, true);
     },
   };
 }
 
 /** One forwarded call. */
-class Passage {
+class ForwardedCall {
   readonly #upstream: Upstream;
   readonly #path: string;
   readonly #call: GrpcCall;
   readonly #edits: Edits;
   /** Aborts the wait for a connection. */
-  #gone: AbortController | undefined;
-  #leave: (() => void) | undefined;
-  #isOver = false;
-  #heard = false;
-  #open: OpenCall | undefined;
+  #connectAbort: AbortController | undefined;
+  #release: (() => void) | undefined;
+  #isDone = false;
+  #hasResponse = false;
+  #upstreamCall: OpenCall | undefined;
   /** The response of a unary call. */
-  #answer: Uint8Array | undefined;
+  #response: Uint8Array | undefined;
 
   constructor(upstream: Upstream, path: string, call: GrpcCall, edits: Edits) {
     this.#upstream = upstream;
@@ -72,45 +76,45 @@ class Passage {
     let request: Uint8Array;
     try {
       request = this.#edits.request?.(message) ?? message;
-      const leave = this.#upstream.enter(request.length);
+      const releaseCall = this.#upstream.admit(request.length);
       // Counting large requests against the request budget slows their sender down long before `admit`
       // rejects any.
-      const release =
+      const releaseBytes =
         request.length > retainedBytesMin ? call.peer.requests?.retain(request.length) : undefined;
-      this.#leave = () => {
-        leave();
-        release?.();
+      this.#release = () => {
+        releaseCall();
+        releaseBytes?.();
       };
     } catch (error) {
-      call.fail(refusalOf(error));
+      call.fail(toRequestError(error));
       return;
     }
     call.onCancel(() => {
       this.#end();
-      this.#gone?.abort();
-      this.#open?.cancel();
+      this.#connectAbort?.abort();
+      this.#upstreamCall?.cancel();
     });
     if (isStream) {
-      call.onDrain(() => this.#open?.resume());
+      call.onDrain(() => this.#upstreamCall?.resume());
       call.sendHeaders();
     }
-    this.#begin(request, isStream, { metadata: forwarded(call), deadlineMs: deadlineOf(call) });
+    this.#start(request, isStream, { metadata: forwardedMetadata(call), deadlineMs: deadlineOf(call) });
   }
 
-  #begin(request: Uint8Array, isStream: boolean, options: Parameters<Upstream["openNow"]>[2]): void {
+  #start(request: Uint8Array, isStream: boolean, options: Parameters<Upstream["openNow"]>[2]): void {
     const listener: StreamListener = {
-      onMessage: (message) => (isStream ? this.#onPart(message) : this.#onAnswer(message)),
-      onEnd: (error, isUnseen) => {
-        if (this.#isOver) return;
+      onMessage: (message) => (isStream ? this.#onStreamMessage(message) : this.#onResponse(message)),
+      onEnd: (error, isUnprocessed) => {
+        if (this.#isDone) return;
         // The server did not process the call, so it can be resent transparently.
-        if (isUnseen && !this.#heard) this.#begin(request, isStream, options);
+        if (isUnprocessed && !this.#hasResponse) this.#start(request, isStream, options);
         else if (error !== undefined) this.#fail(error);
         else this.#succeed(isStream);
       },
     };
     try {
-      const open = this.#upstream.openNow(this.#path, listener, options);
-      if (open !== undefined) this.#send(open, request);
+      const upstreamCall = this.#upstream.openNow(this.#path, listener, options);
+      if (upstreamCall !== undefined) this.#send(upstreamCall, request);
       else void this.#wait(request, listener, options).catch((error: unknown) => this.#fail(error));
     } catch (error) {
       this.#fail(error);
@@ -122,49 +126,49 @@ class Passage {
     listener: StreamListener,
     options: Parameters<Upstream["openNow"]>[2],
   ): Promise<void> {
-    this.#gone = new AbortController();
-    const { signal } = this.#gone;
+    this.#connectAbort = new AbortController();
+    const { signal } = this.#connectAbort;
     this.#send(await this.#upstream.open(this.#path, listener, { ...options, signal }), request);
   }
 
-  #send(open: OpenCall, request: Uint8Array): void {
-    if (this.#isOver) {
-      open.cancel();
+  #send(upstreamCall: OpenCall, request: Uint8Array): void {
+    if (this.#isDone) {
+      upstreamCall.cancel();
       return;
     }
-    this.#open = open;
-    open.send(request);
-    open.halfClose();
+    this.#upstreamCall = upstreamCall;
+    upstreamCall.send(request);
+    upstreamCall.halfClose();
   }
 
-  #onAnswer(message: Uint8Array): boolean {
-    this.#heard = true;
-    this.#answer = message;
+  #onResponse(message: Uint8Array): boolean {
+    this.#hasResponse = true;
+    this.#response = message;
     return true;
   }
 
-  #onPart(message: Uint8Array): boolean {
-    this.#heard = true;
+  #onStreamMessage(message: Uint8Array): boolean {
+    this.#hasResponse = true;
     if (this.#edits.response === undefined) return this.#call.write(message);
     // Stream messages are small, so they are edited synchronously.
     return this.#call.write(joinParts(finish(this.#edits.response(message))));
   }
 
   #succeed(isStream: boolean): void {
-    const answer = this.#answer;
-    if (!isStream && answer === undefined) {
+    const response = this.#response;
+    if (!isStream && response === undefined) {
       this.#fail(new EtcdError(GrpcCode.internal, "cardinality violation: no response message"));
       return;
     }
     this.#end();
     if (isStream) this.#call.end();
-    else if (this.#edits.response === undefined) this.#call.respond(answer!);
-    else void this.#respondEdited(this.#edits.response(answer!), answer!.length);
+    else if (this.#edits.response === undefined) this.#call.respond(response!);
+    else void this.#respondEdited(this.#edits.response(response!), response!.length);
   }
 
   async #respondEdited(steps: Steps<readonly Uint8Array[]>, size: number): Promise<void> {
     try {
-      const parts = size < editAtOnceBytes ? finish(steps) : await inSlices(steps);
+      const parts = size < syncEditBytesMax ? finish(steps) : await runSteps(steps);
       if (!this.#call.cancelled) this.#call.respondParts(parts);
     } catch (error) {
       this.#call.fail(EtcdError.from(error));
@@ -172,15 +176,15 @@ class Passage {
   }
 
   #fail(error: unknown): void {
-    if (this.#isOver) return;
+    if (this.#isDone) return;
     this.#end();
     this.#call.fail(EtcdError.from(error));
   }
 
   #end(): void {
-    this.#isOver = true;
-    this.#leave?.();
-    this.#leave = undefined;
+    this.#isDone = true;
+    this.#release?.();
+    this.#release = undefined;
   }
 }
 
@@ -188,7 +192,7 @@ class Passage {
  * The call's metadata plus `x-forwarded-for`. The server sees only the proxy's address, and its audit log
  * records both.
  */
-function forwarded({ metadata, peer }: GrpcCall): Field[] {
+function forwardedMetadata({ metadata, peer }: GrpcCall): Field[] {
   const fields = metadataOf(metadata).filter(([name]) => name !== forwardedFor);
   const before = metadata.get(forwardedFor);
   const address = peer.address.replace(/:\d+$/, "");
@@ -196,7 +200,7 @@ function forwarded({ metadata, peer }: GrpcCall): Field[] {
   return fields;
 }
 
-async function inSlices<T>(steps: Steps<T>): Promise<T> {
+async function runSteps<T>(steps: Steps<T>): Promise<T> {
   for (;;) {
     do {
       const next = steps.next();
@@ -207,7 +211,7 @@ async function inSlices<T>(steps: Steps<T>): Promise<T> {
 }
 
 /** Converts an error for the client. A malformed request gets grpc-go's text. */
-export function refusalOf(error: unknown): EtcdError {
+export function toRequestError(error: unknown): EtcdError {
   if (!(error instanceof DecodeError)) return EtcdError.from(error);
   return new EtcdError(GrpcCode.internal, `grpc: error unmarshalling request: ${error.message}`);
 }

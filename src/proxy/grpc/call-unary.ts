@@ -6,7 +6,7 @@ import type { Upstream, UpstreamCallOptions } from "./upstream.ts";
  * Returns the response, resending the request if the server did not process it. Rejects with the server's
  * error.
  */
-export async function ask(
+export async function callUnary(
   upstream: Upstream,
   path: string,
   request: Uint8Array,
@@ -14,17 +14,17 @@ export async function ask(
 ): Promise<Uint8Array> {
   for (;;) {
     const ended = Promise.withResolvers<Uint8Array | undefined>();
-    let answer: Uint8Array | undefined;
+    let response: Uint8Array | undefined;
     const call = await upstream.open(
       path,
       {
         onMessage: (message) => {
-          answer = message;
+          response = message;
           return true;
         },
-        onEnd: (error, isUnseen) => {
-          if (isUnseen) ended.resolve(undefined);
-          else if (error === undefined && answer !== undefined) ended.resolve(answer);
+        onEnd: (error, isUnprocessed) => {
+          if (isUnprocessed) ended.resolve(undefined);
+          else if (error === undefined && response !== undefined) ended.resolve(response);
           else
             ended.reject(
               error ?? new EtcdError(GrpcCode.internal, "cardinality violation: no response message"),

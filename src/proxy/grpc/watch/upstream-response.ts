@@ -4,7 +4,7 @@ import { noBytes, Reader } from "../../../codec/protowire-read.ts";
 import { lengthFieldSize, writeLength } from "../../../codec/protowire-write.ts";
 import { EncodedEvents } from "../../../codec/watch-events.ts";
 
-export interface UpstreamAnswer {
+export interface UpstreamResponse {
   readonly header: HeaderFields;
   readonly watchId: bigint;
   readonly created: boolean;
@@ -24,11 +24,11 @@ export const noHeader: HeaderFields = { prefix: noBytes, revision: 0, raftTerm: 
  * appended to `events`, which holds those of the preceding fragments.
  * @throws DecodeError
  */
-export function readWatchAnswer(
+export function readWatchResponse(
   message: Uint8Array,
   editEvent?: (event: Uint8Array) => Uint8Array,
   events = new EncodedEvents(),
-): UpstreamAnswer {
+): UpstreamResponse {
   const reader = new Reader(message);
   let header = noHeader;
   let watchId = 0n;
@@ -89,7 +89,8 @@ function readEvent(
   events: EncodedEvents,
 ): void {
   const body = reader.bytesField();
-  const bytes = editEvent === undefined ? reader.bytes.subarray(start, reader.at) : withHead(editEvent(body));
+  const bytes =
+    editEvent === undefined ? reader.bytes.subarray(start, reader.at) : withFieldPrefix(editEvent(body));
   events.append(modRevisionOf(body), bytes);
 }
 
@@ -113,7 +114,7 @@ function modRevisionOf(event: Uint8Array): number {
   return revision;
 }
 
-function withHead(body: Uint8Array): Uint8Array {
+function withFieldPrefix(body: Uint8Array): Uint8Array {
   const buffer = new Uint8Array(lengthFieldSize(body.length));
   const at = writeLength(buffer, 0, 0x5a, body.length);
   buffer.set(body, at);
