@@ -15,7 +15,7 @@ interface Reading {
   readonly reads: number;
 }
 
-/** Reads all that is in a file, and checks it. */
+/** Checks a file and reads all of its rows. */
 async function readAll(bytes: Uint8Array): Promise<Reading & { problems: readonly string[] }> {
   const disk = await diskWith(bytes);
   let reads = 0;
@@ -42,7 +42,10 @@ async function readAll(bytes: Uint8Array): Promise<Reading & { problems: readonl
   return { rows, error, reads, problems };
 }
 
-/** One key bucket of three levels. Pages: 3.. leaves and branches, then the root of buckets. */
+/**
+ * A "key" bucket with three levels. Its leaves and branches start at page 3, followed by the root of the
+ * bucket tree.
+ */
 function threeLevels(): Uint8Array {
   const rows: Row[] = Array.from({ length: 12_000 }, (_, i) => {
     const key = new Uint8Array(17);
@@ -54,7 +57,7 @@ function threeLevels(): Uint8Array {
 
 const viewOf = (bytes: Uint8Array) => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 
-/** The first page with these flags, from the end if `last`. */
+/** Returns the first page with these flags, or the last one if `last` is set. */
 function pageWith(bytes: Uint8Array, flags: number, last = false): number {
   const pages = [...Array(bytes.length / pageBytes).keys()];
   if (last) pages.reverse();
@@ -70,7 +73,7 @@ describe("a damaged database file", () => {
       const bytes = databaseBytes(randomBuckets(prng));
       const view = viewOf(bytes);
       for (let i = 0; i < 1 + prng.below(4); i++) {
-        // Mostly where structure is: the first bytes of a page.
+        // Mostly corrupt the start of a page, where the headers are.
         const page = prng.below(bytes.length / pageBytes);
         const at = page * pageBytes + (prng.chance(0.7) ? prng.below(64) : prng.below(pageBytes - 4));
         if (prng.chance(0.5)) bytes[at]! ^= 1 << prng.below(8);
@@ -115,7 +118,7 @@ describe("a damaged database file", () => {
       const meta = readMeta(view, at);
       assert.ok(!("error" in meta));
       assert.equal(meta.txid, 2n - BigInt(page));
-      // The older one leads nowhere.
+      // Point the older one at an invalid root.
       if (page === 1) writeMeta(view, at, { ...meta, rootPage: 2 });
     }
     assert.equal((await readAll(bytes)).error, undefined);
@@ -139,7 +142,7 @@ describe("a damaged database file", () => {
   it("does not lead round in a circle", async () => {
     const bytes = threeLevels();
     const top = pageWith(bytes, branchFlags, true);
-    // The top branch's last child is the top branch.
+    // Make the root branch its own last child.
     const count = viewOf(bytes).getUint16(top * pageBytes + 10, true);
     const element = top * pageBytes + pageHeaderBytes + (count - 1) * 16;
     viewOf(bytes).setBigUint64(element + 8, BigInt(top), true);
@@ -161,7 +164,7 @@ describe("a damaged database file", () => {
   it("is found out by the check when a page belongs to nobody, or is free and used", async () => {
     const bytes = threeLevels();
     const view = viewOf(bytes);
-    // The list of free pages now has a leaf in it, twice.
+    // Add a leaf to the freelist twice.
     view.setUint16(2 * pageBytes + 10, 2, true);
     for (const i of [0, 1]) view.setBigUint64(2 * pageBytes + pageHeaderBytes + i * 8, 4n, true);
     const { problems } = await readAll(bytes);
@@ -177,7 +180,7 @@ describe("a damaged database file", () => {
     const key = element + view.getUint32(element, true);
     view.setUint32(key + 4, view.getUint32(key + 4) + 1);
     const { problems, error } = await readAll(bytes);
-    // All rows are there in order, but a search for one would miss it.
+    // All rows are present and in order, but a search would miss one.
     assert.equal(error, undefined);
     assert.ok(
       problems.some((text) => text.includes("the first key is before the key that its branch has for it")),

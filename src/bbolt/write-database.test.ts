@@ -32,7 +32,7 @@ async function contentsOf(file: DatabaseFile): Promise<TestBucket[]> {
   return contents;
 }
 
-/** Pages of branches and how many children each has. */
+/** Returns the number of children of each branch page. */
 async function branches(file: DatabaseFile): Promise<number[]> {
   const found: number[] = [];
   for (let id = 3; id < file.meta.pageCount; ) {
@@ -51,7 +51,7 @@ describe("a database file", () => {
       const file = await DatabaseFile.open(disk, path);
       assert.deepEqual(await contentsOf(file), buckets, `seed ${seed}`);
       assert.deepEqual(await checkFile(file), { problems: [], count: 0 }, `seed ${seed}`);
-      // bbolt panics when it deletes from a branch of one child.
+      // bbolt panics when deleting from a branch with one child.
       for (const count of await branches(file)) assert.ok(count >= 2, `seed ${seed}: ${count} children`);
     });
   }

@@ -17,7 +17,7 @@ const addresses: Readonly<Record<string, string>> = {
   six: "fd00::1",
 };
 
-/** Patience takes no time here. */
+/** Uses a fake clock, so that retries take no real time. */
 function names(): HostNames {
   let nowMs = 0;
   return new HostNames({
@@ -71,7 +71,7 @@ describe("a new cluster", () => {
     await checkNewCluster(config(upper), names());
   });
 
-  // What etcd 3.7.4 answers.
+  // The messages of etcd 3.7.4.
   const refused: [SettingsInput, string][] = [
     [
       { initialCluster: "n=http://127.0.0.1:1" },

@@ -1,4 +1,7 @@
-/** docs/configuration.md and etcd-config.example.yml say what the tables say. WRITE_TABLES=1 writes them anew. */
+/**
+ * Checks that docs/configuration.md and etcd-config.example.yml match the option tables. WRITE_TABLES=1
+ * regenerates them.
+ */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";

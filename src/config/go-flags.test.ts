@@ -60,7 +60,7 @@ describe("readGoFlags", () => {
     }
   });
 
-  // The texts are those of Go's flag package.
+  // The messages of Go's flag package.
   const errors: [string[], string][] = [
     [["--nope"], "flag provided but not defined: -nope"],
     [["-nope=1"], "flag provided but not defined: -nope"],

@@ -6,8 +6,8 @@ import { type Kind, variableOf } from "./option.ts";
 import { adviceFor, ignoredFlags, ignoredKeys, removedFlags } from "./removed-flags.ts";
 
 /**
- * What etcd 3.7.4's flag set says of itself: name, Go type, whether it is boolean, default. Four flags are added to it
- * elsewhere, two of which are no settings (config-file, version).
+ * A dump of etcd 3.7.4's flag set: name, Go type, whether it is boolean, and default. etcd registers a few
+ * more flags elsewhere: those in `addedElsewhere`, and config-file and version, which are not settings.
  */
 const facts = readFileSync(new URL("./testdata/etcd-3.7.4-flags.txt", import.meta.url), "utf8")
   .trim()
@@ -30,7 +30,7 @@ const kindsOfGo: Readonly<Record<string, (kind: Kind) => boolean>> = {
   "*featuregate.featureGate": ({ type }) => type === "gates",
 };
 
-/** etcd says "nothing", and means these. */
+/** etcd declares zero or empty defaults for these flags; these are the effective values. */
 const spelledOut: Readonly<Record<string, string>> = {
   "backend-bbolt-freelist-type": "map",
   "compaction-batch-limit": "1000",

@@ -1,4 +1,4 @@
-/** What etcd 3.7.4 refuses, with its status and words, found out by running it. */
+/** Configurations that etcd 3.7.4 rejects, with the exit statuses and messages observed by running it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { load, refusal, yamlRefusal } from "./testing/load.ts";

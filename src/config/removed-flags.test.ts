@@ -1,4 +1,4 @@
-/** Flags, variables and keys of etcd 3.4 to 3.6 that are taken as what replaces them in 3.7. */
+/** Flags, variables and keys of etcd 3.4 to 3.6 that map to their replacements in 3.7. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Notice } from "./config.ts";
@@ -12,7 +12,7 @@ const taken = (old: string, now: string): string =>
 
 describe("what older etcds had", () => {
   it("is taken as its replacement on the command line, with a warning each", async () => {
-    // These two are what kubeadm gives to etcd 3.5.
+    // kubeadm passes these two to etcd 3.5.
     const { config, notices } = await loadGood({
       args: ["--experimental-initial-corrupt-check=true", "--experimental-watch-progress-notify-interval=5s"],
     });

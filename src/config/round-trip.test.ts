@@ -1,4 +1,4 @@
-/** Every setting, given in every way there is, comes to the same `Config`. */
+/** Checks that every setting produces the same `Config` from every source. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Config, entries, type FieldName, type Settings } from "./config.ts";
@@ -11,9 +11,9 @@ interface Sample {
   readonly text: string;
   /** For YAML. */
   readonly yaml: string;
-  /** For a program. */
+  /** For `configFromObject`. */
   readonly plain: unknown;
-  /** In `Config`. */
+  /** The expected value in `Config`. */
   readonly value: unknown;
 }
 
@@ -33,7 +33,7 @@ const words = (text: string, value: readonly string[]): Sample => ({
   value,
 });
 
-/** Where a value must be a certain one to be good. */
+/** Samples for settings that accept only specific values. */
 const special: Partial<Record<FieldName, Sample>> = {
   heartbeatIntervalMs: number(150),
   electionTimeoutMs: number(1_500),
@@ -53,7 +53,7 @@ const special: Partial<Record<FieldName, Sample>> = {
   maxConcurrentStreams: number(4_294_967_294),
 };
 
-/** Settings that need company to be accepted. */
+/** Settings that are valid only together with others. */
 const company: Partial<Record<FieldName, SettingsInput>> = {
   discoveryToken: { discoveryEndpoints: ["a"] },
   discoveryEndpoints: { discoveryToken: "t" },
@@ -110,7 +110,7 @@ const flagsOf = (input: SettingsInput): string[] =>
     return `--${option.flag}=${value}`;
   });
 
-/** A file with these keys: texts of YAML by key with dots. */
+/** Builds a YAML file from pairs of dotted key and YAML value. */
 function yamlOf(values: readonly (readonly [string, string])[], depth = 0): string {
   const heads = new Set(values.map(([key]) => key.split(".")[0] as string));
   return [...heads]
@@ -124,7 +124,7 @@ function yamlOf(values: readonly (readonly [string, string])[], depth = 0): stri
     .join("");
 }
 
-/** What a value is for, besides where it came from. */
+/** Returns a config without the fields that record where its values came from. */
 function meaning(config: Config): Partial<Config> {
   const { explicit: _explicit, configFile: _configFile, places: _places, ...rest } = config;
   return rest;
@@ -141,7 +141,7 @@ for (const [field, option] of entries) {
   };
 
   describe(`--${option.flag}`, () => {
-    // The only flag of etcd's that can be said but must not be meant.
+    // Its only non-default value parses but is then rejected.
     if (field === "discoveryFallback") return;
 
     it("can be a flag, a variable or a field", async () => {
@@ -167,7 +167,8 @@ for (const [field, option] of entries) {
       assert.equal(config.configFile, "c.yml");
       const byFlag = (await loadGood({ args: [...flagsOf(extra), `--${option.flag}=${sample.text}`] }))
         .config;
-      // Of all that speaks of discovery this one takes the default cluster away from the command line only, as in etcd.
+      // As in etcd, this discovery setting clears the default initial cluster only when it is given as a
+      // flag.
       const expected =
         field === "discoverySrvName"
           ? { ...meaning(byFlag), initialCluster: config.initialCluster }

@@ -86,7 +86,7 @@ tls-max-version: 'TLS1.3'
 });
 
 describe("words without quotes", () => {
-  // What etcd 3.7.4 takes them for, found out by running it.
+  // Expected values were observed by running etcd 3.7.4.
   it("are booleans as in YAML 1.1", async () => {
     for (const word of ["y", "on", "TRUE", "yes", '!!bool "true"']) {
       assert.equal((await loadYaml(`force-new-cluster: ${word}`)).config.forceNewCluster, true, word);

@@ -1,4 +1,4 @@
-/** Databases for tests: contents from a seed, files in memory. */
+/** Test helpers: seeded random databases and in-memory files. */
 
 import { compareBytes } from "../../lib/compare-bytes.ts";
 import type { Disk } from "../../lib/disk.ts";
@@ -17,7 +17,7 @@ export interface TestBucket {
   readonly rows: readonly Row[];
 }
 
-/** A few buckets of very different shapes, some of them empty. */
+/** Returns a few buckets of widely varying shapes, some of them empty. */
 export function randomBuckets(prng: Prng): TestBucket[] {
   const names = ["alarm", "auth", "cluster", "key", "lease", "members", "meta"];
   return names.filter(() => prng.chance(0.7)).map((name) => ({ name, rows: randomRows(prng) }));
@@ -32,7 +32,7 @@ function randomRows(prng: Prng): Row[] {
     randomLength(900, 2200),
     longValues,
   ]);
-  // Long rows in great number make a test slow and show nothing new.
+  // Many long rows would slow the test without adding coverage.
   const limit = keyBytes === longKeys || valueBytes === longValues ? 60 : count;
   const rows = new Map<string, Row>();
   for (let i = 0; i < Math.min(count, limit); i++) {
@@ -44,13 +44,13 @@ function randomRows(prng: Prng): Row[] {
 
 const randomLength = (from: number, to: number) => (prng: Prng) => from + prng.below(to - from + 1);
 const longKeys = randomLength(1000, 9000);
-/** Around what fits into one page or a few, to the byte. */
+/** Includes lengths right at the boundary of one to three pages. */
 const longValues = (prng: Prng) =>
   prng.chance(0.5) ? prng.below(30_000) : pageBytes * (1 + prng.below(3)) - 16 - 16 - prng.below(40);
 
 function randomBytes(prng: Prng, length: number): Uint8Array {
   const bytes = new Uint8Array(length);
-  // A random beginning makes keys differ; all of a long one would only take time.
+  // A random prefix makes keys distinct; randomizing all bytes would only be slower.
   for (let i = 0; i < Math.min(length, 24); i++) bytes[i] = prng.below(256);
   if (length > 24) bytes.fill(prng.below(256), 24);
   return bytes;
@@ -60,7 +60,7 @@ export function sourcesOf(buckets: readonly TestBucket[]): BucketSource[] {
   return buckets.map(({ name, rows }) => bucketOf(name, rows));
 }
 
-/** The file that both passes make. */
+/** Runs both passes and returns the file. */
 export function databaseBytes(buckets: readonly TestBucket[]): Uint8Array {
   const sources = sourcesOf(buckets);
   const plan = finish(planDatabase(sources));

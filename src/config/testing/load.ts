@@ -1,4 +1,4 @@
-/** Loads settings without a machine: for tests. */
+/** Test helpers that load settings from in-memory arguments, variables and files. */
 import type { Config, Notice } from "../config.ts";
 import { type ConfigSources, type Loaded, loadConfig } from "../load.ts";
 
@@ -30,11 +30,11 @@ export async function loadGood(given: Given): Promise<{ config: Config; notices:
   return loaded;
 }
 
-/** A file's settings alone. */
+/** Loads settings from a file with these contents. */
 export const loadYaml = (text: string): Promise<{ config: Config; notices: readonly Notice[] }> =>
   loadGood({ args: ["--config-file", "c.yml"], files: { "c.yml": text } });
 
-/** Why settings are refused, and with which status: the error of the last line, or that of the command line. */
+/** Loads invalid settings and returns the exit status and the error message. */
 export async function refusal(given: Given): Promise<{ status: number; error: string }> {
   const loaded = await load(given);
   if (loaded.kind === "usage") return { status: 2, error: loaded.message };
