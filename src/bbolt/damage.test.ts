@@ -66,9 +66,9 @@ function pageWith(bytes: Uint8Array, flags: number, last = false): number {
 
 const branchFlags = 1;
 
-describe("a damaged database file", () => {
+describe("a corrupt database file", () => {
   for (let seed = 1; seed <= 40; seed++) {
-    it(`gives an error or its rows, and an end (seed ${seed})`, async () => {
+    it(`terminates with its rows or a corruption error (seed ${seed})`, async () => {
       const prng = new Prng(seed);
       const bytes = databaseBytes(randomBuckets(prng));
       const view = viewOf(bytes);
@@ -88,17 +88,17 @@ describe("a damaged database file", () => {
     });
   }
 
-  it("is told by its magic number", async () => {
+  it("is rejected without the magic number", async () => {
     const { error } = await readAll(new Uint8Array(20_000).fill(7));
     assert.match(String(error), /invalid database: the magic number is missing/);
   });
 
-  it("is told when it is empty", async () => {
+  it("is rejected if it is empty", async () => {
     const { error } = await readAll(new Uint8Array(0));
     assert.match(String(error), /invalid database: the file is too short/);
   });
 
-  it("is read by its other meta page when one is damaged", async () => {
+  it("falls back to the other meta page if one is corrupt", async () => {
     const whole = await readAll(threeLevels());
     assert.equal(whole.error, undefined);
     for (const page of [0, 1]) {
@@ -110,7 +110,7 @@ describe("a damaged database file", () => {
     }
   });
 
-  it("is read by the newer of its meta pages", async () => {
+  it("uses the meta page with the higher txid", async () => {
     const bytes = threeLevels();
     const view = viewOf(bytes);
     for (const page of [0, 1]) {
@@ -124,10 +124,10 @@ describe("a damaged database file", () => {
     assert.equal((await readAll(bytes)).error, undefined);
   });
 
-  it("is refused when it is cut off", async () => {
+  it("is rejected if it is truncated", async () => {
     const bytes = threeLevels();
     const { error } = await readAll(bytes.subarray(0, bytes.length - 1));
-    assert.match(String(error), /the file is cut off/);
+    assert.match(String(error), /the file is truncated/);
   });
 
   it("may be followed by a checksum", async () => {
@@ -139,7 +139,7 @@ describe("a damaged database file", () => {
     assert.equal(rows, 12_000);
   });
 
-  it("does not lead round in a circle", async () => {
+  it("does not loop on a cycle of pages", async () => {
     const bytes = threeLevels();
     const top = pageWith(bytes, branchFlags, true);
     // Make the root branch its own last child.
@@ -151,17 +151,17 @@ describe("a damaged database file", () => {
     assert.ok(problems.some((text) => text.includes(`page ${top}: multiple references`)));
   });
 
-  it("names the page that is wrong", async () => {
+  it("names the corrupt page", async () => {
     const bytes = threeLevels();
     viewOf(bytes).setUint32(5 * pageBytes, 77, true);
     const { error, problems } = await readAll(bytes);
     assert.ok(error instanceof BboltCorruptError);
     assert.equal(error.page, 5);
-    assert.match(error.message, /\/snapshot\.db: page 5: says that it is page 77/);
+    assert.match(error.message, /\/snapshot\.db: page 5: header has page ID 77/);
     assert.deepEqual(problems, [error.message]);
   });
 
-  it("is found out by the check when a page belongs to nobody, or is free and used", async () => {
+  it("fails the check if a page is freed twice, or is both free and reachable", async () => {
     const bytes = threeLevels();
     const view = viewOf(bytes);
     // Add a leaf to the freelist twice.
@@ -172,7 +172,7 @@ describe("a damaged database file", () => {
     assert.ok(problems.includes("page 4: reachable freed"));
   });
 
-  it("is found out by the check when a branch has a wrong key", async () => {
+  it("fails the check if a branch has a wrong key", async () => {
     const bytes = threeLevels();
     const page = pageWith(bytes, branchFlags);
     const view = viewOf(bytes);
@@ -183,7 +183,7 @@ describe("a damaged database file", () => {
     // All rows are present and in order, but a search would miss one.
     assert.equal(error, undefined);
     assert.ok(
-      problems.some((text) => text.includes("the first key is before the key that its branch has for it")),
+      problems.some((text) => text.includes("the first key is less than its key in the parent branch")),
     );
   });
 });

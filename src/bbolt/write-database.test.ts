@@ -45,7 +45,7 @@ async function branches(file: DatabaseFile): Promise<number[]> {
 
 describe("a database file", () => {
   for (let seed = 1; seed <= 25; seed++) {
-    it(`gives back what was written (seed ${seed})`, async () => {
+    it(`round-trips its contents (seed ${seed})`, async () => {
       const buckets = randomBuckets(new Prng(seed));
       const disk = await diskWith(databaseBytes(buckets));
       const file = await DatabaseFile.open(disk, path);
@@ -56,7 +56,7 @@ describe("a database file", () => {
     });
   }
 
-  it("comes in chunks of one size", () => {
+  it("is written in fixed-size chunks", () => {
     const rows = manyRows(20_000);
     const sources = [bucketOf("key", rows)];
     const plan = finish(planDatabase(sources));
@@ -83,7 +83,7 @@ describe("a database file", () => {
     assert.equal(file.meta.pageCount, 3 + leaves + level1 + 1 + 1);
   });
 
-  it("has a lone last page share its neighbour's children", async () => {
+  it("rebalances so that the last branch has at least two children", async () => {
     const perPage = Math.floor((pageBytes - pageHeaderBytes) / (elementBytes + 17 + 20));
     const perBranch = Math.floor((pageBytes - pageHeaderBytes) / (elementBytes + 17));
     for (const extra of [0, 1, 2, 3]) {
@@ -100,25 +100,25 @@ describe("a database file", () => {
     }
   });
 
-  it("is not finished when the rows changed between the passes", () => {
+  it("fails if the rows change between the passes", () => {
     const before = [bucketOf("key", manyRows(500))];
     const after = [bucketOf("key", manyRows(700))];
     const plan = finish(planDatabase(before));
     assert.throws(() => [...writeDatabase(after, plan)], AssertionError);
   });
 
-  it("refuses rows that are not in order", () => {
+  it("rejects rows that are out of order", () => {
     const rows = manyRows(3);
     const sources = [bucketOf("key", [rows[0]!, rows[2]!, rows[1]!])];
     const plan = finish(planDatabase(sources));
     assert.throws(() => [...writeDatabase(sources, plan)], /not in order/);
   });
 
-  it("refuses an empty key", () => {
+  it("rejects an empty key", () => {
     const sources = sourcesOf([
       { name: "key", rows: [{ key: new Uint8Array(0), value: new Uint8Array(1) }] },
     ]);
-    assert.throws(() => finish(planDatabase(sources)), /a key of 0 bytes/);
+    assert.throws(() => finish(planDatabase(sources)), /invalid key length of 0 bytes/);
   });
 });
 

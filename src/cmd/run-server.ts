@@ -43,7 +43,7 @@ export async function runServer(args: readonly string[], showsUrls: boolean): Pr
       writeSync(2, `${loaded.message}\n${advice}${usage}\n`);
       return 2;
     }
-    case "refused":
+    case "invalid":
       return reportInvalidConfig(args, loaded.notices, loaded.logging, loaded.exitStatus);
     case "config":
       return start(args, loaded.config, loaded.notices, showsUrls);
@@ -71,7 +71,7 @@ async function start(
   const opened = openLog(config.logging, (reason) => {
     const { logger, output } = mustOpen(plainLogging);
     announce(logger, args, []);
-    const source = config.places.logOutputs;
+    const source = config.locations.logOutputs;
     logger.warn("failed to verify flags", { error: source === undefined ? reason : `${source}: ${reason}` });
     output.flushSync();
   });

@@ -40,7 +40,7 @@ export async function serve(
       return await stop.requested;
     }
   } catch (cause) {
-    const error = withLocation(cause, config.places);
+    const error = withLocation(cause, config.locations);
     const message = error instanceof Error ? error.message : String(error);
     logger.at("cmd/serve.ts").fatal("failed to start etcd", { error: message });
     return error instanceof ConfigError ? error.exitStatus : 1;

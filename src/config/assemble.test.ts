@@ -7,7 +7,7 @@ import { load, loadGood, loadYaml, refusal, warnings } from "./testing/load.ts";
 const hrefs = (urls: readonly { href: string }[]) => urls.map(({ href }) => href);
 
 describe("without settings", () => {
-  it("there is a member called default, on localhost", async () => {
+  it("the member is named default and listens on localhost", async () => {
     const { config, notices } = await loadGood({});
     assert.equal(config.dataDir, "default.etcd");
     assert.equal(config.initialCluster, "default=http://localhost:2380");
@@ -22,7 +22,7 @@ describe("without settings", () => {
     ]);
   });
 
-  it("nothing can be changed", async () => {
+  it("the config is deeply frozen", async () => {
     const { config } = await loadGood({});
     assert.throws(() => Object.assign(config, { name: "x" }));
     assert.throws(() => (config.listenClientUrls as unknown[]).push(1));
@@ -33,7 +33,7 @@ describe("without settings", () => {
 });
 
 describe("the name", () => {
-  it("names the data folder, and the member in a cluster of one", async () => {
+  it("determines the data directory and the single-member initial cluster", async () => {
     const { config } = await loadGood({ args: ["--name", "a"] });
     assert.deepEqual([config.dataDir, config.initialCluster], ["a.etcd", "a=http://localhost:2380"]);
     const peers = "--initial-advertise-peer-urls=http://10.0.0.1:2,http://10.0.0.1:1";
@@ -44,21 +44,21 @@ describe("the name", () => {
     assert.equal((await loadYaml("name: a")).config.initialCluster, "a=http://localhost:2380");
   });
 
-  it("changes no cluster that was given", async () => {
+  it("does not override an explicit initial cluster", async () => {
     const args = ["--name", "a", "--initial-cluster", "a=http://10.0.0.1:1,b=http://10.0.0.2:1"];
     assert.equal((await loadGood({ args })).config.initialCluster, "a=http://10.0.0.1:1,b=http://10.0.0.2:1");
   });
 
-  it("that is the default leaves the default cluster, even if it does not fit", async () => {
+  it("keeps the default cluster if it is the default name, even with other peer URLs", async () => {
     const args = ["--initial-advertise-peer-urls", "http://10.0.0.1:1"];
     assert.equal((await loadGood({ args })).config.initialCluster, "default=http://localhost:2380");
   });
 });
 
-describe("who listens everywhere", () => {
+describe("a member that listens on 0.0.0.0", () => {
   const listen = ["--name=a", "--listen-peer-urls=http://0.0.0.0:7", "--listen-client-urls=http://0.0.0.0:8"];
 
-  it("is reached at the machine's address if nothing else was said", async () => {
+  it("advertises the host's address if no peer URL is set", async () => {
     const { config, notices } = await loadGood({ args: listen.slice(0, 2), defaultHost: "10.1.2.3" });
     assert.deepEqual(hrefs(config.initialAdvertisePeerUrls), ["http://10.1.2.3:7"]);
     assert.equal(config.initialCluster, "a=http://10.1.2.3:7");
@@ -68,20 +68,20 @@ describe("who listens everywhere", () => {
     });
   });
 
-  it("is so for clients too, where a file says no address", async () => {
+  it("also advertises it to clients if the file sets no client URL", async () => {
     const text = "name: a\nlisten-client-urls: http://0.0.0.0:8";
     const files = { "c.yml": text };
     const { config } = await loadGood({ args: ["--config-file=c.yml"], files, defaultHost: "fd00::1" });
     assert.deepEqual(hrefs(config.advertiseClientUrls), ["http://[fd00::1]:8"]);
   });
 
-  it("stays on localhost when the machine has no address", async () => {
+  it("advertises localhost if the host has no default address", async () => {
     const { config, notices } = await loadGood({ args: listen.slice(0, 2) });
     assert.deepEqual(hrefs(config.initialAdvertisePeerUrls), ["http://localhost:2380"]);
     assert.ok(notices.some(({ message }) => message === "failed to detect default host"));
   });
 
-  it("is asked nothing when the addresses were said", async () => {
+  it("skips host detection if the advertise URLs are set", async () => {
     const args = [
       ...listen,
       "--advertise-client-urls=http://a:8",
@@ -95,7 +95,7 @@ describe("who listens everywhere", () => {
 describe("automatic compaction", () => {
   const compaction = async (...args: string[]) => (await loadGood({ args })).config.autoCompaction;
 
-  it("counts hours, durations or revisions", async () => {
+  it("accepts hours, durations and revisions", async () => {
     const periodic = (retentionMs: number) => ({ mode: "periodic", retentionMs });
     assert.deepEqual(await compaction("--auto-compaction-retention=5"), periodic(18_000_000));
     assert.deepEqual(await compaction("--auto-compaction-retention=010"), periodic(36_000_000));
@@ -107,27 +107,27 @@ describe("automatic compaction", () => {
     });
   });
 
-  it("is off at nothing", async () => {
+  it("is disabled by a zero or empty retention", async () => {
     for (const text of ["0", "", "0s", "00"]) {
       assert.equal(await compaction(`--auto-compaction-retention=${text}`), undefined, text);
     }
   });
 
-  it("warns of a duration where revisions are counted, and means what etcd means", async () => {
+  it("warns about a duration in revision mode and interprets it as etcd does", async () => {
     const args = ["--auto-compaction-mode=revision", "--auto-compaction-retention=1ms"];
     const { config, notices } = await loadGood({ args });
     assert.deepEqual(config.autoCompaction, { mode: "revision", retentionRevisions: 1_000_000 });
     assert.ok(warnings(notices).some((line) => line.includes("counts revisions")));
   });
 
-  it("does not go back in time", async () => {
+  it("rejects a negative retention", async () => {
     const { error } = await refusal({ args: ["--auto-compaction-retention=-5m"] });
     assert.equal(error, "--auto-compaction-retention must be >=0 (set to -5m)");
   });
 });
 
-describe("numbers", () => {
-  it("of 0 mean the default where etcd's do", async () => {
+describe("numeric settings", () => {
+  it("treat 0 as the default where etcd does", async () => {
     const flags = [
       "quota-backend-bytes",
       "compaction-batch-limit",
@@ -145,16 +145,16 @@ describe("numbers", () => {
     assert.equal(config.warningUnaryRequestDurationMs, 300);
   });
 
-  it("may be negative where that means something", async () => {
+  it("may be negative where that is meaningful", async () => {
     assert.equal((await loadGood({ args: ["--quota-backend-bytes=-1"] })).config.quotaBackendBytes, -1);
   });
 
-  it("beyond all counting are as large as can be counted", async () => {
+  it("are clamped to the safe integer range", async () => {
     const { config } = await loadGood({ args: ["--snapshot-count=18446744073709551615"] });
     assert.equal(config.snapshotCount, Number.MAX_SAFE_INTEGER);
   });
 
-  it("of a request have a limit", async () => {
+  it("limit the request size", async () => {
     const large = await loadGood({ args: ["--max-request-bytes=20971520"] });
     assert.equal(large.config.maxRequestBytes, 20_971_520);
     const notice = large.notices.find(({ message }) => message === "exceeded recommended request limit");
@@ -166,20 +166,20 @@ describe("numbers", () => {
     });
     const huge = await loadGood({ args: ["--max-request-bytes=99999999999"] });
     assert.equal(huge.config.maxRequestBytes, 2 ** 31 - 1 - 512 * 1024);
-    assert.ok(warnings(huge.notices).includes("requests cannot be that large; taking the largest possible"));
+    assert.ok(warnings(huge.notices).includes("--max-request-bytes is too large; using the maximum"));
   });
 
-  it("of peers' timeouts have a minimum", async () => {
+  it("enforce a minimum for peer timeouts", async () => {
     const { config, notices } = await loadGood({ args: ["--raft-read-timeout=1s"] });
     assert.equal(config.raftReadTimeoutMs, 5_000);
     assert.ok(notices.some(({ message }) => message === "raft-read-timeout increased to minimum value: 5s"));
   });
 });
 
-describe("the log", () => {
+describe("logging", () => {
   const logging = async (...args: string[]) => (await loadGood({ args })).config.logging;
 
-  it("goes where it is told, sorted, each once", async () => {
+  it("sorts and deduplicates the outputs", async () => {
     assert.deepEqual((await logging("--log-outputs=stdout,b.log,a.log,b.log")).outputs, [
       "a.log",
       "b.log",
@@ -189,13 +189,13 @@ describe("the log", () => {
     assert.deepEqual((await logging("--log-outputs=/dev/null,stderr")).outputs, ["/dev/null"]);
   });
 
-  it("goes to stderr instead of the journal, and says so", async () => {
+  it("uses stderr instead of the journal, with a warning", async () => {
     const { config, notices } = await loadGood({ args: ["--log-outputs=systemd/journal"] });
     assert.deepEqual(config.logging.outputs, ["stderr"]);
     assert.ok(warnings(notices).some((line) => line.includes("journal")));
   });
 
-  it("has zap's levels, and a format", async () => {
+  it("accepts zap's levels and defaults to JSON", async () => {
     assert.deepEqual(await logging("--log-level=WARN", "--log-format="), {
       level: "warn",
       format: "json",
@@ -204,19 +204,19 @@ describe("the log", () => {
     assert.equal((await logging("--log-level=")).level, "info");
   });
 
-  it("is known even if the rest is refused", async () => {
+  it("is configured even if other settings are invalid", async () => {
     const loaded = await load({ args: ["--log-format=console", "--auto-compaction-mode=x"] });
-    assert.equal(loaded.kind === "refused" && loaded.logging?.format, "console");
+    assert.equal(loaded.kind === "invalid" && loaded.logging?.format, "console");
   });
 });
 
 describe("deprecated flags", () => {
-  it("do not take what etcd no longer takes", async () => {
+  it("reject values that etcd no longer accepts", async () => {
     const refused = await load({ args: ["--v2-deprecation=not-yet"] });
     assert.equal(refused.kind, "usage");
   });
 
-  it("warn in etcd's words", async () => {
+  it("log etcd's warnings", async () => {
     const { notices } = await loadGood({ args: ["--max-snapshots=3", "--v2-deprecation=gone,write-only"] });
     const lines = warnings(notices);
     assert.ok(lines.includes("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."));
@@ -241,21 +241,21 @@ describe("feature gates without effect", () => {
   });
 });
 
-describe("a program's settings", () => {
-  it("name the field that is wrong", () => {
+describe("configFromObject", () => {
+  it("names the invalid field", () => {
     assert.throws(() => configFromObject({ heartbeatIntervalMs: -1 }), {
       name: "ConfigError",
-      message: "heartbeatIntervalMs: expected a whole number, 0 or more",
+      message: "heartbeatIntervalMs: expected an integer, 0 or more",
     });
     assert.throws(() => configFromObject({ listenClientUrl: "x" } as object), {
-      message: 'there is no setting "listenClientUrl"; did you mean "listenClientUrls"?',
+      message: 'unknown setting "listenClientUrl"; did you mean "listenClientUrls"?',
     });
     assert.throws(() => configFromObject({ toString: 1 } as object), {
-      message: 'there is no setting "toString"',
+      message: 'unknown setting "toString"',
     });
   });
 
-  it("take lists and texts", () => {
+  it("accepts arrays and strings", () => {
     const config = configFromObject({
       name: "a",
       listenClientUrls: ["http://127.0.0.1:2", "http://127.0.0.1:1"],
@@ -268,12 +268,12 @@ describe("a program's settings", () => {
   });
 });
 
-describe("sockets", () => {
-  it("need a path", async () => {
+describe("Unix socket URLs", () => {
+  it("require a path", async () => {
     const args = ["--listen-client-urls=unix://", "--advertise-client-urls=unix://"];
     assert.deepEqual(await refusal({ args }), {
       status: 1,
-      error: "expected the path of a socket in unix://",
+      error: "expected a socket path in unix://",
     });
     const good = [
       "--listen-client-urls=unix://localhost:20001",

@@ -29,7 +29,7 @@ export interface AssembleOptions {
   /** Names of the explicitly set flags. Unlike `values`, includes flags whose value was empty. */
   readonly explicit: ReadonlySet<string>;
   readonly configFile?: string;
-  readonly places?: SettingLocations;
+  readonly locations?: SettingLocations;
   /** Returns the host's default address, if it has one. Called only when needed. */
   readonly defaultHost?: () => string | undefined;
   /** Called with the logging settings once they are validated, before the other settings are checked. */
@@ -60,7 +60,7 @@ export function assembleConfig(input: AssembleOptions): Config {
     electionTicks: Math.floor(resolved.electionTimeoutMs / resolved.heartbeatIntervalMs),
     explicit: Object.freeze([...explicit].sort()),
     configFile: input.configFile,
-    places: Object.freeze(input.places ?? {}),
+    locations: Object.freeze(input.locations ?? {}),
   });
 }
 

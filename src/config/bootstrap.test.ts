@@ -40,13 +40,13 @@ const config = (input: SettingsInput) =>
   configFromObject({ name: "m", initialAdvertisePeerUrls: "http://127.0.0.1:1", ...input });
 
 describe("--initial-cluster", () => {
-  it("is read by names, with several URLs each", () => {
+  it("groups URLs by member name", () => {
     const cluster = parseInitialCluster("b=http://b:1,a=http://a:2,,a=http://a:1");
     assert.deepEqual([...cluster.keys()].sort(), ["a", "b"]);
     assert.equal(formatInitialCluster(cluster), "a=http://a:1,a=http://a:2,b=http://b:1");
   });
 
-  it("is refused in etcd's words", () => {
+  it("is rejected with etcd's message", () => {
     const message = "error setting up initial cluster: URL scheme must be http, https, unix, or unixs: ";
     assert.throws(() => parseInitialCluster("a=bad"), { name: "ConfigError", message: `${message}bad` });
     assert.throws(() => parseInitialCluster("a"), { message });
@@ -54,7 +54,7 @@ describe("--initial-cluster", () => {
 });
 
 describe("a new cluster", () => {
-  it("has to hold this member under the URLs it advertises", async () => {
+  it("must list this member with its advertised URLs", async () => {
     const cluster = await checkNewCluster(
       config({ initialCluster: "m=http://127.0.0.1:1,n=http://b:1" }),
       names(),
@@ -62,7 +62,7 @@ describe("a new cluster", () => {
     assert.equal(cluster.size, 2);
   });
 
-  it("may use other names of the same host", async () => {
+  it("may use other names for the same host", async () => {
     const input = { initialAdvertisePeerUrls: "http://alias:1", initialCluster: "m=http://a:1" };
     await checkNewCluster(config(input), names());
     const six = { initialAdvertisePeerUrls: "http://[fd00::1]:1", initialCluster: "m=http://six:1" };
@@ -107,18 +107,18 @@ describe("a new cluster", () => {
     ],
   ];
   for (const [input, message] of refused) {
-    it(`is refused for ${JSON.stringify(input)}`, async () => {
+    it(`is rejected for ${JSON.stringify(input)}`, async () => {
       await assert.rejects(checkNewCluster(config(input), names()), { name: "ConfigError", message });
     });
   }
 });
 
 describe("an existing cluster", () => {
-  it("may know this member by other URLs", () => {
+  it("may list this member with other URLs", () => {
     assert.equal(checkExistingCluster(config({ initialCluster: "m=http://a:9,n=http://b:1" })).size, 2);
   });
 
-  it("has to know its name, and each URL once", () => {
+  it("must list this member's name and no duplicate URLs", () => {
     assert.throws(
       () => checkExistingCluster(config({ initialCluster: "n=http://a:1" })),
       /couldn't find local name "m"/,

@@ -65,7 +65,7 @@ export interface Derived {
   /** Path of the configuration file, if one was used. */
   readonly configFile: string | undefined;
   /** The location of each setting in the configuration file. */
-  readonly places: SettingLocations;
+  readonly locations: SettingLocations;
 }
 
 export type AutoCompaction =
@@ -119,10 +119,10 @@ export type SettingLocations = Readonly<Partial<Record<FieldName, string>>>;
  * Prefixes a `ConfigError` with its location in the configuration file, if known. Returns other errors
  * unchanged.
  */
-export function withLocation(cause: unknown, places: SettingLocations): unknown {
+export function withLocation(cause: unknown, locations: SettingLocations): unknown {
   if (!(cause instanceof ConfigError)) return cause;
   const { exitStatus, settings, message } = cause;
-  const location = settings.map((field) => places[field]).find((known) => known !== undefined);
+  const location = settings.map((field) => locations[field]).find((known) => known !== undefined);
   return location === undefined ? cause : new ConfigError(`${location}: ${message}`, { exitStatus });
 }
 

@@ -6,7 +6,7 @@ const shadowed =
   "conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag))";
 
 describe("ETCD_ variables", () => {
-  it("are reported one by one", async () => {
+  it("are logged individually", async () => {
     const { config, notices } = await loadGood({ env: { ETCD_NAME: "a", ETCD_MAX_WALS: "7" } });
     assert.deepEqual([config.name, config.maxWals, config.explicit], ["a", 7, ["max-wals", "name"]]);
     assert.deepEqual(
@@ -26,11 +26,11 @@ describe("ETCD_ variables", () => {
     );
   });
 
-  it("end the start when the command line has the flag as well, as in etcd", async () => {
+  it("fail startup if the flag is also on the command line, as in etcd", async () => {
     for (const value of ["a", "b", ""]) {
       const loaded = await load({ args: ["--name", "b"], env: { ETCD_NAME: value } });
-      assert.equal(loaded.kind, "refused");
-      if (loaded.kind !== "refused") return;
+      assert.equal(loaded.kind, "invalid");
+      if (loaded.kind !== "invalid") return;
       assert.equal(loaded.exitStatus, 1);
       assert.deepEqual(loaded.notices.at(-1), {
         level: "fatal",
@@ -41,13 +41,13 @@ describe("ETCD_ variables", () => {
     }
   });
 
-  it("are nothing when they are empty", async () => {
+  it("are ignored if empty", async () => {
     const { config, notices } = await loadGood({ env: { ETCD_NAME: "", ETCD_LISTEN_CLIENT_URLS: "" } });
     assert.deepEqual([config.name, config.explicit], ["default", []]);
     assert.ok(!notices.some(({ message }) => message.includes("environment")));
   });
 
-  it("that nobody knows are reported, with advice on old ones", async () => {
+  it("are reported if unknown, with advice for removed ones", async () => {
     const env = { ETCD_NOPE: "a", ETCD_ENABLE_V2: "true", ETCDCTL_API: "3", PATH: "/bin" };
     const { notices } = await loadGood({ env });
     const unknown = notices.filter(({ message }) => message === "unrecognized environment variable");
@@ -57,20 +57,20 @@ describe("ETCD_ variables", () => {
         ["warn", { "environment-variable": "ETCD_NOPE=..." }],
         [
           "warn",
-          { "environment-variable": "ETCD_ENABLE_V2=...", advice: "the v2 API is no more; remove it" },
+          { "environment-variable": "ETCD_ENABLE_V2=...", advice: "the v2 API was removed; remove it" },
         ],
       ],
     );
   });
 
-  it("that stand for a password in other images do not show it, and do not seem to work", async () => {
+  it("warn about ETCD_ROOT_PASSWORD without logging its value", async () => {
     const { notices } = await loadGood({ env: { ETCD_ROOT_PASSWORD: "hush" } });
     const fields = notices.find(({ message }) => message === "unrecognized environment variable")?.fields;
     assert.equal(fields?.["environment-variable"], "ETCD_ROOT_PASSWORD=...");
     assert.match(String(fields?.["advice"]), /^no password is set/);
   });
 
-  it("cannot ask for the version", async () => {
+  it("cannot set --version", async () => {
     const { notices } = await loadGood({ env: { ETCD_VERSION: "3" } });
     assert.deepEqual(notices[0], {
       level: "warn",
@@ -80,21 +80,21 @@ describe("ETCD_ variables", () => {
     });
   });
 
-  it("do not show secrets", async () => {
+  it("are logged without secrets", async () => {
     const env = { ETCD_DISCOVERY_PASSWORD: "hunter2", ETCD_DISCOVERY_USER: "me:hunter2" };
     const { config, notices } = await loadGood({ env });
     assert.equal(config.discoveryPassword, "hunter2");
     assert.ok(!JSON.stringify(notices).includes("hunter2"));
   });
 
-  it("of flags that do nothing are taken", async () => {
+  it("are accepted for ignored flags", async () => {
     const { notices } = await loadGood({ args: ["--vv", "--force=anything"], env: { ETCD_V: "1" } });
     assert.equal(notices[0]?.fields?.["variable-name"], "ETCD_V");
   });
 });
 
 describe("values", () => {
-  it("of feature gates add up, of other flags the last counts", async () => {
+  it("accumulate for feature gates; otherwise the last one wins", async () => {
     const { config } = await loadGood({
       args: [
         "--feature-gates=PriorityRequest=true",
@@ -110,7 +110,7 @@ describe("values", () => {
     );
   });
 
-  it("AllAlpha and AllBeta leave alone what is named", async () => {
+  it("of AllAlpha and AllBeta do not override named gates", async () => {
     const { config } = await loadGood({
       args: ["--feature-gates=LeaseCheckpoint=true,AllAlpha=false,AllBeta=false,FastLeaseKeepAlive=true"],
     });
@@ -119,7 +119,7 @@ describe("values", () => {
     assert.equal(config.featureGates.TxnModeWriteWithSharedBuffer, false);
   });
 
-  it("that are empty URLs leave what was there", async () => {
+  it("keep the previous URLs if empty", async () => {
     const { config } = await loadGood({
       args: [
         "--listen-peer-urls=http://127.0.0.1:1",

@@ -16,25 +16,25 @@ const end = "<!-- tables: end -->\n";
 const rewrite = process.env["WRITE_TABLES"] === "1";
 
 describe("etcd-config.example.yml", () => {
-  it("is what the tables say", () => {
+  it("is up to date", () => {
     if (rewrite) writeFileSync(example, exampleFile());
     assert.equal(readFileSync(example, "utf8"), exampleFile());
   });
 });
 
 describe("docs/configuration.md", () => {
-  it("has the tables", () => {
+  it("is up to date", () => {
     const text = readFileSync(docs, "utf8");
     const from = text.indexOf(begin) + begin.length;
     const to = text.indexOf(end);
-    assert.ok(from >= begin.length && to >= from, "the marks are missing");
+    assert.ok(from >= begin.length && to >= from, "the table markers are missing");
     if (rewrite) writeFileSync(docs, text.slice(0, from) + settingsTables() + text.slice(to));
     else assert.equal(text.slice(from, to), settingsTables());
   });
 });
 
 describe("--help", () => {
-  it("has every flag with its default, in lines of its own", () => {
+  it("lists every flag with its default on its own line", () => {
     const lines = helpText().split("\n");
     for (const [, { flag, defaultText }] of entries) {
       assert.equal(lines.filter((line) => line === `  --${flag} '${defaultText}'`).length, 1, flag);

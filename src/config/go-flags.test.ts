@@ -20,7 +20,7 @@ function read(...args: string[]) {
 }
 
 describe("readGoFlags", () => {
-  it("takes one dash or two, a space or an equals sign", () => {
+  it("accepts one or two dashes, and a space or an equals sign", () => {
     const { set, rest } = read("-name", "a", "--name", "b", "-name=c", "--name=d=e", "-n", "-x", "--n=");
     assert.deepEqual(set, [
       ["name", "a"],
@@ -33,7 +33,7 @@ describe("readGoFlags", () => {
     assert.deepEqual(rest, []);
   });
 
-  it("gives a boolean no word of its own", () => {
+  it("does not consume the next argument for a boolean", () => {
     assert.deepEqual(read("--on", "-on=false", "--on=T"), {
       set: [
         ["on", "true"],
@@ -46,7 +46,7 @@ describe("readGoFlags", () => {
     assert.deepEqual(read("--on", "false", "--name", "a").rest, ["false", "--name", "a"]);
   });
 
-  it("stops at two dashes, at one, and at a word", () => {
+  it('stops at "--", "-" or a non-flag argument', () => {
     assert.deepEqual(read("--name", "a", "--", "--name", "b").rest, ["--name", "b"]);
     assert.deepEqual(read("-", "--name", "b").rest, ["-", "--name", "b"]);
     assert.deepEqual(read("word", "--name", "b").rest, ["word", "--name", "b"]);
@@ -54,7 +54,7 @@ describe("readGoFlags", () => {
     assert.deepEqual(read("--name", "--").set, [["name", "--"]]);
   });
 
-  it("knows when help is wanted", () => {
+  it("recognizes the help flags", () => {
     for (const word of ["-h", "--h", "-help", "--help", "--help=1"]) {
       assert.deepEqual(read("--name", "a", word, "--nonsense").help, true, word);
     }
@@ -73,12 +73,12 @@ describe("readGoFlags", () => {
     [["--on=bad"], 'invalid boolean value "bad" for -on: parse error'],
   ];
   for (const [args, message] of errors) {
-    it(`refuses ${args.join(" ")}`, () => {
+    it(`rejects ${args.join(" ")}`, () => {
       assert.throws(() => read(...args), { name: "UsageError", message });
     });
   }
 
-  it("sets what stands before a fault", () => {
+  it("sets the flags that precede an error", () => {
     const seen: string[] = [];
     const find = (name: string) =>
       name === "name" ? { name, isBool: false, set: (value: string) => seen.push(value) } : undefined;

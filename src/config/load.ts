@@ -1,6 +1,6 @@
 /**
  * Loads a `Config` from arguments, environment and configuration file. Flags take precedence over the
- * environment, and a file replaces both. This module neither reads a clock nor prints: messages are returned
+ * environment, and a file relocations both. This module neither reads a clock nor prints: messages are returned
  * as notices.
  */
 
@@ -46,7 +46,7 @@ export type Loaded =
   | { readonly kind: "usage"; readonly message: string; readonly advice: string | undefined }
   /** The configuration is invalid: log the notices and exit. */
   | {
-      readonly kind: "refused";
+      readonly kind: "invalid";
       readonly exitStatus: number;
       readonly notices: readonly Notice[];
       readonly logging: LoggingSettings | undefined;
@@ -83,7 +83,7 @@ export async function loadConfig(sources: ConfigSources): Promise<Loaded> {
   } catch (cause) {
     if (!(cause instanceof ConfigError)) throw cause;
     return {
-      kind: "refused",
+      kind: "invalid",
       exitStatus: cause.exitStatus,
       notices: failureNotices(cause, notices),
       logging,
@@ -105,11 +105,11 @@ async function fromSources(
     const { readYamlSettings } = await import("./yaml-file.ts");
     const file = readYamlSettings(readConfigFile(sources, configFile), configFile);
     notices.push(...configFileNotices(configFile, line, env), ...file.notices);
-    const { values, given, places } = file;
+    const { values, given, locations } = file;
     try {
-      return assembleConfig({ ...shared, values, explicit: new Set(given), configFile, places });
+      return assembleConfig({ ...shared, values, explicit: new Set(given), configFile, locations });
     } catch (cause) {
-      throw withLocation(cause, places);
+      throw withLocation(cause, locations);
     }
   }
   const fromEnv = readEnvironment(env, line.given);
@@ -124,7 +124,7 @@ async function fromSources(
 }
 
 /**
- * Legacy flags are applied first, so that a current flag overrides the one it replaces. Feature gates
+ * Legacy flags are applied first, so that a current flag overrides the one it relocations. Feature gates
  * accumulate.
  */
 function withLegacy(

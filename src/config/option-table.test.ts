@@ -39,16 +39,16 @@ const spelledOut: Readonly<Record<string, string>> = {
   "watch-progress-notify-interval": "10m0s",
 };
 
-describe("the tables of settings", () => {
+describe("the option tables", () => {
   const byFlag = new Map(entries.map(([, option]) => [option.flag, option]));
 
-  it("have every flag of etcd, and of others only those marked as ours", () => {
+  it("contain all of etcd's flags, and otherwise only marked extensions", () => {
     const etcd = [...facts.map(([name]) => name), ...addedElsewhere].sort();
     const extensionNote = entries
       .filter(([, option]) => !option.isExtension)
       .map(([, option]) => option.flag);
     assert.deepEqual(extensionNote.sort(), etcd);
-    assert.equal(byFlag.size, entries.length, "a flag is there twice");
+    assert.equal(byFlag.size, entries.length, "duplicate flag");
   });
 
   it("have etcd's types and defaults", () => {
@@ -61,7 +61,7 @@ describe("the tables of settings", () => {
     }
   });
 
-  it("give each key of YAML to one setting", () => {
+  it("assign each YAML key to one setting", () => {
     const keys = entries.flatMap(([, { yaml }]) => yaml ?? []);
     assert.equal(new Set(keys).size, keys.length);
     const sections = new Set(
@@ -71,7 +71,7 @@ describe("the tables of settings", () => {
     for (const key of Object.keys(ignoredKeys)) assert.ok(!keys.includes(key), key);
   });
 
-  it("say in the name of a field what its unit is", () => {
+  it("include the unit in field names", () => {
     for (const [field, option] of entries) {
       if (option.kind.type === "duration") assert.match(field, /Ms$/);
       if (option.flag.endsWith("-bytes")) assert.match(field, /Bytes$/);
@@ -80,27 +80,27 @@ describe("the tables of settings", () => {
     assert.equal(options.authTokenTtlSeconds.flag, "auth-token-ttl");
   });
 
-  it("explain themselves in one line", () => {
+  it("have one-line help texts", () => {
     for (const [field, option] of entries) {
       assert.match(option.help, /^[^\n]{10,130}[.)]$/, field);
       if (option.status.is === "accepted") assert.ok(option.status.why.length > 5, field);
     }
   });
 
-  it("are frozen where a setting is a list", () => {
+  it("have frozen defaults", () => {
     for (const [field, { default: value }] of entries) {
       if (typeof value === "object") assert.ok(Object.isFrozen(value), field);
     }
   });
 });
 
-describe("what older etcds had", () => {
-  it("is not what 3.7 has", () => {
+describe("removed flags", () => {
+  it("do not overlap with current flags", () => {
     const now = new Set(entries.map(([, { flag }]) => flag));
     for (const flag of [...Object.keys(removedFlags), ...ignoredFlags]) assert.ok(!now.has(flag), flag);
   });
 
-  it("comes with advice that names flags and gates of today", () => {
+  it("have advice that names only current flags", () => {
     const now = new Set(entries.map(([, { flag }]) => flag));
     for (const advice of Object.keys(removedFlags).map((flag) => adviceFor(flag) ?? "")) {
       for (const [, flag] of advice.matchAll(/--([a-z0-9-]+)/g)) assert.ok(now.has(flag as string), advice);

@@ -7,7 +7,7 @@ const parse = (flag: string, value: string, why = "parse error") =>
   `invalid value "${value}" for flag -${flag}: ${why}`;
 const noScheme = "URL scheme must be http, https, unix, or unixs: ";
 
-describe("a command line that cannot be read ends with 2", () => {
+describe("an invalid command line exits with status 2", () => {
   const cases: [string[], string][] = [
     [["--nope"], "flag provided but not defined: -nope"],
     [["--heartbeat-interval", "abc"], parse("heartbeat-interval", "abc")],
@@ -80,7 +80,7 @@ describe("a command line that cannot be read ends with 2", () => {
   }
 });
 
-describe("settings that do not go together end with 1", () => {
+describe("invalid settings exit with status 1", () => {
   const withClient = [
     "--listen-client-urls",
     "http://127.0.0.1:37000",
@@ -217,7 +217,7 @@ describe("settings that do not go together end with 1", () => {
     it(args.join(" "), async () => assert.deepEqual(await refusal({ args }), { status: 1, error }));
   }
 
-  it("says more about what a broken rotation is than Go", async () => {
+  it("describes an invalid rotation config in more detail than Go", async () => {
     const rotation = (json: string) =>
       refusal({
         args: ["--enable-log-rotation", "--log-outputs", "a.log", "--log-rotation-config-json", json],
@@ -225,12 +225,12 @@ describe("settings that do not go together end with 1", () => {
     assert.match((await rotation("{")).error, /^improperly formatted log rotation config: /);
     assert.deepEqual(await rotation('{"maxsize":"x"}'), {
       status: 1,
-      error: "invalid log rotation config: maxsize: expected a whole number",
+      error: "invalid log rotation config: maxsize: expected an integer",
     });
   });
 });
 
-it("a log level that is none ends with 2, as etcd's panic does", async () => {
+it("an unknown log level exits with status 2, like etcd's panic", async () => {
   assert.deepEqual(await refusal({ args: ["--log-level", "x"] }), {
     status: 2,
     error: 'unrecognized level: "x" (must be one of: debug, info, warn, error, dpanic, panic, fatal)',
@@ -242,7 +242,7 @@ it("a log level that is none ends with 2, as etcd's panic does", async () => {
   });
 });
 
-describe("a file's values that do not fit are told with their place", () => {
+describe("invalid values in a file are reported with their location", () => {
   const cases: [string, string][] = [
     ["\nlog-format: x", "c.yml:2:13: log-format: unknown log format: x, supported values json, console"],
     ["logger: x", 'c.yml:1:9: logger: unknown logger option "x"'],
@@ -285,7 +285,7 @@ describe("a file's values that do not fit are told with their place", () => {
   }
 });
 
-describe("a variable with a bad value ends with 1", () => {
+describe("an invalid environment variable exits with status 1", () => {
   const cases: [Record<string, string>, string][] = [
     [{ ETCD_HEARTBEAT_INTERVAL: "abc" }, 'invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: parse error'],
     [{ ETCD_PRE_VOTE: "maybe" }, 'invalid value "maybe" for ETCD_PRE_VOTE: parse error'],
@@ -308,27 +308,27 @@ describe("a variable with a bad value ends with 1", () => {
   }
 });
 
-describe("where etcd says too little, we say more", () => {
+describe("hints added to etcd's errors", () => {
   const advice = async (...args: string[]) => {
     const loaded = await load({ args });
     return loaded.kind === "usage" ? loaded.advice : assert.fail(loaded.kind);
   };
 
-  it("about removed flags, all of them at once", async () => {
+  it("list all removed flags at once", async () => {
     assert.equal(
       await advice("--name=a", "--enable-v2=true", "--experimental-max-learners=2", "-debug"),
-      "--enable-v2 is not in etcd 3.7: the v2 API is no more; remove it\n" +
+      "--enable-v2 is not in etcd 3.7: the v2 API was removed; remove it\n" +
         "--debug is not in etcd 3.7: use --log-level=debug",
     );
   });
 
-  it("about slips of the hand", async () => {
+  it("suggest corrections for typos", async () => {
     assert.equal(await advice("--listen-client-url", "x"), "did you mean --listen-client-urls?");
     assert.equal(await advice("--config-fiel", "x"), "did you mean --config-file?");
     assert.equal(await advice("--something-else"), undefined);
   });
 
-  it("about standby members", async () => {
+  it("recommend learners instead of standby members", async () => {
     for (const args of [["--initial-cluster-state", "standby"], ["--initial-cluster-state=standby"]]) {
       assert.match((await advice(...args)) ?? "", /learner.*--initial-cluster-state=existing/);
     }

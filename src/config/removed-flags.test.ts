@@ -8,10 +8,10 @@ const aboutOld = (notices: readonly Notice[]): string[] =>
   warnings(notices).filter((message) => message.includes("is not in etcd 3.7"));
 
 const taken = (old: string, now: string): string =>
-  `${old} is not in etcd 3.7: it is taken as ${now}, unless the new form is there too`;
+  `${old} is not in etcd 3.7: it is treated as ${now}, unless that is also set`;
 
-describe("what older etcds had", () => {
-  it("is taken as its replacement on the command line, with a warning each", async () => {
+describe("a legacy flag", () => {
+  it("maps to its replacement on the command line, with a warning", async () => {
     // kubeadm passes these two to etcd 3.5.
     const { config, notices } = await loadGood({
       args: ["--experimental-initial-corrupt-check=true", "--experimental-watch-progress-notify-interval=5s"],
@@ -25,7 +25,7 @@ describe("what older etcds had", () => {
     ]);
   });
 
-  it("is taken in the environment", async () => {
+  it("is accepted in the environment", async () => {
     const env = { ETCD_EXPERIMENTAL_TXN_MODE_WRITE_WITH_SHARED_BUFFER: "false", ETCD_LOG_OUTPUT: "stdout" };
     const { config, notices } = await loadGood({ env });
     assert.equal(config.featureGates.TxnModeWriteWithSharedBuffer, false);
@@ -39,7 +39,7 @@ describe("what older etcds had", () => {
     ]);
   });
 
-  it("is taken in a file", async () => {
+  it("is accepted in a file", async () => {
     const { config, notices } = await loadYaml(
       "experimental-corrupt-check-time: 60000000000\nExperimental-Compact-Hash-Check-Enabled: true",
     );
@@ -56,13 +56,13 @@ describe("what older etcds had", () => {
     });
   });
 
-  it("ends the start when the same old name is a flag and a variable, as it did in those etcds", async () => {
+  it("fails startup if set as both a flag and a variable, as in older etcd versions", async () => {
     const env = { ETCD_EXPERIMENTAL_MAX_LEARNERS: "2" };
     const { error } = await refusal({ args: ["--experimental-max-learners=2"], env });
     assert.match(error, /^conflicting environment variable/);
   });
 
-  it("is named among what a file makes be ignored", async () => {
+  it("is listed among the flags ignored because of a file", async () => {
     const args = ["--config-file=c.yml", "--experimental-max-learners=2"];
     const { config, notices } = await loadGood({ args, files: { "c.yml": "name: a" } });
     assert.equal(config.maxLearners, 1);
@@ -72,7 +72,7 @@ describe("what older etcds had", () => {
   });
 });
 
-describe("where the old and the new form are there", () => {
+describe("when both the legacy and the current flag are set", () => {
   const file = (text: string): Given => ({ args: ["--config-file=c.yml"], files: { "c.yml": text } });
 
   const learners: Given[] = [
@@ -82,7 +82,7 @@ describe("where the old and the new form are there", () => {
     file("max-learners: 3\nexperimental-max-learners: 2"),
   ];
   for (const given of learners) {
-    it(`the new one counts: ${JSON.stringify(given)}`, async () =>
+    it(`the current one wins: ${JSON.stringify(given)}`, async () =>
       assert.equal((await loadGood(given)).config.maxLearners, 3));
   }
 
@@ -104,7 +104,7 @@ describe("where the old and the new form are there", () => {
     ),
   ];
   for (const given of gates) {
-    it(`feature gates add up: ${JSON.stringify(given)}`, async () => {
+    it(`feature gates accumulate: ${JSON.stringify(given)}`, async () => {
       const { PriorityRequest, InitialCorruptCheck, CompactHashCheck } = (await loadGood(given)).config
         .featureGates;
       assert.deepEqual([PriorityRequest, InitialCorruptCheck, CompactHashCheck], [true, true, false]);

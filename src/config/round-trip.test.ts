@@ -126,7 +126,7 @@ function yamlOf(values: readonly (readonly [string, string])[], depth = 0): stri
 
 /** Returns a config without the fields that record where its values came from. */
 function meaning(config: Config): Partial<Config> {
-  const { explicit: _explicit, configFile: _configFile, places: _places, ...rest } = config;
+  const { explicit: _explicit, configFile: _configFile, locations: _locations, ...rest } = config;
   return rest;
 }
 
@@ -144,7 +144,7 @@ for (const [field, option] of entries) {
     // Its only non-default value parses but is then rejected.
     if (field === "discoveryFallback") return;
 
-    it("can be a flag, a variable or a field", async () => {
+    it("can be set as a flag, a variable or a field", async () => {
       const others = flagsOf(extra);
       const spaced =
         option.kind.type === "bool" ? [`-${option.flag}=${sample.text}`] : [`-${option.flag}`, sample.text];
@@ -160,7 +160,7 @@ for (const [field, option] of entries) {
       }
     });
 
-    it("can be a key", async () => {
+    it("can be set as a YAML key", async () => {
       if (option.yaml === undefined) return;
       const { config } = await loadYaml(yamlOf([[option.yaml, sample.yaml], ...keysOf(extra)]));
       check(config);
@@ -176,7 +176,7 @@ for (const [field, option] of entries) {
       assert.deepEqual(meaning(config), expected);
     });
 
-    it("warns once if it does nothing, and never if it has its default", async () => {
+    it("warns once if it has no effect and differs from its default", async () => {
       const mentioned = async (args: string[]) =>
         warnings((await loadGood({ args })).notices).filter((line) => line.startsWith(`--${option.flag} `))
           .length;
@@ -195,7 +195,7 @@ function keysOf(input: SettingsInput): [string, string][] {
   });
 }
 
-it("fields have the types that the tables say", () => {
+it("fields have the types declared in the tables", () => {
   const settings: Settings = configFromObject({});
   const name: string = settings.name;
   const quota: number = settings.quotaBackendBytes;

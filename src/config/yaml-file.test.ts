@@ -7,7 +7,7 @@ import { load, loadGood, loadYaml, warnings, yamlRefusal } from "./testing/load.
 const error = async (text: string) => (await yamlRefusal(text)).error;
 
 describe("a configuration file", () => {
-  it("that people write after reading about etcd starts", async () => {
+  it("loads a typical configuration", async () => {
     const { config } = await loadYaml(`
 name: 'node1'
 data-dir: '/var/lib/etcd'
@@ -27,7 +27,7 @@ auto-compaction-retention: '1h'
     assert.deepEqual(config.autoCompaction, { mode: "periodic", retentionMs: 3_600_000 });
   });
 
-  it("with everything of etcd's own sample starts", async () => {
+  it("loads the keys of etcd's sample file", async () => {
     const { config, notices } = await loadYaml(`
 name: 'default'
 data-dir:
@@ -64,8 +64,11 @@ tls-max-version: 'TLS1.3'
     assert.deepEqual(config.autoCompaction, { mode: "periodic", retentionMs: 3_600_000 });
     assert.equal(config.cipherSuites.length, 2);
     assert.deepEqual(config.logging, { level: "debug", format: "json", outputs: ["stderr"] });
-    assert.ok(warnings(notices).includes("discovery-fallback has no effect: only 'exit' is left"));
-    assert.ok(!warnings(notices).some((line) => line.includes('"discovery"')), "an empty key says nothing");
+    assert.ok(warnings(notices).includes("discovery-fallback has no effect: only 'exit' is supported"));
+    assert.ok(
+      !warnings(notices).some((line) => line.includes('"discovery"')),
+      "an empty key produces no warning",
+    );
   });
 
   it("may be JSON, or empty", async () => {
@@ -75,9 +78,14 @@ tls-max-version: 'TLS1.3'
     }
   });
 
-  it("with every key and its default means the same as none", async () => {
-    const { explicit: _a, configFile: _b, places: _p, ...fromFile } = (await loadYaml(exampleFile())).config;
-    const { explicit: _c, configFile: _d, places: _q, ...fromNothing } = (await loadGood({})).config;
+  it("with all defaults is equivalent to no file", async () => {
+    const {
+      explicit: _a,
+      configFile: _b,
+      locations: _p,
+      ...fromFile
+    } = (await loadYaml(exampleFile())).config;
+    const { explicit: _c, configFile: _d, locations: _q, ...fromNothing } = (await loadGood({})).config;
     assert.deepEqual(fromFile, fromNothing);
     const { config } = await loadYaml(exampleFile());
     const withKeys = entries.filter(([, { yaml }]) => yaml !== undefined).map(([, { flag }]) => flag);
@@ -85,7 +93,7 @@ tls-max-version: 'TLS1.3'
   });
 });
 
-describe("words without quotes", () => {
+describe("unquoted scalars", () => {
   // Expected values were observed by running etcd 3.7.4.
   it("are booleans as in YAML 1.1", async () => {
     for (const word of ["y", "on", "TRUE", "yes", '!!bool "true"']) {
@@ -99,7 +107,7 @@ describe("words without quotes", () => {
     }
     assert.equal(
       await error("pre-vote: tRUE"),
-      'c.yml:1:11: pre-vote: expected true or false, found the text "tRUE"',
+      'c.yml:1:11: pre-vote: expected true or false, found the string "tRUE"',
     );
   });
 
@@ -117,33 +125,33 @@ describe("words without quotes", () => {
     for (const [word, value] of cases) {
       assert.equal((await loadYaml(`heartbeat-interval: ${word}`)).config.heartbeatIntervalMs, value, word);
     }
-    const wanted = "c.yml:1:21: heartbeat-interval: expected a whole number, 0 or more, found";
+    const wanted = "c.yml:1:21: heartbeat-interval: expected an integer, 0 or more, found";
     assert.equal(await error("heartbeat-interval: .inf"), `${wanted} the number .inf`);
-    assert.equal(await error("heartbeat-interval: 12:30"), `${wanted} the text "12:30"`);
+    assert.equal(await error("heartbeat-interval: 12:30"), `${wanted} the string "12:30"`);
     assert.equal(await error("heartbeat-interval: 1.5"), `${wanted} the number 1.5`);
   });
 
-  it("stay texts when they look like dates or paths", async () => {
+  it("remain strings if they look like dates or paths", async () => {
     for (const word of ["2020-01-01", "/root", "=", "1:30", "<<", "a b"]) {
       assert.equal((await loadYaml(`initial-cluster-token: ${word}`)).config.initialClusterToken, word);
     }
     assert.equal((await loadYaml("initial-cluster-token: !!str 5")).config.initialClusterToken, "5");
   });
 
-  it("are pointed out when a text was wanted", async () => {
+  it("produce a hint to add quotes if a string is expected", async () => {
     assert.equal(
       await error("name: 5"),
-      "c.yml:1:7: name: expected a text, found the number 5; put it in quotes: '5'",
+      "c.yml:1:7: name: expected a string, found the number 5; put it in quotes: '5'",
     );
     assert.equal(
       await error("initial-cluster-token: yes"),
-      "c.yml:1:24: initial-cluster-token: expected a text, found the boolean yes; put it in quotes: 'yes'",
+      "c.yml:1:24: initial-cluster-token: expected a string, found the boolean yes; put it in quotes: 'yes'",
     );
   });
 });
 
 describe("values", () => {
-  it("of durations are nanoseconds or Go's texts", async () => {
+  it("of durations are nanoseconds or Go duration strings", async () => {
     assert.equal((await loadYaml("corrupt-check-time: 5000000000")).config.corruptCheckTimeMs, 5_000);
     assert.equal((await loadYaml("corrupt-check-time: 1h30m")).config.corruptCheckTimeMs, 5_400_000);
     assert.equal(
@@ -153,7 +161,7 @@ describe("values", () => {
     assert.match(await error("corrupt-check-time: 1.5"), /expected a duration.*, found the number 1\.5$/);
   });
 
-  it("of lists are lists, or texts with commas", async () => {
+  it("of lists are sequences or comma-separated strings", async () => {
     assert.deepEqual((await loadYaml("log-outputs: stderr")).config.logOutputs, ["stderr"]);
     assert.deepEqual((await loadYaml("log-outputs: [b, a]")).config.logOutputs, ["a", "b"]);
     assert.deepEqual((await loadYaml("log-outputs: []")).config.logging.outputs, ["stderr"]);
@@ -164,20 +172,20 @@ describe("values", () => {
     );
     assert.match(
       await error("log-outputs: [a, 5]"),
-      /^c\.yml:1:14: log-outputs: expected a list of texts, found the number 5$/,
+      /^c\.yml:1:14: log-outputs: expected a list of strings, found the number 5$/,
     );
     assert.match(await error("log-outputs: [a, y]"), /found the boolean y$/);
-    assert.match(await error("name: [a]"), /^c\.yml:1:7: name: expected a text, found a list$/);
+    assert.match(await error("name: [a]"), /^c\.yml:1:7: name: expected a string, found a list$/);
   });
 
-  it("of URLs are checked", async () => {
+  it("of URLs are validated", async () => {
     assert.equal(
       await error("name: a\nlisten-client-urls: http://x"),
       'c.yml:2:21: listen-client-urls: URL address does not have the form "host:port": http://x',
     );
   });
 
-  it("that are empty leave the default where etcd's do", async () => {
+  it("keep the default if empty, where etcd does", async () => {
     const { config } = await loadYaml(
       'listen-client-urls: ""\nlisten-peer-urls:\ncors: ""\ninitial-cluster-state: ""\nself-signed-cert-validity: 0',
     );
@@ -187,11 +195,11 @@ describe("values", () => {
     assert.equal(config.selfSignedCertValidityYears, 1);
   });
 
-  it("beyond their limits are refused", async () => {
-    assert.match(await error("snapshot-count: 18446744073709551616"), /expected a whole number, 0 or more/);
+  it("are rejected if out of range", async () => {
+    assert.match(await error("snapshot-count: 18446744073709551616"), /expected an integer, 0 or more/);
     assert.match(await error("max-concurrent-streams: 4294967296"), /at most 4294967295$/);
-    assert.match(await error("heartbeat-interval: -1"), /expected a whole number, 0 or more$/);
-    assert.match(await error("heartbeat-interval: '100'"), /found the text "100"$/);
+    assert.match(await error("heartbeat-interval: -1"), /expected an integer, 0 or more$/);
+    assert.match(await error("heartbeat-interval: '100'"), /found the string "100"$/);
     assert.equal((await loadYaml("snapshot-count: 18446744073709551615")).config.snapshotCount, 2 ** 53 - 1);
   });
 
@@ -202,7 +210,7 @@ describe("values", () => {
 });
 
 describe("sections", () => {
-  it("are read by their keys", async () => {
+  it("set options through nested keys", async () => {
     const { config } = await loadYaml(`
 client-transport-security: {cert-file: a, client-cert-auth: true}
 peer-transport-security:
@@ -226,11 +234,11 @@ socket-options: {reuse-port: true}
     assert.deepEqual([config.socketReusePort, config.initialCluster], [true, ""]);
   });
 
-  it("may be empty, but not something else", async () => {
+  it("may be empty but not scalar", async () => {
     await loadYaml("peer-transport-security:\nclient-transport-security: {}");
     assert.equal(
       await error("client-transport-security: x"),
-      'c.yml:1:28: client-transport-security: expected a section with keys of its own, found the text "x"',
+      'c.yml:1:28: client-transport-security: expected a section with nested keys, found the string "x"',
     );
   });
 
@@ -243,7 +251,7 @@ socket-options: {reuse-port: true}
 });
 
 describe("keys", () => {
-  it("that do not exist stop the start, with a guess", async () => {
+  it("are rejected if unknown, with a suggestion", async () => {
     assert.equal(await error("name: a\nnmae: b"), 'c.yml:2:1: unknown key "nmae"; did you mean "name"?');
     assert.equal(await error("port: 5"), 'c.yml:1:1: unknown key "port"');
     assert.equal(
@@ -261,38 +269,40 @@ describe("keys", () => {
     assert.equal((await yamlRefusal("nmae: b")).status, 1);
   });
 
-  it("that are all wrong are all named", async () => {
+  it("are all reported if several are invalid", async () => {
     assert.equal(
       await error("nmae: b\npre-vote: 1\nmax-wals: x"),
       'c.yml:1:1: unknown key "nmae"; did you mean "name"?; ' +
         "c.yml:2:11: pre-vote: expected true or false, found the number 1; " +
-        'c.yml:3:11: max-wals: expected a whole number, 0 or more, found the text "x"',
+        'c.yml:3:11: max-wals: expected an integer, 0 or more, found the string "x"',
     );
     const many = Array.from({ length: 13 }, (_, i) => `zzz${i}: 1`).join("\n");
     assert.match(await error(many), /zzz9"; and 3 more$/);
   });
 
-  it("of older etcds that nothing replaces do nothing and say so", async () => {
+  it("are ignored with a warning if removed without a replacement", async () => {
     const { notices } = await loadYaml("enable-v2: true");
     assert.equal(
       warnings(notices)[0],
-      '"enable-v2" is not in etcd 3.7 and has no effect: the v2 API is no more; remove it',
+      '"enable-v2" is not in etcd 3.7 and has no effect: the v2 API was removed; remove it',
     );
   });
 
-  it("are taken in any case, as in Go", async () => {
+  it("are case-insensitive, as in Go", async () => {
     assert.equal((await loadYaml("Name: bb")).config.name, "bb");
   });
 
-  it("that are there twice are pointed out, and the last counts", async () => {
+  it("produce a warning if duplicated, and the last one wins", async () => {
     const { config, notices } = await loadYaml("name: a\nname: b");
     assert.equal(config.name, "b");
-    assert.deepEqual(notices.find(({ message }) => message.includes("twice"))?.fields, { at: "c.yml:2:1" });
+    assert.deepEqual(notices.find(({ message }) => message.includes("duplicate key"))?.fields, {
+      at: "c.yml:2:1",
+    });
   });
 });
 
-describe("the state of the cluster", () => {
-  it("is new or existing; who says standby hears of learners", async () => {
+describe("initial-cluster-state", () => {
+  it("rejects standby and recommends a learner", async () => {
     const { status, error: why } = await yamlRefusal("initial-cluster-state: standby");
     assert.equal(status, 1);
     assert.match(
@@ -302,41 +312,41 @@ describe("the state of the cluster", () => {
   });
 });
 
-describe("YAML that is none", () => {
-  it("is refused with its place", async () => {
+describe("malformed YAML", () => {
+  it("is rejected with its location", async () => {
     for (const text of ["a: [\nb", "\ta: b", 'name: "a', "name: *nowhere"]) {
       assert.match(await error(text), /^c\.yml:\d+:\d+: ./, JSON.stringify(text));
     }
-    assert.match(await error("- a"), /^c\.yml:1:1: expected keys with values, found a list$/);
-    assert.match(await error("a"), /^c\.yml:1:1: expected keys with values, found a text$/);
-    assert.match(await error("? [a]\n: 5"), /a key has to be a text$/);
+    assert.match(await error("- a"), /^c\.yml:1:1: expected a map of keys to values, found a list$/);
+    assert.match(await error("a"), /^c\.yml:1:1: expected a map of keys to values, found a string$/);
+    assert.match(await error("? [a]\n: 5"), /a key must be a string$/);
   });
 
-  it("cannot fill the memory", async () => {
+  it("cannot exhaust memory", async () => {
     const levels = Array.from({ length: 12 }, (_, i) => `z${i + 1}: &a${i + 1} [${`*a${i},`.repeat(9)}]`);
     assert.match(await error(`z0: &a0 [x]\n${levels.join("\n")}`), /more than 10000 values/);
-    assert.match(await error("a: &a [*a]"), /values more than 50 deep$/);
+    assert.match(await error("a: &a [*a]"), /values are nested more than 50 levels deep$/);
   });
 
-  it("cannot fill the stack", async () => {
-    assert.match(await error("- ".repeat(60)), /values more than 50 deep$/);
+  it("cannot overflow the stack", async () => {
+    assert.match(await error("- ".repeat(60)), /values are nested more than 50 levels deep$/);
     for (const end of ["", "\n- a"]) {
       const text = "- ".repeat(50_000) + end;
-      assert.match(await error(text), /^c\.yml:\d+:\d+: values more than 50 deep$/, end);
+      assert.match(await error(text), /^c\.yml:\d+:\d+: values are nested more than 50 levels deep$/, end);
     }
   });
 
-  it("counts only to the end of its first document", async () => {
+  it("is read only to the end of the first document", async () => {
     const { config, notices } = await loadYaml("name: a\n---\nname: b");
     assert.equal(config.name, "a");
-    assert.ok(warnings(notices).includes("only the first document of the file counts"));
+    assert.ok(warnings(notices).includes("only the first document in the file is used"));
   });
 });
 
-describe("beside a file", () => {
+describe("with a configuration file", () => {
   const files = { "c.yml": "name: fromfile" };
 
-  it("flags and variables count for nothing, and are named once", async () => {
+  it("flags and variables are ignored and listed in one warning", async () => {
     const env = { ETCD_NAME: "x", ETCD_MAX_WALS: "nonsense", ETCD_DATA_DIR: "", OTHER: "1" };
     const args = ["--config-file", "c.yml", "--name", "y", "--pre-vote=false"];
     const { config, notices } = await loadGood({ args, env, files });
@@ -354,7 +364,7 @@ describe("beside a file", () => {
     );
   });
 
-  it("nothing is said when there is nothing else", async () => {
+  it("there is no warning if no flags or variables are set", async () => {
     const { notices } = await loadGood({ args: ["--config-file=c.yml"], files });
     assert.ok(!notices.some(({ message }) => message.includes("ignored because")));
     assert.equal(
@@ -363,17 +373,17 @@ describe("beside a file", () => {
     );
   });
 
-  it("the file may be named by the environment; the flag is stronger", async () => {
+  it("the path may come from the environment, and the flag takes precedence", async () => {
     const env = { ETCD_CONFIG_FILE: "c.yml" };
     assert.equal((await loadGood({ env, files })).config.name, "fromfile");
     const other = { ...files, "d.yml": "name: other" };
     const { config } = await loadGood({ args: ["--config-file", "d.yml"], env, files: other });
     assert.equal(config.name, "other");
     const missing = await load({ env: { ETCD_CONFIG_FILE: "nowhere" }, files });
-    assert.equal(missing.kind, "refused");
+    assert.equal(missing.kind, "invalid");
   });
 
-  it("a flag that cannot be read still ends with 2", async () => {
+  it("an invalid flag still exits with status 2", async () => {
     const loaded = await load({ args: ["--config-file", "c.yml", "--max-wals", "x"], files });
     assert.equal(loaded.kind, "usage");
   });

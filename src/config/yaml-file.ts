@@ -28,7 +28,7 @@ export interface FromFile {
   /** Names of the flags whose keys are present. */
   readonly given: readonly string[];
   readonly notices: readonly Notice[];
-  readonly places: SettingLocations;
+  readonly locations: SettingLocations;
 }
 
 const caller = "config/yaml-file.ts";
@@ -99,7 +99,7 @@ class SettingsReader {
       const displayed = this.#errors.slice(0, errorsMax);
       throw new ConfigError([...displayed, ...(more > 0 ? [`and ${more} more`] : [])].join("; "));
     }
-    return { values: this.#values, given: this.#given, notices: this.#notices, places: this.#locations };
+    return { values: this.#values, given: this.#given, notices: this.#notices, locations: this.#locations };
   }
 
   root(root: YamlNode): void {
@@ -177,7 +177,7 @@ function canonical(key: string): string {
   return !isKnown(key) && isKnown(lower) ? lower : key;
 }
 
-/** Orders legacy keys first, so that a current key overrides the one it replaces. */
+/** Orders legacy keys first, so that a current key overrides the one it relocations. */
 function legacyFirst(pairs: readonly YamlPair[]): YamlPair[] {
   const isLegacy = ({ key }: YamlPair): boolean => replacementOf(canonical(key)) !== undefined;
   return [...pairs.filter(isLegacy), ...pairs.filter((pair) => !isLegacy(pair))];

@@ -92,13 +92,13 @@ describe("etcdutl snapshot status", () => {
     const bytes = readFileSync(await goodSnapshot());
     const cut = await utl("snapshot", "status", saved(bytes.subarray(0, 30_000)));
     assert.equal(cut.status, 1);
-    assert.match(cut.err, /^Error: bbolt: .*snapshot-\d+\.db: invalid database: the file is cut off/);
+    assert.match(cut.err, /^Error: bbolt: .*snapshot-\d+\.db: invalid database: the file is truncated/);
     bytes[5 * 4096] = 99;
     const corrupt = await utl("snapshot", "status", saved(bytes));
     assert.equal(corrupt.status, 1);
     assert.match(
       corrupt.err,
-      /integrity check failed\. 1 errors found\.\nbbolt: .*: page 5: says that it is page 99\n$/,
+      /integrity check failed\. 1 errors found\.\nbbolt: .*: page 5: header has page ID 99\n$/,
     );
     const missing = await utl("snapshot", "status", "/nowhere");
     assert.deepEqual(missing, {

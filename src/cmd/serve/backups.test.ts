@@ -9,7 +9,7 @@ describe("--backup-to", () => {
     const wrong: readonly (readonly [flags: string[], words: string])[] = [
       [
         ["--backup-to=b", "--storage-backend=memory"],
-        "--backup-to needs a server that keeps its log: --storage-backend=memory has none",
+        "--backup-to requires a WAL, which --storage-backend=memory does not have",
       ],
       [["--backup-delay=-1s"], "--backup-delay must not be negative (set to -1s)"],
       [["--backup-snapshot-interval=0s"], "--backup-snapshot-interval must be >0 (set to 0s)"],

@@ -38,7 +38,7 @@ export const loadYaml = (text: string): Promise<{ config: Config; notices: reado
 export async function refusal(given: Given): Promise<{ status: number; error: string }> {
   const loaded = await load(given);
   if (loaded.kind === "usage") return { status: 2, error: loaded.message };
-  if (loaded.kind !== "refused") throw new Error(`expected a refusal, got ${loaded.kind}`);
+  if (loaded.kind !== "invalid") throw new Error(`expected invalid settings, got ${loaded.kind}`);
   const line = loaded.notices.find((notice) => notice.message === "failed to verify flags");
   return {
     status: loaded.exitStatus,
