@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { gateEntries } from "./feature-gates.ts";
 import { configFromObject } from "./from-object.ts";
-import { load, loadGood, loadYaml, refusal, warnings } from "./testing/load.ts";
+import { load, loadInvalid, loadValid, loadYaml, warnings } from "./testing/load.ts";
 
 const hrefs = (urls: readonly { href: string }[]) => urls.map(({ href }) => href);
 
 describe("without settings", () => {
   it("the member is named default and listens on localhost", async () => {
-    const { config, notices } = await loadGood({});
+    const { config, notices } = await loadValid({});
     assert.equal(config.dataDir, "default.etcd");
     assert.equal(config.initialCluster, "default=http://localhost:2380");
     assert.deepEqual(hrefs(config.listenClientUrls), ["http://localhost:2379"]);
@@ -23,7 +23,7 @@ describe("without settings", () => {
   });
 
   it("the config is deeply frozen", async () => {
-    const { config } = await loadGood({});
+    const { config } = await loadValid({});
     assert.throws(() => Object.assign(config, { name: "x" }));
     assert.throws(() => (config.listenClientUrls as unknown[]).push(1));
     assert.throws(() => Object.assign(config.listenClientUrls[0] as object, { port: 1 }));
@@ -34,11 +34,11 @@ describe("without settings", () => {
 
 describe("the name", () => {
   it("determines the data directory and the single-member initial cluster", async () => {
-    const { config } = await loadGood({ args: ["--name", "a"] });
+    const { config } = await loadValid({ args: ["--name", "a"] });
     assert.deepEqual([config.dataDir, config.initialCluster], ["a.etcd", "a=http://localhost:2380"]);
     const peers = "--initial-advertise-peer-urls=http://10.0.0.1:2,http://10.0.0.1:1";
     assert.equal(
-      (await loadGood({ args: ["--name", "a", peers] })).config.initialCluster,
+      (await loadValid({ args: ["--name", "a", peers] })).config.initialCluster,
       "a=http://10.0.0.1:1,a=http://10.0.0.1:2",
     );
     assert.equal((await loadYaml("name: a")).config.initialCluster, "a=http://localhost:2380");
@@ -46,12 +46,15 @@ describe("the name", () => {
 
   it("does not override an explicit initial cluster", async () => {
     const args = ["--name", "a", "--initial-cluster", "a=http://10.0.0.1:1,b=http://10.0.0.2:1"];
-    assert.equal((await loadGood({ args })).config.initialCluster, "a=http://10.0.0.1:1,b=http://10.0.0.2:1");
+    assert.equal(
+      (await loadValid({ args })).config.initialCluster,
+      "a=http://10.0.0.1:1,b=http://10.0.0.2:1",
+    );
   });
 
   it("keeps the default cluster if it is the default name, even with other peer URLs", async () => {
     const args = ["--initial-advertise-peer-urls", "http://10.0.0.1:1"];
-    assert.equal((await loadGood({ args })).config.initialCluster, "default=http://localhost:2380");
+    assert.equal((await loadValid({ args })).config.initialCluster, "default=http://localhost:2380");
   });
 });
 
@@ -59,7 +62,7 @@ describe("a member that listens on 0.0.0.0", () => {
   const listen = ["--name=a", "--listen-peer-urls=http://0.0.0.0:7", "--listen-client-urls=http://0.0.0.0:8"];
 
   it("advertises the host's address if no peer URL is set", async () => {
-    const { config, notices } = await loadGood({ args: listen.slice(0, 2), defaultHost: "10.1.2.3" });
+    const { config, notices } = await loadValid({ args: listen.slice(0, 2), defaultHost: "10.1.2.3" });
     assert.deepEqual(hrefs(config.initialAdvertisePeerUrls), ["http://10.1.2.3:7"]);
     assert.equal(config.initialCluster, "a=http://10.1.2.3:7");
     assert.deepEqual(hrefs(config.advertiseClientUrls), ["http://localhost:2379"]);
@@ -71,12 +74,12 @@ describe("a member that listens on 0.0.0.0", () => {
   it("also advertises it to clients if the file sets no client URL", async () => {
     const text = "name: a\nlisten-client-urls: http://0.0.0.0:8";
     const files = { "c.yml": text };
-    const { config } = await loadGood({ args: ["--config-file=c.yml"], files, defaultHost: "fd00::1" });
+    const { config } = await loadValid({ args: ["--config-file=c.yml"], files, defaultHost: "fd00::1" });
     assert.deepEqual(hrefs(config.advertiseClientUrls), ["http://[fd00::1]:8"]);
   });
 
   it("advertises localhost if the host has no default address", async () => {
-    const { config, notices } = await loadGood({ args: listen.slice(0, 2) });
+    const { config, notices } = await loadValid({ args: listen.slice(0, 2) });
     assert.deepEqual(hrefs(config.initialAdvertisePeerUrls), ["http://localhost:2380"]);
     assert.ok(notices.some(({ message }) => message === "failed to detect default host"));
   });
@@ -87,13 +90,13 @@ describe("a member that listens on 0.0.0.0", () => {
       "--advertise-client-urls=http://a:8",
       "--initial-advertise-peer-urls=http://a:7",
     ];
-    const { notices } = await loadGood({ args, defaultHost: "10.1.2.3" });
+    const { notices } = await loadValid({ args, defaultHost: "10.1.2.3" });
     assert.ok(!notices.some(({ message }) => message.includes("default host")));
   });
 });
 
 describe("automatic compaction", () => {
-  const compaction = async (...args: string[]) => (await loadGood({ args })).config.autoCompaction;
+  const compaction = async (...args: string[]) => (await loadValid({ args })).config.autoCompaction;
 
   it("accepts hours, durations and revisions", async () => {
     const periodic = (retentionMs: number) => ({ mode: "periodic", retentionMs });
@@ -115,13 +118,13 @@ describe("automatic compaction", () => {
 
   it("warns about a duration in revision mode and interprets it as etcd does", async () => {
     const args = ["--auto-compaction-mode=revision", "--auto-compaction-retention=1ms"];
-    const { config, notices } = await loadGood({ args });
+    const { config, notices } = await loadValid({ args });
     assert.deepEqual(config.autoCompaction, { mode: "revision", retentionRevisions: 1_000_000 });
     assert.ok(warnings(notices).some((line) => line.includes("counts revisions")));
   });
 
   it("rejects a negative retention", async () => {
-    const { error } = await refusal({ args: ["--auto-compaction-retention=-5m"] });
+    const { error } = await loadInvalid({ args: ["--auto-compaction-retention=-5m"] });
     assert.equal(error, "--auto-compaction-retention must be >=0 (set to -5m)");
   });
 });
@@ -135,7 +138,7 @@ describe("numeric settings", () => {
       "watch-progress-notify-interval",
       "warning-unary-request-duration",
     ];
-    const { config } = await loadGood({
+    const { config } = await loadValid({
       args: flags.map((flag) => `--${flag}=${flag.endsWith("l") || flag.endsWith("n") ? "0s" : "0"}`),
     });
     assert.equal(config.quotaBackendBytes, 2 * 1024 ** 3);
@@ -146,16 +149,16 @@ describe("numeric settings", () => {
   });
 
   it("may be negative where that is meaningful", async () => {
-    assert.equal((await loadGood({ args: ["--quota-backend-bytes=-1"] })).config.quotaBackendBytes, -1);
+    assert.equal((await loadValid({ args: ["--quota-backend-bytes=-1"] })).config.quotaBackendBytes, -1);
   });
 
   it("are clamped to the safe integer range", async () => {
-    const { config } = await loadGood({ args: ["--snapshot-count=18446744073709551615"] });
+    const { config } = await loadValid({ args: ["--snapshot-count=18446744073709551615"] });
     assert.equal(config.snapshotCount, Number.MAX_SAFE_INTEGER);
   });
 
   it("limit the request size", async () => {
-    const large = await loadGood({ args: ["--max-request-bytes=20971520"] });
+    const large = await loadValid({ args: ["--max-request-bytes=20971520"] });
     assert.equal(large.config.maxRequestBytes, 20_971_520);
     const notice = large.notices.find(({ message }) => message === "exceeded recommended request limit");
     assert.deepEqual(notice?.fields, {
@@ -164,20 +167,20 @@ describe("numeric settings", () => {
       "recommended-request-bytes": 10_485_760,
       "recommended-request-size": "10 MB",
     });
-    const huge = await loadGood({ args: ["--max-request-bytes=99999999999"] });
+    const huge = await loadValid({ args: ["--max-request-bytes=99999999999"] });
     assert.equal(huge.config.maxRequestBytes, 2 ** 31 - 1 - 512 * 1024);
     assert.ok(warnings(huge.notices).includes("--max-request-bytes is too large; using the maximum"));
   });
 
   it("enforce a minimum for peer timeouts", async () => {
-    const { config, notices } = await loadGood({ args: ["--raft-read-timeout=1s"] });
+    const { config, notices } = await loadValid({ args: ["--raft-read-timeout=1s"] });
     assert.equal(config.raftReadTimeoutMs, 5_000);
     assert.ok(notices.some(({ message }) => message === "raft-read-timeout increased to minimum value: 5s"));
   });
 });
 
 describe("logging", () => {
-  const logging = async (...args: string[]) => (await loadGood({ args })).config.logging;
+  const logging = async (...args: string[]) => (await loadValid({ args })).config.logging;
 
   it("sorts and deduplicates the outputs", async () => {
     assert.deepEqual((await logging("--log-outputs=stdout,b.log,a.log,b.log")).outputs, [
@@ -190,7 +193,7 @@ describe("logging", () => {
   });
 
   it("uses stderr instead of the journal, with a warning", async () => {
-    const { config, notices } = await loadGood({ args: ["--log-outputs=systemd/journal"] });
+    const { config, notices } = await loadValid({ args: ["--log-outputs=systemd/journal"] });
     assert.deepEqual(config.logging.outputs, ["stderr"]);
     assert.ok(warnings(notices).some((line) => line.includes("journal")));
   });
@@ -212,12 +215,12 @@ describe("logging", () => {
 
 describe("deprecated flags", () => {
   it("reject values that etcd no longer accepts", async () => {
-    const refused = await load({ args: ["--v2-deprecation=not-yet"] });
-    assert.equal(refused.kind, "usage");
+    const rejected = await load({ args: ["--v2-deprecation=not-yet"] });
+    assert.equal(rejected.kind, "usage");
   });
 
   it("log etcd's warnings", async () => {
-    const { notices } = await loadGood({ args: ["--max-snapshots=3", "--v2-deprecation=gone,write-only"] });
+    const { notices } = await loadValid({ args: ["--max-snapshots=3", "--v2-deprecation=gone,write-only"] });
     const lines = warnings(notices);
     assert.ok(lines.includes("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."));
     assert.ok(
@@ -232,7 +235,7 @@ describe("feature gates without effect", () => {
   it("warn once each", async () => {
     const idle = gateEntries.filter(([, gate]) => gate.accepted !== undefined);
     const switched = gateEntries.map(([name, gate]) => `${name}=${!gate.default}`);
-    const { notices } = await loadGood({ args: [`--feature-gates=${switched.join(",")}`] });
+    const { notices } = await loadValid({ args: [`--feature-gates=${switched.join(",")}`] });
     const lines = warnings(notices).filter((line) => line.startsWith("feature gate"));
     assert.deepEqual(
       lines,
@@ -271,7 +274,7 @@ describe("configFromObject", () => {
 describe("Unix socket URLs", () => {
   it("require a path", async () => {
     const args = ["--listen-client-urls=unix://", "--advertise-client-urls=unix://"];
-    assert.deepEqual(await refusal({ args }), {
+    assert.deepEqual(await loadInvalid({ args }), {
       status: 1,
       error: "expected a socket path in unix://",
     });
@@ -279,6 +282,6 @@ describe("Unix socket URLs", () => {
       "--listen-client-urls=unix://localhost:20001",
       "--advertise-client-urls=unix://localhost:20001",
     ];
-    assert.equal((await loadGood({ args: good })).config.listenClientUrls[0]?.socketPath, "localhost:20001");
+    assert.equal((await loadValid({ args: good })).config.listenClientUrls[0]?.socketPath, "localhost:20001");
   });
 });

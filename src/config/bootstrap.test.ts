@@ -72,7 +72,7 @@ describe("a new cluster", () => {
   });
 
   // The messages of etcd 3.7.4.
-  const refused: [SettingsInput, string][] = [
+  const rejected: [SettingsInput, string][] = [
     [
       { initialCluster: "n=http://127.0.0.1:1" },
       'couldn\'t find local name "m" in the initial cluster configuration',
@@ -106,7 +106,7 @@ describe("a new cluster", () => {
         '(failed to resolve "http://nowhere:1" (lookup nowhere: no such host))',
     ],
   ];
-  for (const [input, message] of refused) {
+  for (const [input, message] of rejected) {
     it(`is rejected for ${JSON.stringify(input)}`, async () => {
       await assert.rejects(checkNewCluster(config(input), names()), { name: "ConfigError", message });
     });

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { load, loadGood } from "./testing/load.ts";
+import { load, loadValid } from "./testing/load.ts";
 
 const shadowed =
   "conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag))";
 
 describe("ETCD_ variables", () => {
   it("are logged individually", async () => {
-    const { config, notices } = await loadGood({ env: { ETCD_NAME: "a", ETCD_MAX_WALS: "7" } });
+    const { config, notices } = await loadValid({ env: { ETCD_NAME: "a", ETCD_MAX_WALS: "7" } });
     assert.deepEqual([config.name, config.maxWals, config.explicit], ["a", 7, ["max-wals", "name"]]);
     assert.deepEqual(
       notices.slice(0, 2).map(({ level, message, fields }) => [level, message, fields]),
@@ -42,14 +42,14 @@ describe("ETCD_ variables", () => {
   });
 
   it("are ignored if empty", async () => {
-    const { config, notices } = await loadGood({ env: { ETCD_NAME: "", ETCD_LISTEN_CLIENT_URLS: "" } });
+    const { config, notices } = await loadValid({ env: { ETCD_NAME: "", ETCD_LISTEN_CLIENT_URLS: "" } });
     assert.deepEqual([config.name, config.explicit], ["default", []]);
     assert.ok(!notices.some(({ message }) => message.includes("environment")));
   });
 
   it("are reported if unknown, with advice for removed ones", async () => {
     const env = { ETCD_NOPE: "a", ETCD_ENABLE_V2: "true", ETCDCTL_API: "3", PATH: "/bin" };
-    const { notices } = await loadGood({ env });
+    const { notices } = await loadValid({ env });
     const unknown = notices.filter(({ message }) => message === "unrecognized environment variable");
     assert.deepEqual(
       unknown.map(({ level, fields }) => [level, fields]),
@@ -64,14 +64,14 @@ describe("ETCD_ variables", () => {
   });
 
   it("warn about ETCD_ROOT_PASSWORD without logging its value", async () => {
-    const { notices } = await loadGood({ env: { ETCD_ROOT_PASSWORD: "hush" } });
+    const { notices } = await loadValid({ env: { ETCD_ROOT_PASSWORD: "hush" } });
     const fields = notices.find(({ message }) => message === "unrecognized environment variable")?.fields;
     assert.equal(fields?.["environment-variable"], "ETCD_ROOT_PASSWORD=...");
     assert.match(String(fields?.["advice"]), /^no password is set/);
   });
 
   it("cannot set --version", async () => {
-    const { notices } = await loadGood({ env: { ETCD_VERSION: "3" } });
+    const { notices } = await loadValid({ env: { ETCD_VERSION: "3" } });
     assert.deepEqual(notices[0], {
       level: "warn",
       caller: "config/environment.ts",
@@ -82,20 +82,20 @@ describe("ETCD_ variables", () => {
 
   it("are logged without secrets", async () => {
     const env = { ETCD_DISCOVERY_PASSWORD: "hunter2", ETCD_DISCOVERY_USER: "me:hunter2" };
-    const { config, notices } = await loadGood({ env });
+    const { config, notices } = await loadValid({ env });
     assert.equal(config.discoveryPassword, "hunter2");
     assert.ok(!JSON.stringify(notices).includes("hunter2"));
   });
 
   it("are accepted for ignored flags", async () => {
-    const { notices } = await loadGood({ args: ["--vv", "--force=anything"], env: { ETCD_V: "1" } });
+    const { notices } = await loadValid({ args: ["--vv", "--force=anything"], env: { ETCD_V: "1" } });
     assert.equal(notices[0]?.fields?.["variable-name"], "ETCD_V");
   });
 });
 
 describe("values", () => {
   it("accumulate for feature gates; otherwise the last one wins", async () => {
-    const { config } = await loadGood({
+    const { config } = await loadValid({
       args: [
         "--feature-gates=PriorityRequest=true",
         "--name=a",
@@ -111,7 +111,7 @@ describe("values", () => {
   });
 
   it("of AllAlpha and AllBeta do not override named gates", async () => {
-    const { config } = await loadGood({
+    const { config } = await loadValid({
       args: ["--feature-gates=LeaseCheckpoint=true,AllAlpha=false,AllBeta=false,FastLeaseKeepAlive=true"],
     });
     assert.equal(config.featureGates.LeaseCheckpoint, true);
@@ -120,7 +120,7 @@ describe("values", () => {
   });
 
   it("keep the previous URLs if empty", async () => {
-    const { config } = await loadGood({
+    const { config } = await loadValid({
       args: [
         "--listen-peer-urls=http://127.0.0.1:1",
         "--listen-peer-urls=",

@@ -9,7 +9,7 @@ import { adviceFor, ignoredFlags, ignoredKeys, removedFlags } from "./removed-fl
  * A dump of etcd 3.7.4's flag set: name, Go type, whether it is boolean, and default. etcd registers a few
  * more flags elsewhere: those in `addedElsewhere`, and config-file and version, which are not settings.
  */
-const facts = readFileSync(new URL("./testdata/etcd-3.7.4-flags.txt", import.meta.url), "utf8")
+const etcdFlagSet = readFileSync(new URL("./testdata/etcd-3.7.4-flags.txt", import.meta.url), "utf8")
   .trim()
   .split("\n")
   .map((line) => line.split("|") as [string, string, string, string]);
@@ -43,16 +43,14 @@ describe("the option tables", () => {
   const byFlag = new Map(entries.map(([, option]) => [option.flag, option]));
 
   it("contain all of etcd's flags, and otherwise only marked extensions", () => {
-    const etcd = [...facts.map(([name]) => name), ...addedElsewhere].sort();
-    const extensionNote = entries
-      .filter(([, option]) => !option.isExtension)
-      .map(([, option]) => option.flag);
-    assert.deepEqual(extensionNote.sort(), etcd);
+    const etcd = [...etcdFlagSet.map(([name]) => name), ...addedElsewhere].sort();
+    const etcdFlags = entries.filter(([, option]) => !option.isExtension).map(([, option]) => option.flag);
+    assert.deepEqual(etcdFlags.sort(), etcd);
     assert.equal(byFlag.size, entries.length, "duplicate flag");
   });
 
   it("have etcd's types and defaults", () => {
-    for (const [name, goType, isBool, byDefault] of facts) {
+    for (const [name, goType, isBool, byDefault] of etcdFlagSet) {
       const option = byFlag.get(name);
       assert.ok(option);
       assert.ok(kindsOfGo[goType]?.(option.kind), `${name}: ${goType} is not ${option.kind.type}`);

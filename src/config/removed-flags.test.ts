@@ -2,40 +2,47 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Notice } from "./config.ts";
-import { type Given, loadGood, loadYaml, refusal, warnings, yamlRefusal } from "./testing/load.ts";
+import {
+  type LoadInput,
+  loadInvalid,
+  loadInvalidYaml,
+  loadValid,
+  loadYaml,
+  warnings,
+} from "./testing/load.ts";
 
-const aboutOld = (notices: readonly Notice[]): string[] =>
+const legacyWarnings = (notices: readonly Notice[]): string[] =>
   warnings(notices).filter((message) => message.includes("is not in etcd 3.7"));
 
-const taken = (old: string, now: string): string =>
+const legacyWarning = (old: string, now: string): string =>
   `${old} is not in etcd 3.7: it is treated as ${now}, unless that is also set`;
 
 describe("a legacy flag", () => {
   it("maps to its replacement on the command line, with a warning", async () => {
     // kubeadm passes these two to etcd 3.5.
-    const { config, notices } = await loadGood({
+    const { config, notices } = await loadValid({
       args: ["--experimental-initial-corrupt-check=true", "--experimental-watch-progress-notify-interval=5s"],
     });
     assert.equal(config.featureGates.InitialCorruptCheck, true);
     assert.equal(config.watchProgressNotifyIntervalMs, 5_000);
     assert.deepEqual(config.explicit, ["feature-gates", "watch-progress-notify-interval"]);
-    assert.deepEqual(aboutOld(notices), [
-      taken("--experimental-initial-corrupt-check", "--feature-gates=InitialCorruptCheck=true"),
-      taken("--experimental-watch-progress-notify-interval", "--watch-progress-notify-interval"),
+    assert.deepEqual(legacyWarnings(notices), [
+      legacyWarning("--experimental-initial-corrupt-check", "--feature-gates=InitialCorruptCheck=true"),
+      legacyWarning("--experimental-watch-progress-notify-interval", "--watch-progress-notify-interval"),
     ]);
   });
 
   it("is accepted in the environment", async () => {
     const env = { ETCD_EXPERIMENTAL_TXN_MODE_WRITE_WITH_SHARED_BUFFER: "false", ETCD_LOG_OUTPUT: "stdout" };
-    const { config, notices } = await loadGood({ env });
+    const { config, notices } = await loadValid({ env });
     assert.equal(config.featureGates.TxnModeWriteWithSharedBuffer, false);
     assert.deepEqual(config.logOutputs, ["stdout"]);
-    assert.deepEqual(aboutOld(notices), [
-      taken(
+    assert.deepEqual(legacyWarnings(notices), [
+      legacyWarning(
         "ETCD_EXPERIMENTAL_TXN_MODE_WRITE_WITH_SHARED_BUFFER",
         "--feature-gates=TxnModeWriteWithSharedBuffer=false",
       ),
-      taken("ETCD_LOG_OUTPUT", "--log-outputs"),
+      legacyWarning("ETCD_LOG_OUTPUT", "--log-outputs"),
     ]);
   });
 
@@ -45,11 +52,11 @@ describe("a legacy flag", () => {
     );
     assert.equal(config.corruptCheckTimeMs, 60_000);
     assert.equal(config.featureGates.CompactHashCheck, true);
-    assert.deepEqual(aboutOld(notices), [
-      taken('"experimental-corrupt-check-time"', "--corrupt-check-time"),
-      taken('"experimental-compact-hash-check-enabled"', "--feature-gates=CompactHashCheck=true"),
+    assert.deepEqual(legacyWarnings(notices), [
+      legacyWarning('"experimental-corrupt-check-time"', "--corrupt-check-time"),
+      legacyWarning('"experimental-compact-hash-check-enabled"', "--feature-gates=CompactHashCheck=true"),
     ]);
-    assert.deepEqual(await yamlRefusal("experimental-compact-hash-check-enabled: 1"), {
+    assert.deepEqual(await loadInvalidYaml("experimental-compact-hash-check-enabled: 1"), {
       status: 1,
       error:
         "c.yml:1:42: experimental-compact-hash-check-enabled: expected true or false, found the number 1",
@@ -58,24 +65,24 @@ describe("a legacy flag", () => {
 
   it("fails startup if set as both a flag and a variable, as in older etcd versions", async () => {
     const env = { ETCD_EXPERIMENTAL_MAX_LEARNERS: "2" };
-    const { error } = await refusal({ args: ["--experimental-max-learners=2"], env });
+    const { error } = await loadInvalid({ args: ["--experimental-max-learners=2"], env });
     assert.match(error, /^conflicting environment variable/);
   });
 
   it("is listed among the flags ignored because of a file", async () => {
     const args = ["--config-file=c.yml", "--experimental-max-learners=2"];
-    const { config, notices } = await loadGood({ args, files: { "c.yml": "name: a" } });
+    const { config, notices } = await loadValid({ args, files: { "c.yml": "name: a" } });
     assert.equal(config.maxLearners, 1);
     const ignored = notices.find(({ message }) => message.includes("are ignored"));
     assert.deepEqual(ignored?.fields?.["flags"], ["--experimental-max-learners"]);
-    assert.deepEqual(aboutOld(notices), []);
+    assert.deepEqual(legacyWarnings(notices), []);
   });
 });
 
 describe("when both the legacy and the current flag are set", () => {
-  const file = (text: string): Given => ({ args: ["--config-file=c.yml"], files: { "c.yml": text } });
+  const file = (text: string): LoadInput => ({ args: ["--config-file=c.yml"], files: { "c.yml": text } });
 
-  const learners: Given[] = [
+  const learners: LoadInput[] = [
     { args: ["--max-learners=3", "--experimental-max-learners=2"] },
     { args: ["--experimental-max-learners=2"], env: { ETCD_MAX_LEARNERS: "3" } },
     { args: ["--max-learners=3"], env: { ETCD_EXPERIMENTAL_MAX_LEARNERS: "2" } },
@@ -83,10 +90,10 @@ describe("when both the legacy and the current flag are set", () => {
   ];
   for (const given of learners) {
     it(`the current one wins: ${JSON.stringify(given)}`, async () =>
-      assert.equal((await loadGood(given)).config.maxLearners, 3));
+      assert.equal((await loadValid(given)).config.maxLearners, 3));
   }
 
-  const gates: Given[] = [
+  const gates: LoadInput[] = [
     {
       args: [
         "--feature-gates=PriorityRequest=true,CompactHashCheck=false",
@@ -105,7 +112,7 @@ describe("when both the legacy and the current flag are set", () => {
   ];
   for (const given of gates) {
     it(`feature gates accumulate: ${JSON.stringify(given)}`, async () => {
-      const { PriorityRequest, InitialCorruptCheck, CompactHashCheck } = (await loadGood(given)).config
+      const { PriorityRequest, InitialCorruptCheck, CompactHashCheck } = (await loadValid(given)).config
         .featureGates;
       assert.deepEqual([PriorityRequest, InitialCorruptCheck, CompactHashCheck], [true, true, false]);
     });
@@ -114,8 +121,8 @@ describe("when both the legacy and the current flag are set", () => {
 
 it("accepts keep-logins as an alias of auth-token-persistent, with a warning", async () => {
   const forms = [
-    loadGood({ args: ["--keep-logins"] }),
-    loadGood({ env: { ETCD_KEEP_LOGINS: "true" } }),
+    loadValid({ args: ["--keep-logins"] }),
+    loadValid({ env: { ETCD_KEEP_LOGINS: "true" } }),
     loadYaml("keep-logins: true"),
   ];
   for (const { config, notices } of await Promise.all(forms)) {

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { type Config, entries, type FieldName, type Settings } from "./config.ts";
 import { configFromObject, type SettingsInput } from "./from-object.ts";
 import { type Option, variableOf } from "./option.ts";
-import { loadGood, loadYaml, warnings } from "./testing/load.ts";
+import { loadValid, loadYaml, warnings } from "./testing/load.ts";
 
 interface Sample {
   /** For a flag or a variable. */
@@ -26,7 +26,7 @@ const url = (href: string, hostname: string, port: number) => ({
   port,
   socketPath: "",
 });
-const words = (text: string, value: readonly string[]): Sample => ({
+const listSample = (text: string, value: readonly string[]): Sample => ({
   text,
   yaml: `[${text}]`,
   plain: text.split(","),
@@ -39,13 +39,13 @@ const special: Partial<Record<FieldName, Sample>> = {
   electionTimeoutMs: number(1_500),
   raftReadTimeoutMs: { text: "6s", yaml: "6000000000", plain: 6_000, value: 6_000 },
   raftWriteTimeoutMs: { text: "6s", yaml: "'6s'", plain: 6_000, value: 6_000 },
-  cipherSuites: words("TLS_RSA_WITH_AES_128_CBC_SHA", ["TLS_RSA_WITH_AES_128_CBC_SHA"]),
+  cipherSuites: listSample("TLS_RSA_WITH_AES_128_CBC_SHA", ["TLS_RSA_WITH_AES_128_CBC_SHA"]),
   tlsMinVersion: same("TLS1.3"),
   tlsMaxVersion: same("TLS1.3"),
   logLevel: same("debug"),
   logFormat: same("console"),
   logger: same("zap"),
-  logOutputs: words("stdout,a.log,stdout", ["a.log", "stdout"]),
+  logOutputs: listSample("stdout,a.log,stdout", ["a.log", "stdout"]),
   autoCompactionMode: same("revision"),
   autoCompactionRetention: same("5m"),
   logRotationConfigJson: same('{"maxsize": 1}'),
@@ -54,7 +54,7 @@ const special: Partial<Record<FieldName, Sample>> = {
 };
 
 /** Settings that are valid only together with others. */
-const company: Partial<Record<FieldName, SettingsInput>> = {
+const prerequisites: Partial<Record<FieldName, SettingsInput>> = {
   discoveryToken: { discoveryEndpoints: ["a"] },
   discoveryEndpoints: { discoveryToken: "t" },
   listenClientUrls: { advertiseClientUrls: ["http://localhost:2379"] },
@@ -88,17 +88,17 @@ function sampleOf(field: FieldName, { kind, default: byDefault }: Option): Sampl
       return { text, yaml: `"${text}"`, plain: text.split(","), value: urls };
     }
     case "origins":
-      return words("http://b:1,http://a:1", ["http://a:1", "http://b:1"]);
+      return listSample("http://b:1,http://a:1", ["http://a:1", "http://b:1"]);
     case "list":
-      return words("b,a,b", ["b", "a", "b"]);
+      return listSample("b,a,b", ["b", "a", "b"]);
     case "set":
-      return words("b,a,b", ["a", "b"]);
+      return listSample("b,a,b", ["a", "b"]);
     case "choice": {
       const other = kind.of.find((word) => word !== byDefault) as string;
       return same(other);
     }
     case "choices":
-      return words("gone", ["gone"]);
+      return listSample("gone", ["gone"]);
     case "gates":
       return same("PriorityRequest=true");
   }
@@ -115,8 +115,8 @@ function yamlOf(values: readonly (readonly [string, string])[], depth = 0): stri
   const heads = new Set(values.map(([key]) => key.split(".")[0] as string));
   return [...heads]
     .map((head) => {
-      const formatted = values.find(([key]) => key === head);
-      if (formatted) return `${"  ".repeat(depth)}${head}: ${formatted[1]}\n`;
+      const leaf = values.find(([key]) => key === head);
+      if (leaf) return `${"  ".repeat(depth)}${head}: ${leaf[1]}\n`;
       const inner = values.filter(([key]) => key.startsWith(`${head}.`));
       const rest = inner.map(([key, value]) => [key.slice(head.length + 1), value] as const);
       return `${"  ".repeat(depth)}${head}:\n${yamlOf(rest, depth + 1)}`;
@@ -125,14 +125,14 @@ function yamlOf(values: readonly (readonly [string, string])[], depth = 0): stri
 }
 
 /** Returns a config without the fields that record where its values came from. */
-function meaning(config: Config): Partial<Config> {
+function effectiveSettings(config: Config): Partial<Config> {
   const { explicit: _explicit, configFile: _configFile, locations: _locations, ...rest } = config;
   return rest;
 }
 
 for (const [field, option] of entries) {
   const sample = sampleOf(field, option);
-  const extra = company[field] ?? {};
+  const extra = prerequisites[field] ?? {};
   const check = (config: Config) => {
     const expected =
       field === "featureGates" ? { ...(option.default as object), PriorityRequest: true } : sample.value;
@@ -148,15 +148,15 @@ for (const [field, option] of entries) {
       const others = flagsOf(extra);
       const spaced =
         option.kind.type === "bool" ? [`-${option.flag}=${sample.text}`] : [`-${option.flag}`, sample.text];
-      const byFlag = (await loadGood({ args: [...others, ...spaced] })).config;
-      const byEquals = (await loadGood({ args: [`--${option.flag}=${sample.text}`, ...others] })).config;
-      const byVariable = (await loadGood({ args: others, env: { [variableOf(option.flag)]: sample.text } }))
+      const byFlag = (await loadValid({ args: [...others, ...spaced] })).config;
+      const byEquals = (await loadValid({ args: [`--${option.flag}=${sample.text}`, ...others] })).config;
+      const byVariable = (await loadValid({ args: others, env: { [variableOf(option.flag)]: sample.text } }))
         .config;
       const byField = configFromObject({ ...extra, [field]: sample.plain } as SettingsInput);
       for (const config of [byFlag, byEquals, byVariable, byField]) {
         check(config);
         assert.ok(Object.isFrozen(config));
-        assert.deepEqual(meaning(config), meaning(byFlag));
+        assert.deepEqual(effectiveSettings(config), effectiveSettings(byFlag));
       }
     });
 
@@ -165,20 +165,20 @@ for (const [field, option] of entries) {
       const { config } = await loadYaml(yamlOf([[option.yaml, sample.yaml], ...keysOf(extra)]));
       check(config);
       assert.equal(config.configFile, "c.yml");
-      const byFlag = (await loadGood({ args: [...flagsOf(extra), `--${option.flag}=${sample.text}`] }))
+      const byFlag = (await loadValid({ args: [...flagsOf(extra), `--${option.flag}=${sample.text}`] }))
         .config;
       // As in etcd, this discovery setting clears the default initial cluster only when it is given as a
       // flag.
       const expected =
         field === "discoverySrvName"
-          ? { ...meaning(byFlag), initialCluster: config.initialCluster }
-          : meaning(byFlag);
-      assert.deepEqual(meaning(config), expected);
+          ? { ...effectiveSettings(byFlag), initialCluster: config.initialCluster }
+          : effectiveSettings(byFlag);
+      assert.deepEqual(effectiveSettings(config), expected);
     });
 
     it("warns once if it has no effect and differs from its default", async () => {
       const mentioned = async (args: string[]) =>
-        warnings((await loadGood({ args })).notices).filter((line) => line.startsWith(`--${option.flag} `))
+        warnings((await loadValid({ args })).notices).filter((line) => line.startsWith(`--${option.flag} `))
           .length;
       const others = flagsOf(extra);
       const same = JSON.stringify(sample.value) === JSON.stringify(option.default);

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { entries } from "./config.ts";
 import { exampleFile } from "./generate-docs.ts";
-import { load, loadGood, loadYaml, warnings, yamlRefusal } from "./testing/load.ts";
+import { load, loadInvalidYaml, loadValid, loadYaml, warnings } from "./testing/load.ts";
 
-const error = async (text: string) => (await yamlRefusal(text)).error;
+const error = async (text: string) => (await loadInvalidYaml(text)).error;
 
 describe("a configuration file", () => {
   it("loads a typical configuration", async () => {
@@ -85,7 +85,7 @@ tls-max-version: 'TLS1.3'
       locations: _p,
       ...fromFile
     } = (await loadYaml(exampleFile())).config;
-    const { explicit: _c, configFile: _d, locations: _q, ...fromNothing } = (await loadGood({})).config;
+    const { explicit: _c, configFile: _d, locations: _q, ...fromNothing } = (await loadValid({})).config;
     assert.deepEqual(fromFile, fromNothing);
     const { config } = await loadYaml(exampleFile());
     const withKeys = entries.filter(([, { yaml }]) => yaml !== undefined).map(([, { flag }]) => flag);
@@ -266,7 +266,7 @@ describe("keys", () => {
       await error("cert-file: x"),
       'c.yml:1:1: unknown key "cert-file"; did you mean "client-transport-security.cert-file"?',
     );
-    assert.equal((await yamlRefusal("nmae: b")).status, 1);
+    assert.equal((await loadInvalidYaml("nmae: b")).status, 1);
   });
 
   it("are all reported if several are invalid", async () => {
@@ -303,7 +303,7 @@ describe("keys", () => {
 
 describe("initial-cluster-state", () => {
   it("rejects standby and recommends a learner", async () => {
-    const { status, error: why } = await yamlRefusal("initial-cluster-state: standby");
+    const { status, error: why } = await loadInvalidYaml("initial-cluster-state: standby");
     assert.equal(status, 1);
     assert.match(
       why,
@@ -349,7 +349,7 @@ describe("with a configuration file", () => {
   it("flags and variables are ignored and listed in one warning", async () => {
     const env = { ETCD_NAME: "x", ETCD_MAX_WALS: "nonsense", ETCD_DATA_DIR: "", OTHER: "1" };
     const args = ["--config-file", "c.yml", "--name", "y", "--pre-vote=false"];
-    const { config, notices } = await loadGood({ args, env, files });
+    const { config, notices } = await loadValid({ args, env, files });
     assert.deepEqual([config.name, config.preVote, config.configFile], ["fromfile", true, "c.yml"]);
     const ignored = notices.filter(({ message }) => message.includes("ignored because"));
     assert.deepEqual(
@@ -365,7 +365,7 @@ describe("with a configuration file", () => {
   });
 
   it("there is no warning if no flags or variables are set", async () => {
-    const { notices } = await loadGood({ args: ["--config-file=c.yml"], files });
+    const { notices } = await loadValid({ args: ["--config-file=c.yml"], files });
     assert.ok(!notices.some(({ message }) => message.includes("ignored because")));
     assert.equal(
       notices[0]?.message,
@@ -375,9 +375,9 @@ describe("with a configuration file", () => {
 
   it("the path may come from the environment, and the flag takes precedence", async () => {
     const env = { ETCD_CONFIG_FILE: "c.yml" };
-    assert.equal((await loadGood({ env, files })).config.name, "fromfile");
+    assert.equal((await loadValid({ env, files })).config.name, "fromfile");
     const other = { ...files, "d.yml": "name: other" };
-    const { config } = await loadGood({ args: ["--config-file", "d.yml"], env, files: other });
+    const { config } = await loadValid({ args: ["--config-file", "d.yml"], env, files: other });
     assert.equal(config.name, "other");
     const missing = await load({ env: { ETCD_CONFIG_FILE: "nowhere" }, files });
     assert.equal(missing.kind, "invalid");

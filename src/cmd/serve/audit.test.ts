@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { ConfigError } from "../../config/config.ts";
-import { loadGood } from "../../config/testing/load.ts";
+import { loadValid } from "../../config/testing/load.ts";
 import { errors } from "../../errors/table.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { denialPathOf, openAudit } from "./audit.ts";
@@ -17,7 +17,7 @@ const call = { path: "/etcdserverpb.KV/Put", peer: { address: "10.0.0.7:4711" },
 
 async function open(...args: string[]) {
   const metrics = new Metrics();
-  const { log, close } = openAudit((await loadGood({ args })).config, metrics)!;
+  const { log, close } = openAudit((await loadValid({ args })).config, metrics)!;
   /** Writes `count` lines of about 1 KB each. */
   const write = (count: number) => {
     for (let i = 0; i < count; i++)
@@ -30,7 +30,7 @@ async function open(...args: string[]) {
 
 describe("the file of --audit-log", () => {
   it("is not created without the flag", async () => {
-    assert.equal(openAudit((await loadGood({})).config, new Metrics()), undefined);
+    assert.equal(openAudit((await loadValid({})).config, new Metrics()), undefined);
   });
 
   it("records the number of dropped lines", async () => {
@@ -92,7 +92,7 @@ describe("the file of --audit-log", () => {
   });
 
   it("is named in the error if it cannot be opened", async () => {
-    const { config } = await loadGood({ args: [`--audit-log=${dir}`] });
+    const { config } = await loadValid({ args: [`--audit-log=${dir}`] });
     const wrong = () => openAudit(config, new Metrics());
     assert.throws(
       wrong,

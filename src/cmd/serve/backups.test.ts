@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
-import { refusal } from "../../config/testing/load.ts";
+import { loadInvalid } from "../../config/testing/load.ts";
 import { isInDataDir, openBackups } from "./backups.ts";
 
 describe("--backup-to", () => {
@@ -14,7 +14,7 @@ describe("--backup-to", () => {
       [["--backup-delay=-1s"], "--backup-delay must not be negative (set to -1s)"],
       [["--backup-snapshot-interval=0s"], "--backup-snapshot-interval must be >0 (set to 0s)"],
     ];
-    for (const [args, input] of wrong) assert.equal((await refusal({ args })).error, input);
+    for (const [args, input] of wrong) assert.equal((await loadInvalid({ args })).error, input);
   });
 
   it("detects a target inside the data directory", () => {

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { loadGood, refusal } from "../../config/testing/load.ts";
+import { loadInvalid, loadValid } from "../../config/testing/load.ts";
 import { createLogger, silentLogger } from "../../lib/logger.ts";
 import { authUserAdd } from "../../requests/auth/user-add.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
@@ -83,7 +83,7 @@ describe("--root-password-file", () => {
     const file = join(dir, "password");
     rmSync(file, { force: true });
     if (text !== undefined) writeFileSync(file, text);
-    const { config } = await loadGood({ args: ["--enable-authorization", `--root-password-file=${file}`] });
+    const { config } = await loadValid({ args: ["--enable-authorization", `--root-password-file=${file}`] });
     return readRootPassword(config);
   };
 
@@ -127,7 +127,7 @@ describe("--root-password-file", () => {
     await assert.rejects(given("\n"), /--root-password-file: .* contains no password/);
     await assert.rejects(given("é".repeat(37)), /is longer than 72 bytes/);
     await assert.rejects(given(undefined), /--root-password-file: ENOENT/);
-    const { error } = await refusal({ args: ["--root-password-file=x"] });
+    const { error } = await loadInvalid({ args: ["--root-password-file=x"] });
     assert.equal(error, "--root-password-file needs --enable-authorization");
   });
 });
@@ -165,7 +165,7 @@ describe("a root user without a password", () => {
       [[`--auth-token=file:${key}`], false],
     ];
     for (const [args, expected] of cases) {
-      const { config } = await loadGood({ args });
+      const { config } = await loadValid({ args });
       const authentication = await openAuthentication(config, silentLogger);
       assert.equal(authentication.isPasswordOnly, expected, args.join(" "));
       authentication.close();

@@ -2,7 +2,7 @@
 import type { Config, Notice } from "../config.ts";
 import { type ConfigSources, type Loaded, loadConfig } from "../load.ts";
 
-export interface Given {
+export interface LoadInput {
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Files by path. */
@@ -10,7 +10,7 @@ export interface Given {
   readonly defaultHost?: string;
 }
 
-export function load({ args = [], env = {}, files = {}, defaultHost }: Given): Promise<Loaded> {
+export function load({ args = [], env = {}, files = {}, defaultHost }: LoadInput): Promise<Loaded> {
   const sources: ConfigSources = {
     args,
     env,
@@ -24,7 +24,7 @@ export function load({ args = [], env = {}, files = {}, defaultHost }: Given): P
   return loadConfig(sources);
 }
 
-export async function loadGood(given: Given): Promise<{ config: Config; notices: readonly Notice[] }> {
+export async function loadValid(given: LoadInput): Promise<{ config: Config; notices: readonly Notice[] }> {
   const loaded = await load(given);
   if (loaded.kind !== "config") throw new Error(`expected settings, got ${JSON.stringify(loaded)}`);
   return loaded;
@@ -32,10 +32,10 @@ export async function loadGood(given: Given): Promise<{ config: Config; notices:
 
 /** Loads settings from a file with these contents. */
 export const loadYaml = (text: string): Promise<{ config: Config; notices: readonly Notice[] }> =>
-  loadGood({ args: ["--config-file", "c.yml"], files: { "c.yml": text } });
+  loadValid({ args: ["--config-file", "c.yml"], files: { "c.yml": text } });
 
 /** Loads invalid settings and returns the exit status and the error message. */
-export async function refusal(given: Given): Promise<{ status: number; error: string }> {
+export async function loadInvalid(given: LoadInput): Promise<{ status: number; error: string }> {
   const loaded = await load(given);
   if (loaded.kind === "usage") return { status: 2, error: loaded.message };
   if (loaded.kind !== "invalid") throw new Error(`expected invalid settings, got ${loaded.kind}`);
@@ -46,8 +46,8 @@ export async function refusal(given: Given): Promise<{ status: number; error: st
   };
 }
 
-export const yamlRefusal = (text: string): Promise<{ status: number; error: string }> =>
-  refusal({ args: ["--config-file", "c.yml"], files: { "c.yml": text } });
+export const loadInvalidYaml = (text: string): Promise<{ status: number; error: string }> =>
+  loadInvalid({ args: ["--config-file", "c.yml"], files: { "c.yml": text } });
 
 /** Messages of level "warn". */
 export const warnings = (notices: readonly Notice[]): string[] =>

@@ -12,7 +12,7 @@ import { startServer } from "../../../src/cmd/serve/start-server.ts";
 import { entries } from "../../../src/config/config.ts";
 import { gateEntries } from "../../../src/config/feature-gates.ts";
 import type { Option } from "../../../src/config/option.ts";
-import { loadGood, warnings } from "../../../src/config/testing/load.ts";
+import { loadValid, warnings } from "../../../src/config/testing/load.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
 
@@ -145,7 +145,7 @@ describe("a server with one flag", () => {
         .filter(([name]) => name !== flag)
         .map(([name, value]) => `--${name}=${value}`);
       const all = [...args, ...given].map((arg) => arg.replaceAll("@", dir));
-      const { config, notices } = await loadGood({ args: all });
+      const { config, notices } = await loadValid({ args: all });
       assert.ok(config.explicit.includes(flag));
       const ignored = warnings(notices).some((line) => line.startsWith(`--${flag} has no effect`));
       assert.equal(ignored, status.is === "accepted", warnings(notices).join("\n"));

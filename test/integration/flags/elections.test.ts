@@ -5,7 +5,7 @@ import { describe, it } from "node:test";
 import { openData } from "../../../src/cmd/serve/open-data.ts";
 import { PeerPort } from "../../../src/cmd/serve/peer-port.ts";
 import { startServer } from "../../../src/cmd/serve/start-server.ts";
-import { loadGood } from "../../../src/config/testing/load.ts";
+import { loadValid } from "../../../src/config/testing/load.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
@@ -17,7 +17,7 @@ import { freePort } from "../../support/ports.ts";
 async function firstRole(flag: string): Promise<string> {
   const [own, other] = [await freePort(), await freePort()];
   const urls = [own, other].map((port) => `http://127.0.0.1:${port}`);
-  const { config } = await loadGood({
+  const { config } = await loadValid({
     args: [
       "--storage-backend=memory",
       "--name=a",
@@ -82,7 +82,7 @@ describe("--initial-election-tick-advance", () => {
 describe("--raft-read-timeout and --raft-write-timeout", () => {
   it("set the idle and stall timeouts of peer streams", async () => {
     const args = ["--raft-read-timeout=7s", "--raft-write-timeout=8s", "--storage-backend=memory"];
-    const { config } = await loadGood({ args });
+    const { config } = await loadValid({ args });
     const { snapshotDir } = await openData(config, silentLogger);
     const port = await PeerPort.create({
       config,

@@ -9,14 +9,14 @@ import { pageBytes, pageHeaderBytes, readMeta, writeMeta } from "./format.ts";
 import { readBuckets, readLeaves } from "./read-rows.ts";
 import { databaseBytes, diskWith, path, randomBuckets } from "./testing/random-database.ts";
 
-interface Reading {
+interface ReadResult {
   readonly rows: number;
   readonly error: unknown;
   readonly reads: number;
 }
 
 /** Checks a file and reads all of its rows. */
-async function readAll(bytes: Uint8Array): Promise<Reading & { problems: readonly string[] }> {
+async function readAll(bytes: Uint8Array): Promise<ReadResult & { problems: readonly string[] }> {
   const disk = await diskWith(bytes);
   let reads = 0;
   disk.hook = (operation) => {
@@ -99,14 +99,14 @@ describe("a corrupt database file", () => {
   });
 
   it("falls back to the other meta page if one is corrupt", async () => {
-    const whole = await readAll(threeLevels());
-    assert.equal(whole.error, undefined);
+    const intact = await readAll(threeLevels());
+    assert.equal(intact.error, undefined);
     for (const page of [0, 1]) {
       const bytes = threeLevels();
       bytes[page * pageBytes + pageHeaderBytes + 40]! ^= 1;
       const { rows, error } = await readAll(bytes);
       assert.equal(error, undefined, `meta ${page}`);
-      assert.equal(rows, whole.rows);
+      assert.equal(rows, intact.rows);
     }
   });
 

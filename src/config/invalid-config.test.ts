@@ -1,7 +1,7 @@
 /** Configurations that etcd 3.7.4 rejects, with the exit statuses and messages observed by running it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { load, refusal, yamlRefusal } from "./testing/load.ts";
+import { load, loadInvalid, loadInvalidYaml } from "./testing/load.ts";
 
 const parse = (flag: string, value: string, why = "parse error") =>
   `invalid value "${value}" for flag -${flag}: ${why}`;
@@ -76,7 +76,7 @@ describe("an invalid command line exits with status 2", () => {
     [["--name"], "flag needs an argument: -name"],
   ];
   for (const [args, error] of cases) {
-    it(args.join(" "), async () => assert.deepEqual(await refusal({ args }), { status: 2, error }));
+    it(args.join(" "), async () => assert.deepEqual(await loadInvalid({ args }), { status: 2, error }));
   }
 });
 
@@ -214,12 +214,12 @@ describe("invalid settings exit with status 1", () => {
     [["--config-file", "nonexistent.yml"], "open nonexistent.yml: no such file or directory"],
   ];
   for (const [args, error] of cases) {
-    it(args.join(" "), async () => assert.deepEqual(await refusal({ args }), { status: 1, error }));
+    it(args.join(" "), async () => assert.deepEqual(await loadInvalid({ args }), { status: 1, error }));
   }
 
   it("describes an invalid rotation config in more detail than Go", async () => {
     const rotation = (json: string) =>
-      refusal({
+      loadInvalid({
         args: ["--enable-log-rotation", "--log-outputs", "a.log", "--log-rotation-config-json", json],
       });
     assert.match((await rotation("{")).error, /^improperly formatted log rotation config: /);
@@ -231,11 +231,11 @@ describe("invalid settings exit with status 1", () => {
 });
 
 it("an unknown log level exits with status 2, like etcd's panic", async () => {
-  assert.deepEqual(await refusal({ args: ["--log-level", "x"] }), {
+  assert.deepEqual(await loadInvalid({ args: ["--log-level", "x"] }), {
     status: 2,
     error: 'unrecognized level: "x" (must be one of: debug, info, warn, error, dpanic, panic, fatal)',
   });
-  assert.deepEqual(await yamlRefusal("log-level: x"), {
+  assert.deepEqual(await loadInvalidYaml("log-level: x"), {
     status: 2,
     error:
       'c.yml:1:12: log-level: unrecognized level: "x" (must be one of: debug, info, warn, error, dpanic, panic, fatal)',
@@ -281,7 +281,7 @@ describe("invalid values in a file are reported with their location", () => {
     ],
   ];
   for (const [text, error] of cases) {
-    it(text.trim(), async () => assert.deepEqual(await yamlRefusal(text), { status: 1, error }));
+    it(text.trim(), async () => assert.deepEqual(await loadInvalidYaml(text), { status: 1, error }));
   }
 });
 
@@ -304,7 +304,7 @@ describe("an invalid environment variable exits with status 1", () => {
     ],
   ];
   for (const [env, error] of cases) {
-    it(JSON.stringify(env), async () => assert.deepEqual(await refusal({ env }), { status: 1, error }));
+    it(JSON.stringify(env), async () => assert.deepEqual(await loadInvalid({ env }), { status: 1, error }));
   }
 });
 
