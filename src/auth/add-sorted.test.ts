@@ -9,7 +9,8 @@ interface Granted {
 }
 
 it("leaves permissions that begin with the same key in the order in which etcd leaves them", () => {
-  // The keys of permissions as they were granted to a role of etcd 3.7.4 one by one, and in which order the role had them then.
+  // Each line has the keys of permissions granted one by one to a role in etcd 3.7.4, and the role's
+  // resulting order.
   const lines = readFileSync(new URL("./testdata/etcd-3.7.4-grants.txt", import.meta.url), "utf8");
   for (const line of lines.trim().split("\n")) {
     const [keys = "", order] = line.split(" ");

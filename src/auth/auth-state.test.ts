@@ -24,7 +24,7 @@ function throwsEtcd(run: () => unknown, expected: { readonly text: string }): vo
 
 const newUser = (name: string) => ({ name, hashedPassword: base64(`hash of ${name}`), noPassword: false });
 
-/** What was written, as a store has it. */
+/** An auth state together with the rows that a store would hold for it. */
 class Rows {
   readonly state = new AuthState();
   readonly buckets = new Map<string, Map<string, Uint8Array>>(

@@ -15,7 +15,10 @@ const permission = (key: string, rangeEnd = "", type: number = PermissionType.re
   rangeEnd: bytes(rangeEnd),
 });
 
-/** All keys of up to three letters of a small alphabet: enough to tell ranges over it apart. */
+/**
+ * The tests use all keys of up to three letters from this alphabet, which is enough to distinguish ranges
+ * over it.
+ */
 const letters = ["\0", "a", "b", "c"];
 const words = ["", ...letters, ...letters.flatMap((a) => letters.map((b) => a + b))];
 const keys = [...words, ...words.flatMap((word) => letters.map((letter) => word + letter))].filter(
@@ -47,7 +50,8 @@ describe("the permissions of a user", () => {
         const why = `seed ${seed}: [${JSON.stringify(from)}, ${JSON.stringify(end)}) of ${JSON.stringify(
           permissions.map(({ type, key, rangeEnd }) => [type, toBinaryKey(key), toBinaryKey(rangeEnd)]),
         )}`;
-        // What is covered is allowed; what is allowed is covered unless it lies between keys of the small alphabet.
+        // A covered range must contain only allowed keys. The converse may fail for keys outside the
+        // alphabet, so it is checked for single permissions only.
         if (covered) assert.ok(asked.every(allowed), why);
         else if (end !== "\0" && asked.every(allowed))
           assert.ok(!isCoveredByWhole(permissions, from, end), why);
@@ -55,7 +59,7 @@ describe("the permissions of a user", () => {
     }
   });
 
-  /** Whether one readable permission alone holds the range. */
+  /** Whether a single read permission contains the range. */
   function isCoveredByWhole(permissions: KeyPermission[], from: string, end: string): boolean {
     return permissions.some(({ type, key, rangeEnd }) => {
       if (type === PermissionType.write) return false;
@@ -67,7 +71,7 @@ describe("the permissions of a user", () => {
   }
 
   it("allow what etcd allows, of backward ranges and with permissions for such, too", () => {
-    // What etcd 3.7.4 said to the same questions: a line for each user, with four answers in a digit.
+    // etcd 3.7.4's results for the same queries: one line per user, four results per hexadecimal digit.
     const answers = readFileSync(new URL("./testdata/etcd-3.7.4-ranges.txt", import.meta.url), "utf8");
     const seed = 11;
     const random = new Prng(seed);

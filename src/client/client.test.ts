@@ -26,7 +26,7 @@ function single(answer: (call: GrpcCall, message: Uint8Array) => void): GrpcHand
   return { kind: "single", onRequest: answer };
 }
 
-/** Answers a range with a count that says which of the servers it was. */
+/** Responds to Range with a count that identifies the server. */
 const counting = (count: bigint): GrpcHandler =>
   single((call) => call.respond(encode(RangeResponseSchema, { count })));
 
@@ -249,7 +249,7 @@ describe("a client", () => {
       await withClient({ endpoints, tls: { ca: authority } }, async (client) => {
         assert.equal((await client.unary(range, { key }, { timeoutMs: 60_000 })).count, 3n);
       });
-      // It is refused after the handshake, as TLS 1.3 has it: that is no reason to try call after call.
+      // In TLS 1.3 the client is rejected after the handshake. That must not cause repeated call attempts.
       const strict = await server.server.listen("https://127.0.0.1:0", {
         ...server1,
         ca: authority,
@@ -262,7 +262,7 @@ describe("a client", () => {
           endpoints: [`https://127.0.0.1:${strict.port}`],
           tls: { ca: authority },
           onFailedAttempt: async (attempt) => {
-            // The call fails no sooner than it was told of.
+            // The call must not fail before this callback has completed.
             await new Promise((resolve) => setTimeout(resolve, 20));
             failed.push(attempt);
           },

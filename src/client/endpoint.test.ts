@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { parseEndpoint } from "./endpoint.ts";
 
-/** Endpoint; where it leads; server's name; `:authority`; target; TLS: as clientv3 3.7.4 reads them. */
+/** Endpoint, dial address, server name, `:authority`, target and TLS mode, as clientv3 3.7.4 parses them. */
 const table = [
   ["10.0.0.1:2379", "tcp 10.0.0.1:2379", "10.0.0.1", "10.0.0.1:2379", "10.0.0.1:2379", "if-configured"],
   ["http://a:1", "tcp a:1", "a", "a:1", "a:1", "never"],

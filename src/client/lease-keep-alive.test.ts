@@ -9,7 +9,7 @@ import { Client } from "./client.ts";
 import { keepAlive } from "./lease-keep-alive.ts";
 import { withLogins } from "./testing/login-server.ts";
 
-/** Answers the first `answers` requests for a lease of so many seconds. */
+/** Responds to the first `responses` renewals with `TTL` seconds. */
 const answering = (answers: number, TTL = 1n): GrpcHandler => ({
   kind: "stream",
   open: (call) => ({
@@ -33,7 +33,7 @@ describe("a lease that is kept alive", () => {
       let stopped: Promise<unknown> | undefined;
       try {
         let renewed = 0;
-        // Without an end this would go on for ever.
+        // This loop would hang if `keepAlive` did not end.
         for await (const { TTL } of keepAlive(client, 7n, new AbortController().signal, 1)) {
           assert.equal(TTL, 1n);
           renewed++;

@@ -10,7 +10,7 @@ const refused = { watch_id: -1n, created: true, canceled: true };
 
 describe("a watcher", () => {
   it("logs in anew when a later watch is refused, and goes on with those before it", () => {
-    /** The key and the first revision of each watch that was made. */
+    /** The key and start revision of each watch created. */
     const made: string[] = [];
     return withLogins(
       "/etcdserverpb.Watch/Watch",

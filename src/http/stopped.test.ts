@@ -1,4 +1,4 @@
-/** Who does not speak gRPC is told when the server stops: calls that are not over then fail, and their answers end well. */
+/** Calls over the HTTP protocols fail with "server stopped" at shutdown, and their responses end cleanly. */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, it } from "node:test";
@@ -14,7 +14,10 @@ import { startTestApp, type TestApp } from "./testing/test-app.ts";
 const watchRequest = JSON.stringify({ create_request: { key: "YQ==" } });
 const stopped = { code: 14, message: "etcdserver: server stopped" };
 
-/** Runs `open` with a server whose Hash is never answered, and stops it when such a call is under way. */
+/**
+ * Runs `open` against a server whose Hash method never responds. Stops the server once `open` resolves or
+ * Hash is called.
+ */
 async function stopDuring<T>(open: (app: TestApp) => Promise<T>): Promise<T> {
   let calls = 0;
   const silent = { kind: "single" as const, onRequest: () => void calls++ };
@@ -87,7 +90,7 @@ const transports: Record<string, (baseUrl: string) => Transport> = {
   Connect: (baseUrl) => createConnectTransport({ baseUrl }),
 };
 
-/** What a browser calls: one request, then answers. */
+/** Watch as a browser calls it: one request and a stream of responses. */
 const watchFromBrowser = {
   ...Watch.method.watch,
   methodKind: "server_streaming",

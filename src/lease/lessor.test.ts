@@ -19,7 +19,7 @@ function granted(lessor: Lessor, ...ttls: number[]): Lessor {
   return lessor;
 }
 
-/** A lessor started from the rows that `lessor` wrote. */
+/** Creates a promoted lessor from stored rows. */
 function restarted(rows: Map<string, Uint8Array>, nowMs: number, extendMs = 0): Lessor {
   const lessor = new Lessor({ minTtlSeconds: 2 });
   finish(lessor.load(rows));
@@ -151,7 +151,7 @@ describe("a promotion in steps", () => {
     for (let i = 1; i <= 3000; i++) lessor.grant({ id: id(i), ttlSeconds: 10 }, 0);
     const steps = lessor.promote(0, 0);
     steps.next();
-    // The last one has not been looked at yet.
+    // The last lease has not been adopted yet.
     assert.equal(lessor.timeToLive(id(3000), 4000)?.remainingSeconds, 6);
     assert.equal(lessor.renew(id(3000), 4000).kind, "renewed");
     lessor.revoke(id(2999));
@@ -224,7 +224,7 @@ describe("checkpoints", () => {
     }
     const again = restarted(rows, 1000, 1500);
     assert.equal(again.timeToLive(id(1), 1000)?.remainingSeconds, 51);
-    // The first renewal has to tell the log that the lease has its full time again.
+    // The first renewal has to clear the checkpoint in the log.
     assert.deepEqual(again.renew(id(1), 2000), { kind: "renewed", ttlSeconds: 100, clearFirst: true });
     assert.deepEqual(again.renew(id(1), 2500), { kind: "renewed", ttlSeconds: 100, clearFirst: true });
     const [cleared] = again.checkpoint([{ id: id(1), remainingTtlSeconds: 0 }]);
@@ -273,7 +273,7 @@ describe("many leases", () => {
     const lessor = leader({ revokesPerSecond: 1e9 });
     for (let i = 1; i <= count; i++) lessor.grant({ id: id(i), ttlSeconds: 60 }, i);
     for (let i = 1; i <= count; i++) lessor.renew(id(i), 30_000);
-    // All entries have an old time; one call corrects only so many, and says so.
+    // Every heap key is stale. Each call corrects a limited number and sets `more`.
     const calls: number[] = [];
     for (let more = true; more; ) {
       const result = lessor.expired(85_000, 1000);

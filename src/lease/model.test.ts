@@ -1,6 +1,7 @@
 /**
- * Leaders come and go, entries wait in the log or are lost with a crash, clients renew or do not. Whatever happens:
- * no lease ends before the time that its owner was last promised, and none lives on for much longer than it should.
+ * A randomized model test with leader changes, delayed or lost log entries, and clients that may or may not
+ * renew. It checks that no lease expires before the deadline last promised to its owner, and that none
+ * outlives it by much.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -16,7 +17,7 @@ const waitTicks = 4;
 const extendMs = 1000;
 const checkpointMaxMs = 300_000;
 
-/** What a client is told once the entry is applied. */
+/** The deadline promised to a client once the entry is applied. */
 interface Promised {
   readonly id: LeaseId;
   readonly untilMs: number;
@@ -33,9 +34,9 @@ type LogEntry =
 
 interface Known {
   readonly ttlMs: number;
-  /** The owner was told that the lease lives at least so long. */
+  /** The latest deadline promised to the owner. */
   promisedMs: number;
-  /** It should be over by then. */
+  /** The time by which the lease must have expired. */
   latestMs: number;
 }
 
@@ -48,7 +49,7 @@ class World {
   log: LogEntry[] = [];
   #lastId = 0n;
   #ticksSinceAll = 0;
-  /** Handed out by the present leader. */
+  /** Leases that the current leader has reported as expired. */
   readonly #ended = new Set<LeaseId>();
   #pending: Generator<undefined, void, undefined> | undefined;
 
@@ -57,7 +58,7 @@ class World {
     finish(this.lessor.promote(0, extendMs));
   }
 
-  /** A client does something. */
+  /** Performs a random client operation. */
   act(): void {
     const action = this.random.below(10);
     const ids = [...this.known.keys()];
@@ -88,7 +89,7 @@ class World {
     }
   }
 
-  /** What the server does twice a second. */
+  /** The server's periodic lease processing, twice a second. */
   tick(): void {
     for (let more = true; more; ) {
       const expired = this.lessor.expired(this.nowMs, 100);
@@ -114,7 +115,7 @@ class World {
     this.log.push({ kind: "revoke", id });
   }
 
-  /** Applies some of the log; nothing waits for more than `waitTicks`. */
+  /** Applies a random prefix of the log. No entry waits for more than `waitTicks`. */
   applySome(): void {
     const all = ++this.#ticksSinceAll === waitTicks;
     if (all) this.#ticksSinceAll = 0;
@@ -139,7 +140,7 @@ class World {
     }
   }
 
-  /** The leader is gone; of what was proposed a part made it into the log. Another one leads after a while. */
+  /** Fails the leader, commits a prefix of its proposals, and promotes a new leader after a delay. */
   changeLeader(): void {
     const kept = this.log.slice(0, this.random.below(this.log.length + 1));
     this.log = [];
@@ -164,11 +165,14 @@ class World {
     this.#pending = undefined;
   }
 
-  /** The bound of DESIGN.md: what is left is at most doubled, by no more than five minutes (or ten seconds). */
+  /**
+   * The bound from DESIGN.md: a leader change at most doubles the remaining time and adds at most five
+   * minutes. Short leases may gain ten seconds.
+   */
   #mayLiveLonger(lease: Known, diedMs: number): void {
     const leftMs = Math.max(0, lease.latestMs - diedMs);
     const staleMs = Math.max(checkpointFloorMs, Math.min(leftMs, checkpointMaxMs));
-    // A checkpoint may have been late by a tick, and waited or got lost in the log; seconds are rounded up.
+    // A checkpoint may be one tick late and then be delayed or lost in the log. Seconds are rounded up.
     const slackMs = 2 * (1 + waitTicks) * tickMs + 1000 + extendMs;
     const full = this.nowMs + extendMs + lease.ttlMs;
     lease.latestMs = Math.max(
@@ -190,7 +194,7 @@ describe("leases under changing leaders", () => {
           world.finishPromotion();
           world.tick();
           world.applySome();
-          // Now and then time passes in bulk, so that long leases end too.
+          // Occasionally let a long time pass, so that long leases expire too.
           if (world.random.chance(0.01)) idle(world, 200);
         }
       } catch (cause) {

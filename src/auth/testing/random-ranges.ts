@@ -1,4 +1,7 @@
-/** Permissions and ranges by chance over a few letters: forward, backward, without end, and of empty keys. */
+/**
+ * Random permissions and ranges over a small alphabet, including reversed and open-ended ranges and empty
+ * keys.
+ */
 import type { KeyPermission } from "../../codec/auth-row.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import type { Prng } from "../../lib/prng.ts";

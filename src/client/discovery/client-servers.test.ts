@@ -1,4 +1,4 @@
-/** Against a DNS server of the test's own. */
+/** These tests use a fake DNS server. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { type FakeDns, startFakeDns } from "../../runtime/testing/fake-dns.ts";

@@ -5,7 +5,7 @@ import { joinByDiscovery } from "./join.ts";
 import { memberKey, type RegisteredMember, sizeKey } from "./registry.ts";
 import type { DiscoveryService } from "./service.ts";
 
-/** A service in memory, which fails as often as it is told to. */
+/** An in-memory discovery service whose next `failures` calls fail. */
 class FakeService implements DiscoveryService {
   readonly values = new Map<string, { value: string; createRevision: bigint }>();
   revision = 1n;

@@ -27,10 +27,10 @@ interface Frame {
   readonly bytes: number;
 }
 
-/** The socket of a connection, of which every write is seen. */
+/** A fake socket that records every write. */
 class Wire extends Duplex {
   readonly writes: Buffer[] = [];
-  /** While false, writes are taken but not finished. */
+  /** While false, writes are accepted but do not complete. */
   isReading = true;
   #finish: (() => void)[] = [];
 
@@ -56,7 +56,7 @@ class Wire extends Duplex {
     return frames;
   }
 
-  /** What a server says. */
+  /** Delivers frames as if the server had sent them. */
   say(write: (frames: FrameWriter) => void): void {
     const other = new Duplex({
       read() {},
@@ -98,7 +98,7 @@ describe("the client's connection", () => {
     assert.equal(wire.writes.length, before + 1);
     const calls = wire.frames.filter(({ id }) => id > 0);
     assert.equal(calls.filter(({ type }) => type === frameHeaders).length, 50);
-    // In the order in which they were made, each whole.
+    // Calls are sent in order and are not interleaved.
     const ids = calls.map(({ id }) => id);
     assert.deepEqual(
       ids,
@@ -128,7 +128,7 @@ describe("the client's connection", () => {
       wire.frames
         .filter((frame) => frame.type === frameData && frame.id === id)
         .reduce((sum, { bytes }) => sum + bytes, 0);
-    // 65,535 octets for all.
+    // The connection's window is 65,535 bytes.
     assert.deepEqual([sent(1), sent(3)], [40_000, 25_535]);
     wire.say((frames) => frames.windowUpdate(0, 100_000));
     await nextTurn();

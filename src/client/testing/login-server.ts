@@ -1,4 +1,4 @@
-/** A server that gives out logins and accepts none but the latest: whoever shows an older one is refused. */
+/** A test server that issues auth tokens and accepts only the latest one. */
 import { encode } from "../../codec/messages.ts";
 import { AuthenticateResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcCall, GrpcHandler } from "../../transport/grpc.ts";
@@ -8,7 +8,7 @@ import { Client } from "../client.ts";
 export class Logins {
   given = 0;
 
-  /** All logins so far are of no use any more. */
+  /** Invalidates all tokens issued so far. */
   forget(): void {
     this.given++;
   }
@@ -18,7 +18,7 @@ export class Logins {
   }
 }
 
-/** Runs `run` with a client that has a user, of a server with one stream method. */
+/** Calls `run` with an authenticated client of a server that has one streaming method at `path`. */
 export async function withLogins(
   path: string,
   onMessage: (call: GrpcCall, message: Uint8Array, logins: Logins) => void,

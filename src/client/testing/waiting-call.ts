@@ -1,4 +1,7 @@
-/** A program of its own: calls a server that is not there, says so, and has nothing else to do. */
+/**
+ * A child process that calls an unreachable server, prints a line once connecting has failed, and then only
+ * waits.
+ */
 import { Channel } from "../channel.ts";
 
 const channel = new Channel([process.argv[2]!]);

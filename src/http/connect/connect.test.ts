@@ -20,7 +20,7 @@ import { maxReceiveBytes, startTestApp, type TestApp } from "../testing/test-app
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value);
 
-/** What a browser calls: one request, then answers. */
+/** Watch as a browser calls it: one request and a stream of responses. */
 const watchFromBrowser = {
   ...Watch.method.watch,
   methodKind: "server_streaming",

@@ -6,7 +6,7 @@ import { consoleAssets, sourcesHash } from "../../gen/console-assets.ts";
 import { startTestApp, type TestApp } from "../testing/test-app.ts";
 import { consoleSourcesHash } from "./sources-hash.ts";
 
-/** What all of it may weigh, compressed. */
+/** The size budget for all compressed assets. */
 const compressedBytesMax = 60_000;
 
 let app: TestApp;

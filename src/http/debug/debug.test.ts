@@ -26,12 +26,12 @@ describe("/debug", () => {
 
   it("/pprof/profile says where the time goes, for one at a time", async () => {
     const taken = get("/debug/pprof/profile?seconds=0.5");
-    // The first has begun when a second is refused.
+    // The first profile has started once a second one is rejected.
     let refused = await get("/debug/pprof/profile?seconds=0.001");
     while (refused.status === 200) refused = await get("/debug/pprof/profile?seconds=0.001");
     assert.equal(refused.status, 500);
     assert.match(await refused.text(), /cpu profiling already in use/);
-    // A server at rest has nothing to show.
+    // Keep the server busy, so that the profile has samples.
     let isTaken = false;
     void taken.then(() => {
       isTaken = true;

@@ -7,9 +7,9 @@ import { maxReceiveBytes, startTestApp, type TestApp } from "../testing/test-app
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
 let app: TestApp;
-/** What the producer of the endless stream was told, and how much it has made. */
+/** How much the endless stream has written, and whether it was cancelled. */
 const endless = { writtenBytes: 0, cancelled: Promise.withResolvers<void>() };
-/** Streams as long as somebody reads: in the place of Snapshot. */
+/** Replaces Snapshot with a stream that continues for as long as the client reads. */
 const endlessHandler: GrpcHandler = {
   kind: "single",
   onRequest(call: GrpcCall) {
@@ -42,7 +42,7 @@ const ask = async (path: string, body: unknown, headers?: Record<string, string>
   return { status: response.status, json: (await response.json()) as Record<string, unknown> };
 };
 
-/** The lines of a streaming answer. */
+/** Parses the lines of a streaming response. */
 async function* linesOf(response: Response): AsyncGenerator<Record<string, unknown>> {
   const decoder = new TextDecoder();
   let rest = "";
@@ -77,7 +77,7 @@ describe("JSON gateway", () => {
   });
 
   it("sends who has a slash too many to the right path, and reads escapes", async () => {
-    // Clients tidy URLs up by themselves.
+    // Use a raw socket, because HTTP clients normalize URLs.
     const ask = async (path: string): Promise<{ status: string; location: string | undefined }> => {
       const { hostname, port } = new URL(app.url);
       const socket = connect(Number(port), hostname);
@@ -273,7 +273,7 @@ describe("JSON gateway", () => {
     const response = await post("/v3/maintenance/snapshot", {});
     const reader = response.body!.getReader();
     await reader.read();
-    // What is made settles, because buffers on the way are full: it must not grow with time.
+    // Output must stop growing once the intermediate buffers are full.
     let before = -1;
     while (before !== endless.writtenBytes) {
       before = endless.writtenBytes;

@@ -33,7 +33,7 @@ const tableOf = (desc: DescMessage): MessageTable =>
 const written = (desc: DescMessage, parts: Uint8Array[]): string =>
   [...writeMessage(tableOf(desc), parts)].join("");
 
-/** A value of each message that has something in all kinds of fields. */
+/** Sample responses that cover every kind of field. */
 const answers: readonly (readonly [DescMessage, JsonValue])[] = [
   [RangeResponseSchema, {}],
   [

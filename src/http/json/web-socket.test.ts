@@ -1,4 +1,4 @@
-/** The gateway's streams over WebSockets, as etcd has them. */
+/** Tests the JSON gateway over WebSockets, which etcd also supports. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { clientFrame, WebSocketClient } from "../../transport/testing/web-socket-client.ts";
@@ -9,7 +9,7 @@ const text = (message: unknown): Buffer => clientFrame(1, JSON.stringify(message
 
 let app: TestApp;
 let port: number;
-/** What the handlers were called with, and whether their calls were cancelled. */
+/** The authorization metadata of each Watch call, and whether the call was cancelled. */
 const seen: { authorization: string | undefined; isCancelled: boolean }[] = [];
 before(async () => {
   app = await startTestApp({
@@ -149,7 +149,7 @@ describe("WebSockets of the gateway", () => {
     assert.equal(await ask("/v3/watch", { headers: { "Sec-WebSocket-Version": "12" } }), 400);
     assert.equal(await ask("/v3/watch", { headers: { "Sec-WebSocket-Key": "abc" } }), 400);
     assert.equal(await ask("/v3/watch", { headers: { Host: "evil.example" } }), 421);
-    // Other paths have none, and other protocols are none of ours.
+    // The upgrade is ignored on other paths and for other protocols.
     assert.equal(await ask("/version", {}), 200);
     assert.equal(await ask("/v3/kv/range", { headers: { Upgrade: "h2c" } }), 501);
   });

@@ -1,6 +1,6 @@
 /**
- * A `fetch` whose connection is closed when the call is given up. Deno's own keeps it open now and then, so that a server
- * cannot notice.
+ * A `fetch` that closes its connection when the request is aborted. Deno's `fetch` sometimes keeps it open,
+ * so the server cannot detect the abort.
  */
 import { request } from "node:http";
 import { Readable } from "node:stream";

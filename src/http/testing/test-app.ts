@@ -1,4 +1,4 @@
-/** A whole server in memory, on the machine's clock, with its HTTP side on a loopback port. */
+/** A complete in-memory server on the system clock, serving HTTP on a loopback port. */
 import { Metrics } from "../../lib/metrics.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { HealthStatus } from "../../rpc/health/health-status.ts";
@@ -18,7 +18,7 @@ export interface TestApp {
   stop(): Promise<void>;
 }
 
-/** What the HTTP side of a server in a test is made with: all is well, and everybody may call. */
+/** HTTP options for tests: a healthy member that allows every origin and host. */
 export function testHttpOptions(routes: GrpcRoutes): HttpOptions {
   return {
     services,

@@ -8,7 +8,7 @@ import { waitFor } from "../../transport/testing/wait-for.ts";
 import { type Endpoint, Remotes } from "./remotes.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 
-/** Linux's connections, with the timer that runs for each. */
+/** Linux's table of TCP connections, which shows each one's active timer. */
 const tcpTable = "/proc/net/tcp";
 const keepAliveTimer = "02";
 
@@ -25,7 +25,7 @@ const endpoint = (port: number, over: Partial<Endpoint> = {}): Endpoint => ({
   ...over,
 });
 
-/** Says its name, then gives back what it gets until the other side ends. */
+/** Starts a server that sends `name` and then echoes its input until EOF. */
 async function namedEcho(name: string): Promise<{ server: Server; port: number }> {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     socket.write(name);
@@ -50,7 +50,7 @@ async function proxyTo(endpoints: readonly Endpoint[], retryDelayMs = 60_000): P
   return proxy;
 }
 
-/** Everything that comes back for `text`; the connection is half closed after it, and after something came. */
+/** Sends `text` and returns everything received. Half-closes the connection when the first data arrives. */
 function exchange(port: number, text: string): Promise<string> {
   return new Promise((resolve, reject) => {
     let received = "";
@@ -114,7 +114,7 @@ describe("TcpProxy", () => {
   });
 
   it("has the kernel look whether either side is still there", async () => {
-    // Other systems do not tell.
+    // Only Linux exposes the timers.
     if (!existsSync(tcpTable)) return;
     const one = await namedEcho("one");
     const proxy = await proxyTo([endpoint(one.port)]);
@@ -128,7 +128,7 @@ describe("TcpProxy", () => {
       const ours = rows.map((row) => row.trim().split(/\s+/)).filter(isOurs);
       return ours.map((row) => row[5]!.slice(0, 2)).join();
     };
-    // Until what was sent is acknowledged, another timer runs.
+    // The retransmission timer runs instead until the sent data is acknowledged.
     await waitFor("the timers", () => timers() === `${keepAliveTimer},${keepAliveTimer}`);
     socket.destroy();
   });

@@ -10,7 +10,7 @@ const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? [])
 
 describe("a namespace", () => {
   it("puts its prefix before keys, and ends where it ends", () => {
-    // key, end and what they become
+    // The prefix, the input key and range end, and the expected key and range end.
     const cases: [prefix: string, key: string, end: string, key: string, end: string][] = [
       ["pfx/", "a", "", "pfx/a", ""],
       ["pfx/", "abc", "def", "pfx/abc", "pfx/def"],
