@@ -8,7 +8,7 @@ interface Granted {
   readonly at: number;
 }
 
-it("leaves permissions that begin with the same key in the order in which etcd leaves them", () => {
+it("orders permissions with equal keys as etcd does", () => {
   // Each line has the keys of permissions granted one by one to a role in etcd 3.7.4, and the role's
   // resulting order.
   const lines = readFileSync(new URL("./testdata/etcd-3.7.4-grants.txt", import.meta.url), "utf8");

@@ -63,14 +63,14 @@ function enabled(): { rows: Rows; state: AuthState; as: (username: string) => Ca
 }
 
 describe("users and roles", () => {
-  it("begin at revision 1, and each change but turning on gives the next one", () => {
+  it("start at revision 1, which every change except enabling auth increments", () => {
     const { state } = new Rows();
     assert.equal(state.revision, firstAuthRevision);
     addUser(state, newUser("root"));
     assert.equal(state.revision, 2);
     grantRole(state, "root", "root");
     assert.equal(state.revision, 3);
-    assert.deepEqual(grantRole(state, "root", "root"), [], "it has it already");
+    assert.deepEqual(grantRole(state, "root", "root"), [], "the role is already granted");
     assert.equal(state.revision, 3);
     enableAuth(state);
     assert.equal(state.revision, 3);
@@ -80,7 +80,7 @@ describe("users and roles", () => {
     assert.deepEqual(disableAuth(state), []);
   });
 
-  it("are the same after they were read back", () => {
+  it("survive a reload from their rows", () => {
     const rows = withRoot();
     rows.apply(
       grantPermission(rows.state, "some", { type: PermissionType.read, key: bytes("a"), rangeEnd: none }),
@@ -99,13 +99,13 @@ describe("users and roles", () => {
     assert.equal(rows.reloaded().user("eve"), undefined);
   });
 
-  it("are listed in the order of their bytes", () => {
+  it("are listed in UTF-8 byte order", () => {
     const { state } = new Rows();
     for (const name of ["\u{10000}", "\uffff", "b", "a"]) addUser(state, newUser(name));
     assert.deepEqual(state.userNames(), ["a", "b", "\uffff", "\u{10000}"]);
   });
 
-  it("refuse what etcd refuses", () => {
+  it("reject invalid changes with etcd's errors", () => {
     const { state } = withRoot();
     const perm = (key: string, rangeEnd = "") => ({ type: 0, key: bytes(key), rangeEnd: bytes(rangeEnd) });
     throwsEtcd(() => addUser(state, newUser("")), errors.userEmpty);
@@ -127,7 +127,7 @@ describe("users and roles", () => {
     throwsEtcd(() => revokePermission(state, "some", perm("a")), errors.permissionNotGranted);
   });
 
-  it("cannot lock out the root user while they count", () => {
+  it("protect the root user and role while auth is enabled", () => {
     const { state } = enabled();
     addRole(state, "root");
     throwsEtcd(() => deleteUser(state, "root"), errors.invalidAuthMgmt);
@@ -141,13 +141,13 @@ describe("users and roles", () => {
     throwsEtcd(() => enableAuth(state), errors.rootRoleNotExist);
   });
 
-  it("take a deleted role from its users", () => {
+  it("remove a deleted role from its users", () => {
     const rows = withRoot();
     rows.apply(deleteRole(rows.state, "some"));
     assert.deepEqual(rows.reloaded().user("eve")?.roles, []);
   });
 
-  it("replace the permission for the same range, and keep ranges in order", () => {
+  it("replace the permission for an existing range, and keep permissions sorted", () => {
     const { state } = withRoot();
     grantPermission(state, "some", { type: PermissionType.read, key: bytes("b"), rangeEnd: none });
     grantPermission(state, "some", { type: PermissionType.read, key: bytes("a"), rangeEnd: bytes("c") });
@@ -164,7 +164,7 @@ describe("a second permission for a range", () => {
   const grant = (state: AuthState, type: KeyPermission["type"], key: string, end: Uint8Array) =>
     grantPermission(state, "some", { type, key: bytes(key), rangeEnd: end });
 
-  it("stands beside the first one where another begins with the same key, as in etcd", () => {
+  it("is added instead of replacing the first if another range has the same key, as in etcd", () => {
     const { state } = withRoot();
     grant(state, PermissionType.read, "a", none);
     grant(state, PermissionType.read, "a", bytes("b"));
@@ -173,14 +173,14 @@ describe("a second permission for a range", () => {
     const types = permissionsOf(state, "some").map(({ type }) => type);
     assert.deepEqual(types, [PermissionType.write, PermissionType.read, PermissionType.write]);
     revokePermission(state, "some", { key: bytes("a"), rangeEnd: bytes("b") });
-    assert.equal(permissionsOf(state, "some").length, 1, "revoking takes all of them away");
+    assert.equal(permissionsOf(state, "some").length, 1, "revoking removes all permissions for the range");
   });
 });
 
-describe("permission", () => {
+describe("permission checks", () => {
   const put = (key: string, more = {}) => ({ ...emptyPutRequest(), key: bytes(key), ...more });
 
-  it("is not asked for without authentication", () => {
+  it("allow everything while auth is disabled", () => {
     const { state } = withRoot();
     checkRange(state, undefined, bytes("a"), all);
     checkPut(state, undefined, put("a"));
@@ -188,7 +188,7 @@ describe("permission", () => {
     checkUser(state, undefined);
   });
 
-  it("needs a name, a user and the newest revision", () => {
+  it("require a user name, an existing user and the current auth revision", () => {
     const { state, as } = enabled();
     throwsEtcd(() => checkUser(state, undefined), errors.userEmpty);
     throwsEtcd(() => checkAdmin(state, undefined), errors.userEmpty);
@@ -205,7 +205,7 @@ describe("permission", () => {
     checkAdmin(state, before);
   });
 
-  it("follows roles at once", () => {
+  it("reflect role changes immediately", () => {
     const { state, as } = enabled();
     throwsEtcd(() => checkPut(state, as("eve"), put("a")), errors.permissionDenied);
     grantPermission(state, "some", { type: PermissionType.readWrite, key: bytes("a"), rangeEnd: bytes("b") });
@@ -214,7 +214,7 @@ describe("permission", () => {
     throwsEtcd(() => checkPut(state, as("eve"), put("a")), errors.permissionDenied);
   });
 
-  it("for a range that ends before it begins is what etcd says, so that members of both kinds agree", () => {
+  it("treat a reversed range as etcd does, so that members of a mixed cluster agree", () => {
     const { state, as } = enabled();
     const type = PermissionType.readWrite;
     grantPermission(state, "some", { type, key: bytes("b"), rangeEnd: bytes("d") });
@@ -223,7 +223,7 @@ describe("permission", () => {
     throwsEtcd(() => checkRange(state, as("eve"), bytes("d"), bytes("a")), errors.permissionDenied);
   });
 
-  it("for an empty key, which etcd 3.4 has taken, gives nothing", () => {
+  it("grant nothing for a permission with an empty key, which etcd 3.4 accepted", () => {
     for (const rangeEnd of [none, all]) {
       const rows = withRoot();
       const permissions = [{ type: PermissionType.readWrite, key: none, rangeEnd }];
@@ -235,7 +235,7 @@ describe("permission", () => {
     }
   });
 
-  it("to write does not include what a write would tell of the value before", () => {
+  it("require read permission for prev_kv", () => {
     const { state, as } = enabled();
     grantPermission(state, "some", { type: PermissionType.write, key: bytes("a"), rangeEnd: all });
     const eve = as("eve");
@@ -246,7 +246,7 @@ describe("permission", () => {
     throwsEtcd(() => checkDeleteRange(state, eve, { ...range, prevKv: true }), errors.permissionDenied);
   });
 
-  it("is needed for all of a transaction, however deep", () => {
+  it("cover every operation of a nested transaction", () => {
     const { state, as } = enabled();
     grantPermission(state, "some", { type: PermissionType.write, key: bytes("w"), rangeEnd: none });
     grantPermission(state, "some", { type: PermissionType.read, key: bytes("r"), rangeEnd: none });

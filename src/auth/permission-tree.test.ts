@@ -28,8 +28,8 @@ const keys = [...words, ...words.flatMap((word) => letters.map((letter) => word 
 const inRange = (key: string, from: string, end: string) =>
   end === "" ? key === from : key >= from && (end === "\0" || key < end);
 
-describe("the permissions of a user", () => {
-  it("cover what permissions allow together, and nothing else", () => {
+describe("PermissionTree", () => {
+  it("covers exactly the union of the permissions", () => {
     const seed = 7;
     const random = new Prng(seed);
     for (let round = 0; round < 300; round++) {
@@ -70,7 +70,7 @@ describe("the permissions of a user", () => {
     });
   }
 
-  it("allow what etcd allows, of backward ranges and with permissions for such, too", () => {
+  it("matches etcd, including for reversed ranges in requests and permissions", () => {
     // etcd 3.7.4's results for the same queries: one line per user, four results per hexadecimal digit.
     const answers = readFileSync(new URL("./testdata/etcd-3.7.4-ranges.txt", import.meta.url), "utf8");
     const seed = 11;
@@ -84,7 +84,7 @@ describe("the permissions of a user", () => {
     }
   });
 
-  it("join neighbours", () => {
+  it("merges adjacent ranges", () => {
     const tree = new PermissionTree([permission("b", "c"), permission("a", "b"), permission("c")], "write");
     assert.equal(tree.covers(bytes("a"), bytes("c")), true);
     assert.equal(tree.covers(bytes("a"), bytes("c\0")), true);
@@ -92,7 +92,7 @@ describe("the permissions of a user", () => {
     assert.equal(tree.covers(bytes("c"), bytes("")), true);
   });
 
-  it("tell one key from all keys that follow it", () => {
+  it("distinguishes a single key from an open-ended range", () => {
     const one = new PermissionTree([permission("k")], "read");
     assert.equal(one.covers(bytes("k"), bytes("")), true);
     assert.equal(one.covers(bytes("k"), bytes("\0")), false);
@@ -102,7 +102,7 @@ describe("the permissions of a user", () => {
     assert.equal(all.covers(bytes("\0"), bytes("\0")), true);
   });
 
-  it("keep reading and writing apart", () => {
+  it("keeps read and write permissions separate", () => {
     const permissions = [
       permission("r", "s", PermissionType.read),
       permission("w", "x", PermissionType.write),
@@ -113,7 +113,7 @@ describe("the permissions of a user", () => {
     assert.equal(new PermissionTree([permission("a", "b", 9)], "read").covers(bytes("a"), bytes("")), false);
   });
 
-  it("refuse permissions for no range", () => {
+  it("rejects permissions with an empty key or range", () => {
     assert.equal(isValidRange(permission("", "")), false);
     assert.equal(isValidRange(permission("b", "a")), false);
     assert.equal(isValidRange(permission("b", "b")), false);

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 const program = fileURLToPath(new URL("./testing/waiting-call.ts", import.meta.url));
 
 describe("a call without a deadline", () => {
-  it("keeps its program alive until its server is there", async () => {
+  it("keeps the process alive until the server is reachable", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await once(server, "listening");
     const { port } = server.address() as AddressInfo;
@@ -18,14 +18,14 @@ describe("a call without a deadline", () => {
     const child = spawn(process.execPath, [...deno, program, `127.0.0.1:${port}`], {
       stdio: ["ignore", "pipe", "inherit"],
     });
-    const ended = once(child, "exit").then(() => "the program ended");
+    const ended = once(child, "exit").then(() => "the process exited");
     await once(child.stdout, "data");
     server.listen(port, "127.0.0.1");
     const came = once(server, "connection").then(([socket]) => {
       socket.destroy();
-      return "the program called again";
+      return "the process reconnected";
     });
-    assert.equal(await Promise.race([ended, came]), "the program called again");
+    assert.equal(await Promise.race([ended, came]), "the process reconnected");
     child.kill();
     await ended;
     server.close();

@@ -52,8 +52,8 @@ async function withClient(options: ClientOptions, run: (client: Client) => Promi
   }
 }
 
-describe("a client", () => {
-  it("asks and is answered, also with messages larger than windows and frames", () =>
+describe("Client", () => {
+  it("makes unary calls with messages larger than frames and windows", () =>
     withServer(
       {
         "/etcdserverpb.KV/Range": single((call, message) => {
@@ -72,7 +72,7 @@ describe("a client", () => {
         }),
     ));
 
-  it("tells errors in the words of Go's client", () =>
+  it("formats errors as clientv3 does", () =>
     withServer(
       {
         "/etcdserverpb.KV/Range": single((call) => call.fail(errors.compacted())),
@@ -87,7 +87,7 @@ describe("a client", () => {
         }),
     ));
 
-  it("ends by its deadline, with a server and without", () =>
+  it("fails a call at its deadline, whether or not it is connected", () =>
     withServer({ "/etcdserverpb.KV/Range": single(() => {}) }, async (options) => {
       for (const endpoints of [options.endpoints, ["127.0.0.1:1"]]) {
         await withClient({ endpoints }, (client) =>
@@ -98,14 +98,14 @@ describe("a client", () => {
       }
     }));
 
-  it("goes to the endpoint that answers", () =>
+  it("uses the reachable endpoint", () =>
     withServer({ "/etcdserverpb.KV/Range": counting(7n) }, (options) =>
       withClient({ endpoints: ["127.0.0.1:1", ...options.endpoints] }, async (client) => {
         for (let i = 0; i < 4; i++) assert.equal((await client.unary(range, { key })).count, 7n);
       }),
     ));
 
-  it("repeats what may be repeated, and nothing else", () => {
+  it("retries only repeatable methods", () => {
     let ranges = 0;
     let puts = 0;
     return withServer(
@@ -129,7 +129,7 @@ describe("a client", () => {
     );
   });
 
-  it("asks for another token when its own is forgotten", () => {
+  it("fetches a new token when the server rejects the current one", () => {
     let tokens = 0;
     return withServer(
       {
@@ -150,7 +150,7 @@ describe("a client", () => {
     );
   });
 
-  it("asks once if it has nothing to log in with", () => {
+  it("does not retry an auth error without credentials", () => {
     let asked = 0;
     const refuse = single((call) => {
       asked++;
@@ -164,7 +164,7 @@ describe("a client", () => {
     );
   });
 
-  it("reads a long stream, and holds the server back while it does not", () => {
+  it("reads a long stream and applies backpressure while the reader pauses", () => {
     const blobs = 64;
     let written = 0;
     return withServer(
@@ -197,7 +197,7 @@ describe("a client", () => {
     );
   });
 
-  it("speaks both ways, and the server hears when it stops", () => {
+  it("streams in both directions and propagates cancellation to the server", () => {
     const cancelled = Promise.withResolvers<void>();
     return withServer(
       {
@@ -231,7 +231,7 @@ describe("a client", () => {
     );
   });
 
-  it("does not try again once it is closed", () =>
+  it("does not retry after close", () =>
     withServer({}, async (options) => {
       let attempts = 0;
       const client = new Client({ ...options, onFailedAttempt: () => attempts++ });
@@ -240,7 +240,7 @@ describe("a client", () => {
       assert.equal(attempts, 1);
     }));
 
-  it("speaks TLS, and says who it does not trust", async () => {
+  it("connects over TLS and reports an untrusted certificate", async () => {
     const { authority, server1 } = testCertificates;
     const server = await TestServer.start({ routes: new Map([["/etcdserverpb.KV/Range", counting(3n)]]) });
     try {
@@ -268,7 +268,7 @@ describe("a client", () => {
           },
         },
         async (client) => {
-          await waitFor("a refusal", () => client.channel.connectError !== undefined);
+          await waitFor("a connection error", () => client.channel.connectError !== undefined);
           await assert.rejects(client.unary(put, { key }, { timeoutMs: 300 }), {
             message: "context deadline exceeded",
           });
@@ -276,7 +276,7 @@ describe("a client", () => {
         },
       );
       await withClient({ endpoints }, async (client) => {
-        await waitFor("a refusal", () => client.channel.connectError !== undefined);
+        await waitFor("a connection error", () => client.channel.connectError !== undefined);
         await assert.rejects(client.unary(range, { key }, { timeoutMs: 300 }), {
           message: "context deadline exceeded",
         });

@@ -22,15 +22,15 @@ const table = [
   ],
 ] as const;
 
-describe("an endpoint", () => {
-  it("has the zone of an address as a URL has it, or plain", () => {
+describe("parseEndpoint", () => {
+  it("accepts an IPv6 zone with or without URL escaping", () => {
     for (const text of ["[fe80::1%eth0]:1", "http://[fe80::1%25eth0]:1", "http://[fe80::1%eth0]:1"]) {
       assert.deepEqual(parseEndpoint(text).address, { host: "fe80::1%eth0", port: 1 });
     }
   });
 
   for (const [text, ...expected] of table) {
-    it(`is read from ${text}`, () => {
+    it(`parses ${text}`, () => {
       const { dialAddress, serverName, authority, target, tls } = parseEndpoint(text);
       assert.deepEqual([dialAddress, serverName, authority, target, tls], expected);
     });

@@ -20,11 +20,11 @@ const answering = (answers: number, TTL = 1n): GrpcHandler => ({
   }),
 });
 
-describe("a lease that is kept alive", () => {
+describe("keepAlive", () => {
   for (const [what, answers, isKilled] of [
-    ["is over when the server falls silent", 2, false],
-    ["is over when the server is gone", 2, true],
-    ["is over when there was never an answer", 0, false],
+    ["ends when the server stops responding", 2, false],
+    ["ends when the server shuts down", 2, true],
+    ["ends when the server never responds", 0, false],
   ] as const) {
     it(what, async () => {
       const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", answering(answers)]]);
@@ -47,7 +47,7 @@ describe("a lease that is kept alive", () => {
     });
   }
 
-  it("is over when the client is closed, however long it would live", { timeout: 30_000 }, async () => {
+  it("ends when the client is closed, regardless of the TTL", { timeout: 30_000 }, async () => {
     const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", answering(1, 600n)]]);
     const server = await TestServer.start({ routes });
     const client = await Client.connect({ endpoints: [`127.0.0.1:${server.port}`] });
@@ -59,7 +59,7 @@ describe("a lease that is kept alive", () => {
   });
 
   for (const refusal of [errors.invalidAuthToken, errors.authOldRevision, errors.permissionDenied]) {
-    it(`lives on after "${refusal().message}"`, () =>
+    it(`keeps renewing after "${refusal().message}"`, () =>
       withLogins(
         "/etcdserverpb.Lease/LeaseKeepAlive",
         (call, _message, logins) => {

@@ -8,8 +8,8 @@ import { Watcher } from "./watcher.ts";
 
 const refused = { watch_id: -1n, created: true, canceled: true };
 
-describe("a watcher", () => {
-  it("logs in anew when a later watch is refused, and goes on with those before it", () => {
+describe("Watcher", () => {
+  it("reauthenticates when a new watch is rejected, and resumes the existing watches", () => {
     /** The key and start revision of each watch created. */
     const made: string[] = [];
     return withLogins(
@@ -44,7 +44,7 @@ describe("a watcher", () => {
     );
   });
 
-  it("ends when its user has no right to the keys", () =>
+  it("ends a watch when permission is denied", () =>
     withLogins(
       "/etcdserverpb.Watch/Watch",
       (call) => {

@@ -9,13 +9,13 @@ describe("health and metrics", () => {
   });
   after(() => app.stop());
 
-  it("say of what kind they are, as etcd's do", async () => {
+  it("/health has etcd's content type and body", async () => {
     const healthy = await fetch(`${app.url}/health`);
     assert.equal(healthy.headers.get("content-type"), "text/plain; charset=utf-8");
     assert.equal(await healthy.text(), '{"health":"true","reason":""}');
   });
 
-  it("are given by any method, and by GET alone, as etcd does it", async () => {
+  it("/metrics accepts any method and /health only GET, as in etcd", async () => {
     for (const method of ["GET", "POST", "PUT", "DELETE"]) {
       const scrape = await fetch(`${app.url}/metrics`, { method });
       assert.equal(scrape.status, 200, method);

@@ -14,7 +14,7 @@ function appFor(allowed: readonly string[], secure = false): Hono {
 const ask = (app: Hono, host?: string) =>
   app.request("http://localhost/version", { headers: host === undefined ? {} : { host } });
 
-it("refuses other names than the allowed ones, in etcd's words", async () => {
+it("rejects hosts that are not whitelisted, with etcd's text", async () => {
   const app = appFor(["localhost", "::1"]);
   for (const host of ["localhost", "localhost:2379", "[::1]:2379"]) {
     assert.equal((await ask(app, host)).status, 200, host);
@@ -32,7 +32,7 @@ it("refuses other names than the allowed ones, in etcd's words", async () => {
   );
 });
 
-it("judges what is no name with a port as it is, and nothing as no name", async () => {
+it("compares a value that is not host:port verbatim, and rejects a missing host", async () => {
   const app = appFor(["localhost", "::1", "fe80::1%eth0"]);
   for (const host of ["::1", "[fe80::1%eth0]:1", "localhost:", "localhost:x"]) {
     assert.equal((await ask(app, host)).status, 200, host);
@@ -42,7 +42,7 @@ it("judges what is no name with a port as it is, and nothing as no name", async 
   }
 });
 
-it("lets all names in by default, and over TLS", async () => {
+it("allows every host by default and over TLS", async () => {
   for (const app of [appFor(["*"]), appFor([]), appFor(["localhost"], true)]) {
     assert.equal((await ask(app, "evil.example")).status, 200);
   }

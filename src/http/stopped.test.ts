@@ -33,21 +33,21 @@ async function stopDuring<T>(open: (app: TestApp) => Promise<T>): Promise<T> {
 const post = (app: TestApp, path: string, body: string): Promise<Response> =>
   fetch(app.url + path, { method: "POST", body });
 
-describe("JSON when the server stops", () => {
-  it("has an answer for a call that waits", async () => {
+describe("JSON gateway at shutdown", () => {
+  it("fails a pending call with Unavailable", async () => {
     const response = await stopDuring((app) => post(app, "/v3/maintenance/hash", "{}"));
     assert.equal(response.status, 503);
     assert.deepEqual(await response.json(), stopped);
   });
 
-  it("has a last line for a watch, over HTTP/1.1", async () => {
+  it("ends a watch over HTTP/1.1 with an error line", async () => {
     const response = await stopDuring((app) => post(app, "/v3/watch", watchRequest));
     const lines = (await response.text()).trimEnd().split("\n");
     assert.equal(lines.length, 2);
     assert.deepEqual(JSON.parse(lines[1]!), { error: stopped });
   });
 
-  it("has a last line for a watch, over HTTP/2", async () => {
+  it("ends a watch over HTTP/2 with an error line", async () => {
     const client = await stopDuring(async (app) => {
       const client = await RawClient.open(Number(new URL(app.url).port));
       client.headers(1, requestFields("POST", "/v3/watch"), false);
@@ -61,7 +61,7 @@ describe("JSON when the server stops", () => {
     client.destroy();
   });
 
-  it("has a last message for a WebSocket, and says that it goes away", async () => {
+  it("sends an error on a WebSocket and closes it with 1001", async () => {
     const client = await stopDuring(async (app) => {
       const client = await WebSocketClient.open(Number(new URL(app.url).port), "/v3/watch");
       client.send(clientFrame(1, watchRequest));
@@ -73,7 +73,7 @@ describe("JSON when the server stops", () => {
     client.socket.destroy();
   });
 
-  it("does not wait for a client that reads nothing", async () => {
+  it("does not wait for a client that is not reading", async () => {
     const socket = await stopDuring(async (app) => {
       const socket = connect(Number(new URL(app.url).port), "127.0.0.1");
       const text = `POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: ${watchRequest.length}\r\n\r\n`;
@@ -103,13 +103,13 @@ function isStopped(error: unknown): true {
 }
 
 for (const [name, transport] of Object.entries(transports)) {
-  describe(`${name} when the server stops`, () => {
-    it("has an answer for a call that waits", async () => {
+  describe(`${name} at shutdown`, () => {
+    it("fails a pending call with Unavailable", async () => {
       const hash = stopDuring((app) => createClient(Maintenance, transport(app.url)).hash({}));
       await assert.rejects(hash, isStopped);
     });
 
-    it("has an end for a watch", async () => {
+    it("ends a watch with Unavailable", async () => {
       const createRequest = { case: "createRequest", value: { key: Buffer.from("a") } } as const;
       const request = create(WatchRequestSchema, { requestUnion: createRequest });
       const answers = await stopDuring(async (app) => {

@@ -7,7 +7,7 @@ import { addHealth } from "./health.ts";
 
 const logger = createLogger({ sink: { write() {} }, wallMs: () => 0, level: "info", caller: "test" });
 
-it("answers probes in one piece, with its length and type", async () => {
+it("responds to probes with Content-Length and Content-Type", async () => {
   const app = new Hono();
   let alarms: readonly string[] = [];
   const source = {

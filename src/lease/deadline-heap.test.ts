@@ -4,7 +4,7 @@ import { Prng } from "../lib/prng.ts";
 import { DeadlineHeap, type HeapEntry } from "./deadline-heap.ts";
 
 describe("DeadlineHeap", () => {
-  it("agrees with a sorted list, whatever is added, moved and removed", () => {
+  it("matches a sorted list under random adds, rekeys and removals", () => {
     for (let seed = 1; seed <= 100; seed++) {
       const random = new Prng(seed);
       const heap = new DeadlineHeap<number>();
@@ -35,12 +35,12 @@ describe("DeadlineHeap", () => {
     }
   });
 
-  it("refuses an entry that it does not hold", () => {
+  it("rejects an entry that is not in the heap", () => {
     const heap = new DeadlineHeap<string>();
     const entry = heap.add(1, "a");
     heap.remove(entry);
     assert.equal(entry.index, -1);
-    assert.throws(() => heap.remove(entry), /another heap/);
-    assert.throws(() => heap.rekey(new DeadlineHeap<string>().add(1, "b"), 2), /another heap/);
+    assert.throws(() => heap.remove(entry), /not in this heap/);
+    assert.throws(() => heap.rekey(new DeadlineHeap<string>().add(1, "b"), 2), /not in this heap/);
   });
 });

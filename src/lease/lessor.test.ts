@@ -27,8 +27,8 @@ function restarted(rows: Map<string, Uint8Array>, nowMs: number, extendMs = 0): 
   return lessor;
 }
 
-describe("granting", () => {
-  it("keeps etcd's limits", () => {
+describe("grant", () => {
+  it("enforces etcd's limits", () => {
     const lessor = leader();
     assert.equal(lessor.grant({ id: id(1), ttlSeconds: -5 }, 0).ttlSeconds, 2);
     assert.equal(lessor.grant({ id: id(2), ttlSeconds: 1 }, 0).ttlSeconds, 2);
@@ -46,14 +46,14 @@ describe("granting", () => {
     assert.ok(lessor.has(id(3)) && !lessor.has(id(4)));
   });
 
-  it("derives the least time from the election timeout", () => {
+  it("derives the minimum TTL from the election timeout", () => {
     assert.equal(minLeaseTtlSeconds({ heartbeatMs: 100, electionTicks: 10 }), 2);
     assert.equal(minLeaseTtlSeconds({ heartbeatMs: 500, electionTicks: 10 }), 8);
     assert.equal(minLeaseTtlSeconds({ heartbeatMs: 100, electionTicks: 11 }), 2);
     assert.equal(minLeaseTtlSeconds({ heartbeatMs: 1, electionTicks: 10 }), 1);
   });
 
-  it("writes etcd's rows, and reads them back", () => {
+  it("writes rows in etcd's format and loads them", () => {
     const lessor = leader();
     const { row } = lessor.grant({ id: id(0x0102030405060708n), ttlSeconds: 60 }, 0);
     assert.equal(row.bucket, "lease");
@@ -77,7 +77,7 @@ describe("granting", () => {
     assert.throws(() => lessor.revoke(id(-2n)), { message: errors.leaseNotFound.text });
   });
 
-  it("refuses a row whose key is no id, and raises times under the least", () => {
+  it("rejects a row with an invalid key, and raises loaded TTLs to the minimum", () => {
     const lessor = new Lessor({ minTtlSeconds: 5 });
     assert.throws(() => finish(lessor.load([["short", new Uint8Array(0)]])), /a key of 5 bytes/);
     finish(lessor.load([[leaseRowKey(id(7)), Uint8Array.of(0x08, 7, 0x10, 2)]]));
@@ -85,8 +85,8 @@ describe("granting", () => {
   });
 });
 
-describe("time", () => {
-  it("passes only on the leader", () => {
+describe("deadlines", () => {
+  it("are tracked only on the leader", () => {
     const lessor = granted(new Lessor({ minTtlSeconds: 2 }), 10);
     assert.deepEqual(lessor.timeToLive(id(1), 1e9), { grantedTtlSeconds: 10, remainingSeconds: undefined });
     assert.deepEqual(lessor.renew(id(1), 1e9), { kind: "notPrimary" });
@@ -101,14 +101,14 @@ describe("time", () => {
     assert.equal(lessor.timeToLive(id(1), 2e9)?.remainingSeconds, 10);
   });
 
-  it("is told in whole seconds, and never as less than nothing", () => {
+  it("are reported as whole, non-negative seconds remaining", () => {
     const lessor = granted(leader(), 10);
     const left = (nowMs: number) => lessor.timeToLive(id(1), nowMs)?.remainingSeconds;
     assert.deepEqual([0, 1, 9000, 9001, 10_000, 50_000].map(left), [10, 9, 1, 0, 0, 0]);
     assert.equal(lessor.timeToLive(id(2), 0), undefined);
   });
 
-  it("starts again with a renewal, but not after its end", () => {
+  it("are reset by a renewal unless they have passed", () => {
     const lessor = granted(leader(), 10, 10);
     assert.deepEqual(lessor.renew(id(1), 9999), { kind: "renewed", ttlSeconds: 10, clearFirst: false });
     assert.deepEqual(lessor.renew(id(2), 10_000), { kind: "expired" });
@@ -117,7 +117,7 @@ describe("time", () => {
     assert.deepEqual(lessor.expired(19_999, 10).leases, [id(1)]);
   });
 
-  it("is not cut by a renewal right after a promotion", () => {
+  it("are not moved back by a renewal right after a promotion", () => {
     const lessor = new Lessor({ minTtlSeconds: 2 });
     granted(lessor, 10);
     finish(lessor.promote(0, 5000));
@@ -126,7 +126,7 @@ describe("time", () => {
     assert.deepEqual(lessor.expired(15_000, 10).leases, [id(1)]);
   });
 
-  it("ends leases in the order of their deadlines, again after a while, and not when they are gone", () => {
+  it("expire leases in order, and repeatedly until they are revoked", () => {
     const lessor = granted(leader({ revokeRetryMs: 3000 }), 30, 10, 20);
     assert.deepEqual(lessor.expired(30_000, 10), { leases: [id(2), id(3), id(1)], more: false });
     lessor.revoke(id(3));
@@ -134,7 +134,7 @@ describe("time", () => {
     assert.deepEqual(new Set(lessor.expired(33_000, 10).leases), new Set([id(1), id(2)]));
   });
 
-  it("ends at most so many leases in a second", () => {
+  it("expire leases no faster than the rate limit", () => {
     const lessor = leader({ revokesPerSecond: 100 });
     for (let i = 1; i <= 1000; i++) lessor.grant({ id: id(i), ttlSeconds: 5 }, 0);
     let total = 0;
@@ -145,8 +145,8 @@ describe("time", () => {
   });
 });
 
-describe("a promotion in steps", () => {
-  it("counts for every lease at once, and ends with the reign", () => {
+describe("incremental promotion", () => {
+  it("applies to every lease immediately, and stops on demotion", () => {
     const lessor = new Lessor({ minTtlSeconds: 2 });
     for (let i = 1; i <= 3000; i++) lessor.grant({ id: id(i), ttlSeconds: 10 }, 0);
     const steps = lessor.promote(0, 0);
@@ -177,7 +177,7 @@ describe("a promotion in steps", () => {
 });
 
 describe("checkpoints", () => {
-  it("come when half of what is left has passed, but not for the last ten seconds", () => {
+  it("are due after half of the remaining time, except in the last ten seconds", () => {
     const lessor = granted(leader(), 80);
     const heard: [number, number][] = [];
     for (let nowMs = 0; nowMs < 80_000; nowMs += 500) {
@@ -194,7 +194,7 @@ describe("checkpoints", () => {
     assert.deepEqual(granted(leader({ checkpoints: false }), 1000).dueCheckpoints(9e5, 10).checkpoints, []);
   });
 
-  it("come every five minutes at least", () => {
+  it("are due at least every five minutes", () => {
     const lessor = granted(leader(), 3600);
     assert.deepEqual(lessor.dueCheckpoints(299_999, 10).checkpoints, []);
     assert.deepEqual(lessor.dueCheckpoints(300_000, 10).checkpoints, [
@@ -204,7 +204,7 @@ describe("checkpoints", () => {
     assert.equal(lessor.dueCheckpoints(600_500, 10).checkpoints.length, 1);
   });
 
-  it("do not come for a lease that is kept alive as clients do it", () => {
+  it("are never due for a lease that is renewed every third of its TTL", () => {
     const lessor = granted(leader(), 60);
     for (let nowMs = 0; nowMs < 3_600_000; nowMs += 500) {
       if (nowMs % 20_000 === 0) {
@@ -215,7 +215,7 @@ describe("checkpoints", () => {
     }
   });
 
-  it("let a restarted server go on where it was", () => {
+  it("preserve the remaining TTL across a restart", () => {
     const lessor = leader();
     const rows = new Map<string, Uint8Array>();
     rows.set(leaseRowKey(id(1)), lessor.grant({ id: id(1), ttlSeconds: 100 }, 0).row.value!);
@@ -235,7 +235,7 @@ describe("checkpoints", () => {
     );
   });
 
-  it("on their way make a renewal wait, and none follows the renewal into the log", () => {
+  it("delay a renewal while pending, and are suppressed until the renewal is applied", () => {
     const lessor = granted(leader(), 100);
     assert.equal(lessor.dueCheckpoints(50_000, 10).checkpoints.length, 1);
     assert.deepEqual(lessor.renew(id(1), 50_001), { kind: "renewed", ttlSeconds: 100, clearFirst: true });
@@ -246,14 +246,14 @@ describe("checkpoints", () => {
     assert.equal(lessor.dueCheckpoints(200_000, 10).checkpoints.length, 1);
   });
 
-  it("pass over leases that are gone", () => {
+  it("skip leases that do not exist", () => {
     const lessor = granted(leader(), 100);
     assert.deepEqual(lessor.checkpoint([{ id: id(9), remainingTtlSeconds: 5 }]), []);
     lessor.revoke(id(1));
     assert.deepEqual(lessor.dueCheckpoints(50_000, 10).checkpoints, []);
   });
 
-  it("are made of all leases before a leader stops", () => {
+  it("are taken for all leases before a leader shuts down", () => {
     const lessor = granted(leader(), 5, 100, 100);
     lessor.renew(id(3), 4000);
     const batches = [...lessor.finalCheckpoints(4000, 1)].filter((batch) => batch.length > 0);
@@ -269,7 +269,7 @@ describe("checkpoints", () => {
 describe("many leases", () => {
   const count = 20_000;
 
-  it("never make a call look at all of them", () => {
+  it("are processed in bounded batches", () => {
     const lessor = leader({ revokesPerSecond: 1e9 });
     for (let i = 1; i <= count; i++) lessor.grant({ id: id(i), ttlSeconds: 60 }, i);
     for (let i = 1; i <= count; i++) lessor.renew(id(i), 30_000);
@@ -292,7 +292,7 @@ describe("many leases", () => {
     assert.equal(checkpoints, count);
   });
 
-  it("are listed by their end, in steps", () => {
+  it("are listed by deadline, in steps", () => {
     const lessor = leader();
     for (let i = 1; i <= count; i++) lessor.grant({ id: id(i), ttlSeconds: 100 + ((i * 7919) % count) }, 0);
     const steps = lessor.list();

@@ -76,7 +76,7 @@ class World {
     const renewal = this.lessor.renew(id, this.nowMs);
     const lease = this.known.get(id)!;
     if (renewal.kind === "expired") {
-      assert.ok(this.nowMs >= lease.promisedMs, `lease ${id} ended too early for its owner`);
+      assert.ok(this.nowMs >= lease.promisedMs, `lease ${id} expired before its promised deadline`);
       return;
     }
     assert.equal(renewal.kind, "renewed");
@@ -100,7 +100,10 @@ class World {
     if (checkpoints.length > 0) this.log.push({ kind: "checkpoint", checkpoints });
     for (const [id, lease] of this.known) {
       const overdue = this.nowMs > lease.latestMs + tickMs && !this.#ended.has(id);
-      assert.ok(!overdue, `lease ${id} should have been over at ${lease.latestMs}, and it is ${this.nowMs}`);
+      assert.ok(
+        !overdue,
+        `lease ${id} should have expired at ${lease.latestMs} but is alive at ${this.nowMs}`,
+      );
     }
   }
 
@@ -109,7 +112,7 @@ class World {
     assert.ok(lease !== undefined, `lease ${id} does not exist`);
     assert.ok(
       this.nowMs >= lease.promisedMs,
-      `lease ${id} ends at ${this.nowMs}, was promised ${lease.promisedMs}`,
+      `lease ${id} expired at ${this.nowMs}, before its promised deadline ${lease.promisedMs}`,
     );
     this.#ended.add(id);
     this.log.push({ kind: "revoke", id });
@@ -182,8 +185,8 @@ class World {
   }
 }
 
-describe("leases under changing leaders", () => {
-  it("are never ended early, and not much too late", () => {
+describe("leases across leader changes", () => {
+  it("never expire early, and expire within the documented bound", () => {
     for (let seed = 1; seed <= 150; seed++) {
       const world = new World(seed);
       try {

@@ -13,7 +13,7 @@ async function said(commands: Command, words: readonly string[]): Promise<string
   return text;
 }
 
-it("the proxies' help names the commands as they are typed", async () => {
+it("the proxies' help shows the full command names", async () => {
   const gateway = await said(gatewayCommands, ["gateway", "start", "--help"]);
   assert.match(gateway, /^start the gateway\n\nUsage:\n {2}etcd gateway start \[flags\]\n\nFlags:\n/);
   assert.match(

@@ -4,7 +4,7 @@ import { after, before, describe, it } from "node:test";
 import { type FakeDns, startFakeDns } from "../../runtime/testing/fake-dns.ts";
 import { discoverServers, urlOfServer } from "./client-servers.ts";
 
-describe("the servers of a domain", () => {
+describe("discoverServers", () => {
   let dns: FakeDns;
   before(async () => {
     dns = await startFakeDns({
@@ -18,7 +18,7 @@ describe("the servers of a domain", () => {
   });
   after(() => dns.close());
 
-  it("are those for TLS, then the others, in the order of their priority", async () => {
+  it("returns TLS servers before plaintext ones, ordered by priority", async () => {
     const found = await discoverServers("both.test", "", [dns.server]);
     assert.deepEqual(found.map(urlOfServer), [
       "https://one.both.test.:2379",
@@ -27,12 +27,12 @@ describe("the servers of a domain", () => {
     ]);
   });
 
-  it("are asked for by the name of a service", async () => {
+  it("looks up the given service name", async () => {
     const found = await discoverServers("both.test", "blue", [dns.server]);
     assert.deepEqual(found.map(urlOfServer), ["http://blue.both.test.:1"]);
   });
 
-  it("are refused in etcd's words if there are none", async () => {
+  it("rejects with etcd's error if there are no records", async () => {
     await assert.rejects(discoverServers("none.test", "", [dns.server]), {
       message:
         "dns lookup errors: lookup _etcd-client-ssl._tcp.none.test: no such host and " +

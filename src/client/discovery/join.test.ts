@@ -66,8 +66,8 @@ function setUp(size: string | undefined) {
   return { service, slept, join };
 }
 
-describe("joining a cluster by a discovery service", () => {
-  it("waits for as many as the cluster is to have, in the order in which they came", async () => {
+describe("joinByDiscovery", () => {
+  it("waits for the cluster size and lists members in registration order", async () => {
     const { service, join } = setUp("3");
     const all = [join("c")];
     await new Promise((resolve) => setImmediate(resolve));
@@ -79,21 +79,21 @@ describe("joining a cluster by a discovery service", () => {
     assert.deepEqual(await Promise.all(all), [expected, expected, expected]);
   });
 
-  it("refuses one too many, and takes one that was there before", async () => {
+  it("rejects a new member of a full cluster but accepts a registered one", async () => {
     const { join } = setUp("1");
     assert.equal(await join("a"), "a=http://a:2380");
     await assert.rejects(join("b"), { message: "discovery: cluster is full" });
     assert.equal(await join("a"), "a=http://a:2380");
   });
 
-  it("refuses a service that does not know how many", async () => {
+  it("rejects a missing or invalid cluster size", async () => {
     await assert.rejects(setUp(undefined).join("a"), { message: "discovery: size key not found" });
     for (const size of ["0", "-1", "three", ""]) {
       await assert.rejects(setUp(size).join("a"), { message: "discovery: size key is bad" });
     }
   });
 
-  it("asks again, later each time", async () => {
+  it("retries with exponential backoff", async () => {
     const { service, slept, join } = setUp("1");
     service.failures = 3;
     assert.equal(await join("a"), "a=http://a:2380");

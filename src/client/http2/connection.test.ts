@@ -85,8 +85,8 @@ async function connected(): Promise<{ wire: Wire; connection: ClientConnection }
   return { wire, connection };
 }
 
-describe("the client's connection", () => {
-  it("says all of a turn in one write", async () => {
+describe("ClientConnection", () => {
+  it("batches the output of one event-loop iteration into one write", async () => {
     const { wire, connection } = await connected();
     const before = wire.writes.length;
     for (let call = 0; call < 50; call++) {
@@ -107,14 +107,14 @@ describe("the client's connection", () => {
     connection.close();
   });
 
-  it("sends what was said last before it is closed", async () => {
+  it("flushes pending frames on close", async () => {
     const { wire, connection } = await connected();
     connection.open(head, deaf);
     connection.close();
     assert.equal(wire.frames.at(-1)?.type, frameHeaders);
   });
 
-  it("stops at the windows, of a stream and of all, and goes on when they open", async () => {
+  it("respects the stream and connection windows, and resumes when they open", async () => {
     const { wire, connection } = await connected();
     wire.say((frames) => frames.settings([[settingInitialWindowSize, 40_000]]));
     await nextTurn();
@@ -140,7 +140,7 @@ describe("the client's connection", () => {
     connection.close();
   });
 
-  it("keeps what a socket does not take where it is counted, and sends it then", async () => {
+  it("keeps data in the stream while the socket is full, and sends it on drain", async () => {
     const { wire, connection } = await connected();
     wire.say((frames) => {
       frames.settings([[settingInitialWindowSize, 0x7fffffff]]);
@@ -153,7 +153,7 @@ describe("the client's connection", () => {
     stream.send(message);
     stream.halfClose();
     await nextTurn();
-    assert.ok(wire.writableLength < 512 * 1024, `${wire.writableLength} wait in the socket`);
+    assert.ok(wire.writableLength < 512 * 1024, `${wire.writableLength} bytes are buffered in the socket`);
     wire.readOn();
     while (wire.frames.at(-1)?.flags !== flagEndStream) await nextTurn();
     const sent = wire.frames
@@ -163,7 +163,7 @@ describe("the client's connection", () => {
     connection.close();
   });
 
-  it("gives windows back in portions, and to a reader that stops nothing more", async () => {
+  it("batches window updates and withholds them while the reader is paused", async () => {
     const { wire, connection } = await connected();
     let wants = true;
     const stream = connection.open(head, { onMessage: () => wants, onEnd: () => {} });

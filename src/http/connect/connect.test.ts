@@ -32,7 +32,7 @@ before(async () => {
   app = await startTestApp({
     wrapRoutes: (routes) => {
       const watch = routes.get("/etcdserverpb.Watch/Watch")!;
-      if (watch.kind !== "stream") throw new Error("Watch is a stream");
+      if (watch.kind !== "stream") throw new Error("expected Watch to be a streaming handler");
       const counted = {
         kind: "stream" as const,
         open: (call: GrpcCall) => {
@@ -74,7 +74,7 @@ for (const [name, transport] of Object.entries(transports)) {
       assert.equal(range.kvs[0]?.modRevision, put.header?.revision);
     });
 
-    it("says etcd's errors", async () => {
+    it("reports etcd's errors", async () => {
       await assert.rejects(createClient(KV, transport()).put({}), (error: unknown) => {
         assert.ok(error instanceof ConnectError);
         assert.equal(error.code, Code.InvalidArgument);
@@ -83,7 +83,7 @@ for (const [name, transport] of Object.entries(transports)) {
       });
     });
 
-    it("ends a call at its deadline, and refuses what is not served", async () => {
+    it("fails a call at its deadline, and rejects an unimplemented method", async () => {
       const refusal = (code: Code) => (error: unknown) => ConnectError.from(error).code === code;
       const hash = createClient(Maintenance, transport()).hash({}, { timeoutMs: 20 });
       await assert.rejects(hash, refusal(Code.DeadlineExceeded));
@@ -91,7 +91,7 @@ for (const [name, transport] of Object.entries(transports)) {
       await assert.rejects(list, refusal(Code.Unimplemented));
     });
 
-    it("watches live, and ends the watch when the client leaves", async () => {
+    it("streams watch events, and cancels the watch when the client disconnects", async () => {
       const kv = createClient(KV, transport());
       const key = bytes(`${name}/w`);
       const leave = new AbortController();
@@ -136,7 +136,7 @@ for (const [name, transport] of Object.entries(transports)) {
       assert.deepEqual(received, ["1", "2"]);
     });
 
-    it("ends a streamed range with rows, and tells the revision and the count with them", async () => {
+    it("ends a range stream with a non-empty message that carries the revision and count", async () => {
       const kv = createClient(KV, transport());
       const value = new Uint8Array(100_000);
       for (let i = 0; i < 7; i++) await kv.put({ key: bytes(`${name}/pieces/${i}`), value });
@@ -150,12 +150,16 @@ for (const [name, transport] of Object.entries(transports)) {
         for await (const { rangeResponse } of kv.rangeStream({ ...range, limit }))
           pieces.push(rangeResponse!);
         const last = pieces.pop()!;
-        assert.ok(last.kvs.length > 0, `limit ${limit}: the last piece is empty`);
+        assert.ok(last.kvs.length > 0, `limit ${limit}: the last message is empty`);
         assert.ok((last.header?.revision ?? 0n) > 0n);
         assert.deepEqual([last.more, last.count], [rows < 7, 7n]);
         for (const { header, more, count } of pieces)
           assert.deepEqual([header, more, count], [undefined, false, 0n]);
-        assert.equal(pieces.length > 0, rows > 1, `limit ${limit}: ${pieces.length} pieces before the last`);
+        assert.equal(
+          pieces.length > 0,
+          rows > 1,
+          `limit ${limit}: ${pieces.length} messages before the last`,
+        );
         assert.equal(pieces.flatMap(({ kvs }) => kvs).length + last.kvs.length, rows);
       }
     });
@@ -261,8 +265,8 @@ describe("an invalid request", () => {
   });
 });
 
-describe("pages of other origins", () => {
-  it("may ask for what gRPC-web and Connect need", async () => {
+describe("CORS", () => {
+  it("allows the headers that gRPC-web and Connect need", async () => {
     const preflight = await fetch(`${app.url}/etcdserverpb.KV/Put`, {
       method: "OPTIONS",
       headers: { Origin: "http://page.example", "Access-Control-Request-Method": "POST" },
@@ -278,7 +282,7 @@ describe("pages of other origins", () => {
     assert.equal(exposed, cors.exposedHeaders.join(", "));
   });
 
-  it("see etcd's own fields elsewhere", async () => {
+  it("sends etcd's headers on other paths", async () => {
     const answer = await fetch(`${app.url}/version`);
     assert.equal(answer.headers.get("access-control-allow-headers"), "accept, content-type, authorization");
     assert.equal(answer.headers.get("access-control-expose-headers"), null);

@@ -16,12 +16,12 @@ before(async () => {
 after(() => app.stop());
 
 describe("the console", () => {
-  it("is made from the sources as they are", () => {
+  it("is built from the current sources", () => {
     const dir = fileURLToPath(new URL("../../console", import.meta.url));
     assert.equal(sourcesHash, consoleSourcesHash(dir), "run `npm run console`");
   });
 
-  it("is small", () => {
+  it("stays within its size budget", () => {
     const bytes = Object.values(consoleAssets).reduce(
       (sum, { gzip }) => sum + Buffer.from(gzip, "base64").length,
       0,
@@ -29,7 +29,7 @@ describe("the console", () => {
     assert.ok(bytes <= compressedBytesMax, `${bytes} bytes`);
   });
 
-  it("is served whole: all that the page names is there", async () => {
+  it("serves every asset that the page references", async () => {
     const page = await fetch(`${app.url}/console`);
     assert.equal(page.status, 200);
     assert.match(page.headers.get("content-type")!, /^text\/html/);
@@ -47,7 +47,7 @@ describe("the console", () => {
     }
   });
 
-  it("is where / leads a browser, and nobody else", async () => {
+  it("redirects / to the console for browsers only", async () => {
     const ask = (accept: string) =>
       fetch(`${app.url}/`, { headers: { Accept: accept }, redirect: "manual" }).then(async (response) => {
         await response.body?.cancel();
@@ -57,7 +57,7 @@ describe("the console", () => {
     assert.deepEqual(await ask("*/*"), [404, null]);
   });
 
-  it("takes nothing from elsewhere, and no script in line", async () => {
+  it("has no external resources or inline scripts", async () => {
     for (const { gzip } of Object.values(consoleAssets)) {
       const text = gunzipSync(Buffer.from(gzip, "base64")).toString();
       const foreign = [...text.matchAll(/https?:\/\/[\w.-]+/g)].map(([url]) => url);
@@ -69,7 +69,7 @@ describe("the console", () => {
     }
   });
 
-  it("may only be what it is", async () => {
+  it("is served with restrictive security headers", async () => {
     const page = await fetch(`${app.url}/console`);
     await page.body?.cancel();
     const policy = page.headers.get("content-security-policy")!;
@@ -81,7 +81,7 @@ describe("the console", () => {
     assert.equal(page.headers.get("x-frame-options"), "DENY");
   });
 
-  it("is not sent again while it is the same", async () => {
+  it("responds with 304 to a matching ETag", async () => {
     const first = await fetch(`${app.url}/console/main.js`);
     await first.body?.cancel();
     const again = await fetch(`${app.url}/console/main.js`, {
@@ -90,7 +90,7 @@ describe("the console", () => {
     assert.equal(again.status, 304);
   });
 
-  it("is not there when it is turned off", async () => {
+  it("is not served when disabled", async () => {
     const without = await startTestApp();
     const response = await fetch(`${without.url}/console`);
     assert.equal(response.status, 404);

@@ -18,13 +18,13 @@ describe("/debug", () => {
   after(() => app.stop());
   const get = (path: string) => fetch(app.url + path);
 
-  it("/vars shows variables in Go's form", async () => {
+  it("/vars serves variables in Go's expvar format", async () => {
     const response = await get("/debug/vars");
     assert.equal(response.headers.get("content-type"), "application/json; charset=utf-8");
     assert.equal(await response.text(), '{\n"a": ["x"],\n"b.c": {"d":1}\n}\n');
   });
 
-  it("/pprof/profile says where the time goes, for one at a time", async () => {
+  it("/pprof/profile takes one CPU profile at a time", async () => {
     const taken = get("/debug/pprof/profile?seconds=0.5");
     // The first profile has started once a second one is rejected.
     let refused = await get("/debug/pprof/profile?seconds=0.001");
@@ -44,7 +44,7 @@ describe("/debug", () => {
     assert.equal((await get("/debug/pprof/profile?seconds=x")).status, 400);
   });
 
-  it("/pprof/heap shows all objects", async () => {
+  it("/pprof/heap returns a complete heap snapshot", async () => {
     const snapshot = JSON.parse(await (await get("/debug/pprof/heap")).text());
     assert.ok(snapshot.snapshot.node_count > 1000);
     assert.equal(
@@ -53,7 +53,7 @@ describe("/debug", () => {
     );
   });
 
-  it("/pprof/ names what there is and what there is not", async () => {
+  it("/pprof/ lists the supported profiles and explains the unsupported ones", async () => {
     assert.match(await (await get("/debug/pprof/")).text(), /href="profile\?seconds=30"/);
     assert.equal(await (await get("/debug/pprof/cmdline")).text(), "etcd\0--name=a");
     const goroutines = await get("/debug/pprof/goroutine?debug=1");
@@ -61,7 +61,7 @@ describe("/debug", () => {
     assert.match(await goroutines.text(), /no goroutines/);
   });
 
-  it("/pprof/ is not there unless it was asked for", async () => {
+  it("/pprof/ is disabled by default", async () => {
     const plain = await startTestApp();
     for (const path of ["/debug/pprof/", "/debug/pprof/profile?seconds=1", "/debug/pprof/heap"]) {
       assert.equal((await fetch(plain.url + path)).status, 404);

@@ -56,7 +56,7 @@ async function* linesOf(response: Response): AsyncGenerator<Record<string, unkno
 }
 
 describe("JSON gateway", () => {
-  it("puts and gets, in either style of names", async () => {
+  it("puts and gets with either field naming style", async () => {
     const put = await ask("/v3/kv/put", { key: base64("a"), value: base64("1") });
     assert.equal(put.status, 200);
     for (const name of ["range_end", "rangeEnd"]) {
@@ -68,7 +68,7 @@ describe("JSON gateway", () => {
     }
   });
 
-  it("answers small with a length, and with grpc-gateway's fields", async () => {
+  it("sends a small response with Content-Length and grpc-gateway's headers", async () => {
     const response = await post("/v3/kv/range", { key: base64("a") });
     const text = await response.text();
     assert.equal(response.headers.get("content-type"), "application/json");
@@ -76,7 +76,7 @@ describe("JSON gateway", () => {
     assert.equal(response.headers.get("content-length"), String(text.length));
   });
 
-  it("sends who has a slash too many to the right path, and reads escapes", async () => {
+  it("redirects unclean paths and decodes percent escapes", async () => {
     // Use a raw socket, because HTTP clients normalize URLs.
     const ask = async (path: string): Promise<{ status: string; location: string | undefined }> => {
       const { hostname, port } = new URL(app.url);
@@ -96,7 +96,7 @@ describe("JSON gateway", () => {
     assert.equal((await ask("/v3/kv/%zz")).status, "404");
   });
 
-  it("says the length and the type of what is no stream", async () => {
+  it("sets Content-Length and Content-Type on non-streaming responses", async () => {
     for (const [path, type] of [
       ["/health", "text/plain; charset=utf-8"],
       ["/livez", "text/plain; charset=utf-8"],
@@ -110,7 +110,7 @@ describe("JSON gateway", () => {
     }
   });
 
-  it("answers one line of a stream in one chunk", async () => {
+  it("sends a stream line in one chunk", async () => {
     const { hostname, port } = new URL(app.url);
     const socket = connect(Number(port), hostname);
     const text = await new Promise<string>((resolve) => {
@@ -129,7 +129,7 @@ describe("JSON gateway", () => {
     assert.match(chunks, /^[0-9a-f]+\r\n\{"result":.*\}\n\r\n0\r\n\r\n$/);
   });
 
-  it("keeps all digits of a number", async () => {
+  it("preserves the precision of 64-bit integers", async () => {
     const id = "7587869134578126337";
     await ask("/v3/lease/grant", `{"TTL":60,"ID":${id}}`);
     const { json } = await ask("/v3/lease/timetolive", `{"ID":${id}}`);
@@ -137,7 +137,7 @@ describe("JSON gateway", () => {
     assert.equal(json["grantedTTL"], "60");
   });
 
-  it("refuses with a status, a code and a text", async () => {
+  it("reports errors with an HTTP status, a gRPC code and a message", async () => {
     assert.deepEqual(await ask("/v3/kv/range", '{"key":5}'), {
       status: 400,
       json: { code: 3, message: "proto: (line 1:8): invalid value for bytes field key: 5" },
@@ -151,7 +151,7 @@ describe("JSON gateway", () => {
     await get.body?.cancel();
   });
 
-  it("refuses what a client may not send, before it has all of it", async () => {
+  it("rejects an oversized request without buffering all of it", async () => {
     const value = "A".repeat(3 * 1024 * 1024);
     const { status, json } = await ask("/v3/kv/put", { key: base64("b"), value });
     assert.equal(status, 429);
@@ -160,14 +160,14 @@ describe("JSON gateway", () => {
     assert.equal(huge.status, 429);
   });
 
-  it("gives up at the client's deadline", async () => {
+  it("honours the client's Grpc-Timeout", async () => {
     const late = await ask("/v3/kv/range", { key: base64("a") }, { "Grpc-Timeout": "1n" });
     assert.equal(late.status, 504);
     const nonsense = await ask("/v3/kv/range", { key: base64("a") }, { "Grpc-Timeout": "soon" });
     assert.deepEqual(nonsense.json, { code: 3, message: "invalid grpc-timeout: soon" });
   });
 
-  it("says what is not served in gRPC's words", async () => {
+  it("reports an unimplemented service with gRPC's text", async () => {
     const bare = await startTestApp({ wrapRoutes: () => new Map() });
     const response = await fetch(`${bare.url}/v3/lock/lock`, { method: "POST", body: "{}" });
     assert.equal(response.status, 501);
@@ -175,7 +175,7 @@ describe("JSON gateway", () => {
     await bare.stop();
   });
 
-  it("takes plain text for keys, and marks what is none", async () => {
+  it("accepts plain text with ?keys=utf8 and prefixes binary values with base64:", async () => {
     await ask("/v3/kv/put?keys=utf8", { key: "plain/é", value: "text" });
     await ask("/v3/kv/put?keys=utf8", { key: "plain/x", value: "base64:/wA=" });
     const { json } = await ask("/v3/kv/range?keys=utf8", { key: "plain/", range_end: "plain0" });
@@ -208,7 +208,7 @@ describe("JSON gateway", () => {
     assert.equal(results[1].events[0].kv.value, value);
   });
 
-  it("watches with several requests in one body, live", async () => {
+  it("streams events for several watch requests in one body", async () => {
     const create = { create_request: { key: base64("w") } };
     const body = `${JSON.stringify(create)} ${JSON.stringify(create)}`;
     const response = await post("/v3/watch", body);
@@ -231,7 +231,7 @@ describe("JSON gateway", () => {
     await lines.return(undefined);
   });
 
-  it("renews leases, one answer a request, and ends with the body", async () => {
+  it("sends one keepalive response per request and ends with the request body", async () => {
     await ask("/v3/lease/grant", { TTL: "60", ID: "77" });
     const answers: unknown[] = [];
     for await (const { result } of linesOf(await post("/v3/lease/keepalive", '{"ID":"77"}{"ID":"5"}'))) {
@@ -244,7 +244,7 @@ describe("JSON gateway", () => {
     ]);
   });
 
-  it("streams a range, and an error in its place", async () => {
+  it("streams a range, or an error for an invalid request", async () => {
     let count: string | undefined;
     for await (const { result } of linesOf(await post("/v3/kv/rangestream", { key: base64("a") }))) {
       count = (result as { range_response: { count?: string } }).range_response.count ?? count;
@@ -257,7 +257,7 @@ describe("JSON gateway", () => {
     });
   });
 
-  it("makes a large answer as it is read", async () => {
+  it("generates a large response as the client reads it", async () => {
     const value = base64("x".repeat(300_000));
     for (let i = 0; i < 8; i++) await ask("/v3/kv/put", { key: base64(`large/${i}`), value });
     const response = await post("/v3/kv/range", { key: base64("large/"), range_end: base64("large0") });
@@ -269,7 +269,7 @@ describe("JSON gateway", () => {
     );
   });
 
-  it("keeps little for a slow reader, and stops when it leaves", async () => {
+  it("bounds buffering for a slow reader, and cancels the call when it disconnects", async () => {
     const response = await post("/v3/maintenance/snapshot", {});
     const reader = response.body!.getReader();
     await reader.read();
@@ -279,7 +279,10 @@ describe("JSON gateway", () => {
       before = endless.writtenBytes;
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
-    assert.ok(endless.writtenBytes < 32 * 1024 * 1024, `${endless.writtenBytes} bytes were made for nobody`);
+    assert.ok(
+      endless.writtenBytes < 32 * 1024 * 1024,
+      `${endless.writtenBytes} bytes were written for a stalled reader`,
+    );
     await reader.cancel();
     await endless.cancelled.promise;
   });

@@ -71,8 +71,8 @@ const answers: readonly (readonly [DescMessage, JsonValue])[] = [
   ],
 ];
 
-describe("messages as JSON", () => {
-  it("are written as protobuf's own library writes them, however the bytes are cut", () => {
+describe("JSON transcoding", () => {
+  it("writes the same JSON as the protobuf library, however the input is split", () => {
     const seed = 20_261_121;
     const prng = new Prng(seed);
     for (const [desc, json] of answers) {
@@ -87,7 +87,7 @@ describe("messages as JSON", () => {
     }
   });
 
-  it("are written in pieces", () => {
+  it("writes a large message in chunks", () => {
     const kvs = Array.from({ length: 5_000 }, (_, i) => ({
       key: encode(`key ${i}`),
       value: encode("value"),
@@ -98,7 +98,7 @@ describe("messages as JSON", () => {
     assert.equal(JSON.parse(pieces.join("")).kvs.length, 5_000);
   });
 
-  it("are read as protobuf's own library reads them", () => {
+  it("parses JSON as the protobuf library does", () => {
     const requests: readonly (readonly [DescMessage, JsonValue])[] = [
       [
         RangeRequestSchema,
@@ -122,7 +122,7 @@ describe("messages as JSON", () => {
     }
   });
 
-  it("are read in steps when they have many fields", () => {
+  it("parses a message with many fields in steps", () => {
     const json = encode(JSON.stringify({ success: Array(5_000).fill({ requestRange: { key: "YQ==" } }) }));
     const steps = parseMessage(tables.TxnRequestSchema, json);
     let count = 0;
@@ -132,7 +132,7 @@ describe("messages as JSON", () => {
     assert.equal(fromBinary(TxnRequestSchema, step.value).success.length, 5_000);
   });
 
-  it("are refused soon when a number is long", () => {
+  it("rejects a very long number quickly", () => {
     const zeros = "0".repeat(50_000);
     const json = encode(`{"limit":1.${zeros}1${zeros}}`);
     const start = process.cpuUsage();
@@ -141,17 +141,17 @@ describe("messages as JSON", () => {
       /invalid value for int64 field limit/,
     );
     const { user } = process.cpuUsage(start);
-    assert.ok(user < 200_000, `it took ${user} us`);
+    assert.ok(user < 200_000, `took ${user} us of CPU time`);
   });
 
-  it("may not be too deep to read", () => {
+  it("rejects excessive nesting", () => {
     const deep = `${'{"success":[{"request_txn":'.repeat(50_000)}{}${"}]}".repeat(50_000)}`;
     const splitter = new ValueSplitter(1e9);
     assert.throws(() => [...splitter.push(encode(deep))], /exceeded max depth/);
   });
 });
 
-describe("values of a body", () => {
+describe("ValueSplitter", () => {
   const values = [
     '{"a":[1,{"b":"}\\"]\\u00e9"}]}',
     "[]",
@@ -163,7 +163,7 @@ describe("values of a body", () => {
     '{"é":"😀"}',
   ];
 
-  it("are found however the body is cut", () => {
+  it("finds the values however the body is chunked", () => {
     const seed = 7;
     const prng = new Prng(seed);
     const body = encode(` ${values.join(" \n")}`);
@@ -181,7 +181,7 @@ describe("values of a body", () => {
     }
   });
 
-  it("are JSON exactly when JSON.parse says so", () => {
+  it("agrees with JSON.parse on what is valid", () => {
     const seed = 11;
     const prng = new Prng(seed);
     const alphabet = [
@@ -230,7 +230,7 @@ describe("values of a body", () => {
     }
   });
 
-  it("have a limit", () => {
+  it("rejects an oversized value", () => {
     const splitter = new ValueSplitter(10);
     assert.throws(() => [...splitter.push(encode('"0123456789'))], /larger than 10 bytes/);
   });

@@ -50,13 +50,13 @@ const put = (key: string, value: string) =>
 const until = async (isTrue: () => boolean) => {
   const endMs = performance.now() + 60_000;
   while (!isTrue()) {
-    assert.ok(performance.now() < endMs, "waited too long");
+    assert.ok(performance.now() < endMs, "timed out waiting for the condition");
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
 };
 
-describe("WebSockets of the gateway", () => {
-  it("watch, and take further requests meanwhile", async () => {
+describe("gateway WebSockets", () => {
+  it("accept further requests while a watch is running", async () => {
     const client = await WebSocketClient.open(port, "/v3/watch");
     client.send(text({ create_request: { key: base64("w/a") } }));
     const created = (await json(client)) as { result: { created: boolean } };
@@ -76,7 +76,7 @@ describe("WebSockets of the gateway", () => {
     await until(() => seen.at(-1)!.isCancelled);
   });
 
-  it("are freed when the client is gone without a word", async () => {
+  it("cancel the call when the client disconnects without a close frame", async () => {
     const client = await WebSocketClient.open(port, "/v3/watch");
     client.send(text({ create_request: { key: base64("w/a") } }));
     await json(client);
@@ -84,7 +84,7 @@ describe("WebSockets of the gateway", () => {
     await until(() => seen.at(-1)!.isCancelled);
   });
 
-  it("serve calls with one answer too, and say that there is no more", async () => {
+  it("serve a unary call and then close", async () => {
     const client = await WebSocketClient.open(port, "/v3beta/kv/put");
     client.send(
       clientFrame(1, '{"key":"YQ==",', { isLast: false }),
@@ -108,7 +108,7 @@ describe("WebSockets of the gateway", () => {
     client.socket.destroy();
   });
 
-  it("carry long answers in several frames", async () => {
+  it("split a long response into several frames", async () => {
     for (let at = 0; at < 4; at++) await put(`long/${at}`, "x".repeat(100_000));
     const client = await WebSocketClient.open(port, "/v3/kv/range");
     client.send(text({ key: base64("long/"), range_end: base64("long0") }));
@@ -139,7 +139,7 @@ describe("WebSockets of the gateway", () => {
     assert.equal(await tokenOf({}), undefined);
   });
 
-  it("are refused as etcd refuses them", async () => {
+  it("reject invalid upgrades as etcd does", async () => {
     const ask = async (path: string, options: Parameters<typeof WebSocketClient.ask>[2]) => {
       const { client, head } = await WebSocketClient.ask(port, path, options);
       client.socket.destroy();
@@ -154,7 +154,7 @@ describe("WebSockets of the gateway", () => {
     assert.equal(await ask("/v3/kv/range", { headers: { Upgrade: "h2c" } }), 501);
   });
 
-  it("are for pages of this server and of the origins in --cors", async () => {
+  it("allow only the server's own origin and those in --cors", async () => {
     const strict = await startTestApp({ cors: ["https://app.example"] });
     const strictPort = Number(new URL(strict.url).port);
     const ask = async (origin: string | undefined, to = strictPort) => {
@@ -168,11 +168,11 @@ describe("WebSockets of the gateway", () => {
     assert.equal(await ask(undefined), 101);
     assert.equal(await ask("https://evil.example"), 403);
     assert.equal(await ask("null"), 403);
-    assert.equal(await ask("https://evil.example", port), 101, "--cors='*' lets all in");
+    assert.equal(await ask("https://evil.example", port), 101, "--cors='*' allows every origin");
     await strict.stop();
   });
 
-  it("end with what a hostile client sends, and with nothing else", async () => {
+  it("close only the offending connection on a protocol violation", async () => {
     for (const [frame, wanted] of [
       [clientFrame(1, "{}", { isMasked: false }), "1002 bad MASK"],
       [clientFrame(0, "{}"), "1002 continuation after FIN"],
@@ -190,7 +190,7 @@ describe("WebSockets of the gateway", () => {
     assert.equal((await fetch(`${app.url}/version`)).status, 200);
   });
 
-  it("are no more than the runtime's own client needs", async () => {
+  it("work with the runtime's WebSocket client", async () => {
     const client = new WebSocket(`${app.url.replace("http", "ws")}/v3/watch`, ["Bearer", "abc.2"]);
     const messages: string[] = [];
     const isClosed = new Promise<CloseEvent>((resolve) => client.addEventListener("close", resolve));

@@ -6,8 +6,8 @@ import { keepInSync } from "./endpoints.ts";
 
 const patienceMs = 60_000;
 
-describe("the servers behind a proxy that asks the cluster for them", () => {
-  it("are logged when others are told, and not each time", async () => {
+describe("endpoint auto sync", () => {
+  it("logs the endpoints only when they change", async () => {
     const told = [["http://a:1"], ["http://a:1"], ["http://b:1", "http://a:1"], ["http://a:1", "http://b:1"]];
     let asked = 0;
     let endpoints: readonly string[] = ["http://a:1"];

@@ -17,8 +17,8 @@ async function withUpstream(body: (upstream: Upstream) => Promise<void>): Promis
 
 const hasCode = (code: GrpcCode) => (error: unknown) => error instanceof EtcdError && error.code === code;
 
-describe("calls to servers behind the proxy", () => {
-  it("are Unavailable when no server can be reached for some time, and are ended by who asked", async () => {
+describe("Upstream", () => {
+  it("fails with Unavailable if no server is reachable, and with Canceled on abort", async () => {
     await withUpstream(async (upstream) => {
       const waiting = upstream.open("/a/B", nobody, { metadata: [] });
       await assert.rejects(waiting, hasCode(GrpcCode.unavailable));
@@ -30,7 +30,7 @@ describe("calls to servers behind the proxy", () => {
     });
   });
 
-  it("are limited in number and in bytes", async () => {
+  it("limits the number and total size of calls", async () => {
     await withUpstream(async (upstream) => {
       const leave = upstream.admit(512 * 1024 * 1024);
       assert.throws(() => upstream.admit(1), hasCode(GrpcCode.resourceExhausted));
@@ -42,7 +42,7 @@ describe("calls to servers behind the proxy", () => {
     });
   });
 
-  it("carry a client's metadata, and not what belongs to its connection", () => {
+  it("forwards client metadata but not per-hop headers", () => {
     const entries: [string, string][] = [
       [":authority", "a"],
       ["user-agent", "someone"],

@@ -66,14 +66,14 @@ function exchange(port: number, text: string): Promise<string> {
 }
 
 describe("TcpProxy", () => {
-  it("passes bytes on in both directions, and the end of each", async () => {
+  it("forwards data and EOF in both directions", async () => {
     const { port } = await namedEcho("a:");
     const proxy = await proxyTo([endpoint(port)]);
     const text = "x".repeat(300_000);
     assert.equal(await exchange(proxy.port, text), `a:${text}`);
   });
 
-  it("takes turns", async () => {
+  it("balances connections round-robin", async () => {
     const [a, b] = [await namedEcho("a"), await namedEcho("b")];
     const proxy = await proxyTo([endpoint(a.port), endpoint(b.port)]);
     const answers: string[] = [];
@@ -81,7 +81,7 @@ describe("TcpProxy", () => {
     assert.equal(answers.join(""), "abab");
   });
 
-  it("goes on to the next when one cannot be reached, and back when it can be", async () => {
+  it("skips an unreachable server and uses it again once it recovers", async () => {
     const [gone, b] = [await freePort(), await namedEcho("b")];
     const proxy = await proxyTo([endpoint(gone), endpoint(b.port)], 20);
     assert.equal(await exchange(proxy.port, ""), "b");
@@ -95,7 +95,7 @@ describe("TcpProxy", () => {
     while ((await exchange(proxy.port, "").catch(() => "")) !== "back");
   });
 
-  it("closes the connection when none can be reached, and connects the next client once one is back", async () => {
+  it("closes the connection if no server is reachable, and serves the next client once one recovers", async () => {
     const port = await freePort();
     const proxy = await proxyTo([endpoint(await freePort()), endpoint(port)]);
     assert.equal(await exchange(proxy.port, "").catch(() => ""), "");
@@ -105,7 +105,7 @@ describe("TcpProxy", () => {
     assert.equal(await exchange(proxy.port, ""), "back");
   });
 
-  it("breaks off with the server", async () => {
+  it("closes the client connection when the server resets", async () => {
     const server = createServer((socket) => socket.resetAndDestroy());
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     cleanUp.push(() => server.close());
@@ -113,7 +113,7 @@ describe("TcpProxy", () => {
     assert.equal(await exchange(proxy.port, "hello").catch(() => ""), "");
   });
 
-  it("has the kernel look whether either side is still there", async () => {
+  it("enables TCP keepalive on both sides", async () => {
     // Only Linux exposes the timers.
     if (!existsSync(tcpTable)) return;
     const one = await namedEcho("one");
@@ -138,7 +138,7 @@ describe("Remotes", () => {
   const picks = (remotes: Remotes, count: number) =>
     Array.from({ length: count }, () => remotes.pick()?.port);
 
-  it("takes the lowest priority as long as one of it is active", () => {
+  it("picks the lowest priority that has an active server", () => {
     const remotes = new Remotes([endpoint(1, { priority: 2 }), endpoint(2, { priority: 1 })], () => 0);
     assert.deepEqual(picks(remotes, 3), [2, 2, 2]);
     remotes.all[1]!.isActive = false;
@@ -148,7 +148,7 @@ describe("Remotes", () => {
     assert.equal(remotes.pick(new Set(remotes.all)), undefined);
   });
 
-  it("takes by weight, and one without hardly ever", () => {
+  it("picks by weight, and rarely picks a server with weight 0", () => {
     let next = 0;
     const numbers = [1, 0, 1, 9, 1, 10, 1, 29, 0];
     const remotes = new Remotes(

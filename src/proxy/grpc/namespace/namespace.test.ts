@@ -8,8 +8,8 @@ import { rangeRequest } from "./shapes.ts";
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString("latin1");
 
-describe("a namespace", () => {
-  it("puts its prefix before keys, and ends where it ends", () => {
+describe("Namespace", () => {
+  it("prefixes keys and limits open ranges to the namespace", () => {
     // The prefix, the input key and range end, and the expected key and range end.
     const cases: [prefix: string, key: string, end: string, key: string, end: string][] = [
       ["pfx/", "a", "", "pfx/a", ""],
@@ -24,7 +24,7 @@ describe("a namespace", () => {
     }
   });
 
-  it("keeps fields that it does not know", () => {
+  it("preserves unknown fields", () => {
     // Field 100, a varint, before and after the key.
     const unknown = Uint8Array.of(0xa0, 0x06, 0x05);
     const message = Buffer.concat([unknown, encode(RangeRequestSchema, { key: bytes("k") }), unknown]);
