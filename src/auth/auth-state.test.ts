@@ -152,8 +152,8 @@ describe("users and roles", () => {
     grantPermission(state, "some", { type: PermissionType.read, key: bytes("b"), rangeEnd: none });
     grantPermission(state, "some", { type: PermissionType.read, key: bytes("a"), rangeEnd: bytes("c") });
     grantPermission(state, "some", { type: PermissionType.write, key: bytes("b"), rangeEnd: none });
-    const told = permissionsOf(state, "some").map(({ type, key }) => [type, new TextDecoder().decode(key)]);
-    assert.deepEqual(told, [
+    const actual = permissionsOf(state, "some").map(({ type, key }) => [type, new TextDecoder().decode(key)]);
+    assert.deepEqual(actual, [
       [PermissionType.read, "a"],
       [PermissionType.write, "b"],
     ]);
@@ -275,7 +275,7 @@ describe("permission checks", () => {
     });
     const allowed = txn({ compare: [compare("r")], success: [get("r"), write("w")], failure: [remove("w")] });
     checkTxn(state, eve, allowed);
-    const refused: Partial<TxnRequest>[] = [
+    const denied: Partial<TxnRequest>[] = [
       { compare: [compare("w")] },
       { compare: [compare("r", all)] },
       { success: [get("w")] },
@@ -284,7 +284,7 @@ describe("permission checks", () => {
       { failure: [remove("w", true)] },
       { failure: [remove("r")] },
     ];
-    for (const request of refused) {
+    for (const request of denied) {
       for (const depth of [0, 1, 3]) {
         let nested = txn(request);
         for (let i = 0; i < depth; i++)

@@ -20,10 +20,11 @@ const permission = (key: string, rangeEnd = "", type: number = PermissionType.re
  * over it.
  */
 const letters = ["\0", "a", "b", "c"];
-const words = ["", ...letters, ...letters.flatMap((a) => letters.map((b) => a + b))];
-const keys = [...words, ...words.flatMap((word) => letters.map((letter) => word + letter))].filter(
-  (key) => key !== "",
-);
+const shortKeys = ["", ...letters, ...letters.flatMap((a) => letters.map((b) => a + b))];
+const keys = [
+  ...shortKeys,
+  ...shortKeys.flatMap((randomKey) => letters.map((letter) => randomKey + letter)),
+].filter((key) => key !== "");
 
 const inRange = (key: string, from: string, end: string) =>
   end === "" ? key === from : key >= from && (end === "\0" || key < end);
@@ -34,7 +35,7 @@ describe("PermissionTree", () => {
     const random = new Prng(seed);
     for (let round = 0; round < 300; round++) {
       const permissions = Array.from({ length: random.below(5) }, () =>
-        permission(random.pick(words.slice(1)), random.pick(words), random.below(3)),
+        permission(random.pick(shortKeys.slice(1)), random.pick(shortKeys), random.below(3)),
       ).filter(isValidRange);
       const tree = new PermissionTree(permissions, "read");
       const allowed = (key: string) =>
@@ -42,25 +43,25 @@ describe("PermissionTree", () => {
           ({ type, key: from, rangeEnd }) =>
             type !== PermissionType.write && inRange(key, toBinaryKey(from), toBinaryKey(rangeEnd)),
         );
-      for (let ask = 0; ask < 30; ask++) {
-        const [from, end] = [random.pick(words.slice(1)), random.pick(words)];
+      for (let query = 0; query < 30; query++) {
+        const [from, end] = [random.pick(shortKeys.slice(1)), random.pick(shortKeys)];
         const asked = keys.filter((key) => inRange(key, from, end));
         if (asked.length === 0) continue;
         const covered = tree.covers(bytes(from), bytes(end));
-        const why = `seed ${seed}: [${JSON.stringify(from)}, ${JSON.stringify(end)}) of ${JSON.stringify(
+        const context = `seed ${seed}: [${JSON.stringify(from)}, ${JSON.stringify(end)}) of ${JSON.stringify(
           permissions.map(({ type, key, rangeEnd }) => [type, toBinaryKey(key), toBinaryKey(rangeEnd)]),
         )}`;
         // A covered range must contain only allowed keys. The converse may fail for keys outside the
         // alphabet, so it is checked for single permissions only.
-        if (covered) assert.ok(asked.every(allowed), why);
+        if (covered) assert.ok(asked.every(allowed), context);
         else if (end !== "\0" && asked.every(allowed))
-          assert.ok(!isCoveredByWhole(permissions, from, end), why);
+          assert.ok(!isCoveredBySingle(permissions, from, end), context);
       }
     }
   });
 
   /** Whether a single read permission contains the range. */
-  function isCoveredByWhole(permissions: KeyPermission[], from: string, end: string): boolean {
+  function isCoveredBySingle(permissions: KeyPermission[], from: string, end: string): boolean {
     return permissions.some(({ type, key, rangeEnd }) => {
       if (type === PermissionType.write) return false;
       const [first, last] = [toBinaryKey(key), toBinaryKey(rangeEnd)];
@@ -72,13 +73,13 @@ describe("PermissionTree", () => {
 
   it("matches etcd, including for reversed ranges in requests and permissions", () => {
     // etcd 3.7.4's results for the same queries: one line per user, four results per hexadecimal digit.
-    const answers = readFileSync(new URL("./testdata/etcd-3.7.4-ranges.txt", import.meta.url), "utf8");
+    const results = readFileSync(new URL("./testdata/etcd-3.7.4-ranges.txt", import.meta.url), "utf8");
     const seed = 11;
     const random = new Prng(seed);
-    for (const [user, line] of answers.trim().split("\n").entries()) {
-      const { permissions, asked } = randomRanges(random, line.length * 4);
+    for (const [user, line] of results.trim().split("\n").entries()) {
+      const { permissions, queries } = randomRanges(random, line.length * 4);
       const tree = new PermissionTree(permissions, "read");
-      const bits = asked.map(([key, rangeEnd]) => (tree.covers(key, rangeEnd) ? "1" : "0")).join("");
+      const bits = queries.map(([key, rangeEnd]) => (tree.covers(key, rangeEnd) ? "1" : "0")).join("");
       const digits = bits.replace(/..../g, (four) => Number.parseInt(four, 2).toString(16));
       assert.equal(digits, line, `seed ${seed}, user ${user}`);
     }

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 
-const program = fileURLToPath(new URL("./testing/waiting-call.ts", import.meta.url));
+const script = fileURLToPath(new URL("./testing/waiting-call.ts", import.meta.url));
 
 describe("a call without a deadline", () => {
   it("keeps the process alive until the server is reachable", async () => {
@@ -15,19 +15,19 @@ describe("a call without a deadline", () => {
     server.close();
     await once(server, "close");
     const deno = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
-    const child = spawn(process.execPath, [...deno, program, `127.0.0.1:${port}`], {
+    const child = spawn(process.execPath, [...deno, script, `127.0.0.1:${port}`], {
       stdio: ["ignore", "pipe", "inherit"],
     });
-    const ended = once(child, "exit").then(() => "the process exited");
+    const exited = once(child, "exit").then(() => "the process exited");
     await once(child.stdout, "data");
     server.listen(port, "127.0.0.1");
-    const came = once(server, "connection").then(([socket]) => {
+    const connected = once(server, "connection").then(([socket]) => {
       socket.destroy();
       return "the process reconnected";
     });
-    assert.equal(await Promise.race([ended, came]), "the process reconnected");
+    assert.equal(await Promise.race([exited, connected]), "the process reconnected");
     child.kill();
-    await ended;
+    await exited;
     server.close();
   });
 });

@@ -22,8 +22,8 @@ import { watch } from "./methods/watch.ts";
 
 const key = Buffer.from("k");
 
-function single(answer: (call: GrpcCall, message: Uint8Array) => void): GrpcHandler {
-  return { kind: "single", onRequest: answer };
+function single(onRequest: (call: GrpcCall, message: Uint8Array) => void): GrpcHandler {
+  return { kind: "single", onRequest };
 }
 
 /** Responds to Range with a count that identifies the server. */
@@ -151,15 +151,15 @@ describe("Client", () => {
   });
 
   it("does not retry an auth error without credentials", () => {
-    let asked = 0;
-    const refuse = single((call) => {
-      asked++;
+    let attempts = 0;
+    const reject = single((call) => {
+      attempts++;
       call.fail(errors.userEmpty());
     });
-    return withServer({ "/etcdserverpb.KV/Range": refuse }, (options) =>
+    return withServer({ "/etcdserverpb.KV/Range": reject }, (options) =>
       withClient({ ...options, user: { name: "root", password: "" } }, async (client) => {
         await assert.rejects(client.unary(range, { key }), { message: errors.userEmpty.text });
-        assert.equal(asked, 1);
+        assert.equal(attempts, 1);
       }),
     );
   });

@@ -7,27 +7,27 @@ import type { GrpcHandler } from "../transport/grpc.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { Client } from "./client.ts";
 import { keepAlive } from "./lease-keep-alive.ts";
-import { withLogins } from "./testing/login-server.ts";
+import { withTokenServer } from "./testing/token-server.ts";
 
 /** Responds to the first `responses` renewals with `TTL` seconds. */
-const answering = (answers: number, TTL = 1n): GrpcHandler => ({
+const keepAliveHandler = (responses: number, TTL = 1n): GrpcHandler => ({
   kind: "stream",
   open: (call) => ({
     onMessage: () => {
-      if (answers-- > 0) call.write(encode(LeaseKeepAliveResponseSchema, { ID: 7n, TTL }));
+      if (responses-- > 0) call.write(encode(LeaseKeepAliveResponseSchema, { ID: 7n, TTL }));
     },
     onHalfClose: () => call.end(),
   }),
 });
 
 describe("keepAlive", () => {
-  for (const [what, answers, isKilled] of [
+  for (const [title, responses, isKilled] of [
     ["ends when the server stops responding", 2, false],
     ["ends when the server shuts down", 2, true],
     ["ends when the server never responds", 0, false],
   ] as const) {
-    it(what, async () => {
-      const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", answering(answers)]]);
+    it(title, async () => {
+      const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", keepAliveHandler(responses)]]);
       const server = await TestServer.start({ routes });
       const client = await Client.connect({ endpoints: [`127.0.0.1:${server.port}`] });
       let stopped: Promise<unknown> | undefined;
@@ -37,9 +37,9 @@ describe("keepAlive", () => {
         for await (const { TTL } of keepAlive(client, 7n, new AbortController().signal, 1)) {
           assert.equal(TTL, 1n);
           renewed++;
-          if (isKilled && renewed === answers) stopped = server.stop();
+          if (isKilled && renewed === responses) stopped = server.stop();
         }
-        assert.equal(renewed, answers);
+        assert.equal(renewed, responses);
       } finally {
         client.close();
         await (stopped ?? server.stop());
@@ -48,7 +48,7 @@ describe("keepAlive", () => {
   }
 
   it("ends when the client is closed, regardless of the TTL", { timeout: 30_000 }, async () => {
-    const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", answering(1, 600n)]]);
+    const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", keepAliveHandler(1, 600n)]]);
     const server = await TestServer.start({ routes });
     const client = await Client.connect({ endpoints: [`127.0.0.1:${server.port}`] });
     try {
@@ -58,19 +58,19 @@ describe("keepAlive", () => {
     }
   });
 
-  for (const refusal of [errors.invalidAuthToken, errors.authOldRevision, errors.permissionDenied]) {
-    it(`keeps renewing after "${refusal().message}"`, () =>
-      withLogins(
+  for (const createError of [errors.invalidAuthToken, errors.authOldRevision, errors.permissionDenied]) {
+    it(`keeps renewing after "${createError().message}"`, () =>
+      withTokenServer(
         "/etcdserverpb.Lease/LeaseKeepAlive",
-        (call, _message, logins) => {
-          if (!logins.isLatest(call)) call.fail(refusal());
+        (call, _message, tokens) => {
+          if (!tokens.isLatest(call)) call.fail(createError());
           else call.write(encode(LeaseKeepAliveResponseSchema, { ID: 7n, TTL: 2n }));
         },
-        async (client, logins) => {
+        async (client, tokens) => {
           const stop = new AbortController();
           let renewed = 0;
           for await (const _ of keepAlive(client, 7n, stop.signal)) {
-            if (++renewed === 1) logins.forget();
+            if (++renewed === 1) tokens.invalidate();
             else stop.abort();
           }
           assert.equal(renewed, 2);

@@ -3,53 +3,53 @@ import { describe, it } from "node:test";
 import { decode, encode } from "../codec/messages.ts";
 import { errors, goStatusText } from "../errors/table.ts";
 import { WatchRequestSchema, WatchResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
-import { withLogins } from "./testing/login-server.ts";
+import { withTokenServer } from "./testing/token-server.ts";
 import { Watcher } from "./watcher.ts";
 
-const refused = { watch_id: -1n, created: true, canceled: true };
+const rejected = { watch_id: -1n, created: true, canceled: true };
 
 describe("Watcher", () => {
   it("reauthenticates when a new watch is rejected, and resumes the existing watches", () => {
     /** The key and start revision of each watch created. */
-    const made: string[] = [];
-    return withLogins(
+    const created: string[] = [];
+    return withTokenServer(
       "/etcdserverpb.Watch/Watch",
-      (call, message, logins) => {
+      (call, message, tokens) => {
         const create = decode(WatchRequestSchema, message).create_request;
         if (create === undefined) return;
-        if (!logins.isLatest(call)) {
+        if (!tokens.isLatest(call)) {
           const cancel_reason = goStatusText(errors.invalidAuthToken());
-          call.write(encode(WatchResponseSchema, { ...refused, cancel_reason }));
+          call.write(encode(WatchResponseSchema, { ...rejected, cancel_reason }));
           return;
         }
-        made.push(`${Buffer.from(create.key)} ${create.start_revision}`);
-        const [header, watch_id] = [{ revision: 4n }, BigInt(made.length)];
+        created.push(`${Buffer.from(create.key)} ${create.start_revision}`);
+        const [header, watch_id] = [{ revision: 4n }, BigInt(created.length)];
         const kv = { key: create.key, mod_revision: 5n };
         call.write(encode(WatchResponseSchema, { header, watch_id, created: true }));
         call.write(encode(WatchResponseSchema, { header: { revision: 5n }, watch_id, events: [{ kv }] }));
       },
-      async (client, logins) => {
+      async (client, tokens) => {
         const watcher = new Watcher(client);
         const first = watcher.watch({ key: Buffer.from("a") });
         assert.equal((await first.next())?.events.length, 1);
-        logins.forget();
+        tokens.invalidate();
         const second = watcher.watch({ key: Buffer.from("b"), startRevision: 2n });
         assert.deepEqual(await second.next().then((event) => [event?.error, event?.events.length]), [
           undefined,
           1,
         ]);
-        assert.deepEqual(made, ["a 0", "a 6", "b 2"]);
+        assert.deepEqual(created, ["a 0", "a 6", "b 2"]);
         watcher.close();
       },
     );
   });
 
   it("ends a watch when permission is denied", () =>
-    withLogins(
+    withTokenServer(
       "/etcdserverpb.Watch/Watch",
       (call) => {
         const cancel_reason = goStatusText(errors.permissionDenied());
-        call.write(encode(WatchResponseSchema, { ...refused, cancel_reason }));
+        call.write(encode(WatchResponseSchema, { ...rejected, cancel_reason }));
       },
       async (client) => {
         const watcher = new Watcher(client);

@@ -21,8 +21,8 @@ describe("health and metrics", () => {
       assert.equal(scrape.status, 200, method);
       assert.match(await scrape.text(), /^promhttp_metric_handler_requests_total/m);
     }
-    const refused = await fetch(`${app.url}/health`, { method: "POST" });
-    assert.equal(refused.status, 405);
-    await refused.text();
+    const rejected = await fetch(`${app.url}/health`, { method: "POST" });
+    assert.equal(rejected.status, 405);
+    await rejected.text();
   });
 });

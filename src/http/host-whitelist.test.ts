@@ -11,18 +11,18 @@ function appFor(allowed: readonly string[], secure = false): Hono {
   return app;
 }
 
-const ask = (app: Hono, host?: string) =>
+const request = (app: Hono, host?: string) =>
   app.request("http://localhost/version", { headers: host === undefined ? {} : { host } });
 
 it("rejects hosts that are not whitelisted, with etcd's text", async () => {
   const app = appFor(["localhost", "::1"]);
   for (const host of ["localhost", "localhost:2379", "[::1]:2379"]) {
-    assert.equal((await ask(app, host)).status, 200, host);
+    assert.equal((await request(app, host)).status, 200, host);
   }
-  const refused = await ask(app, "evil.example:2379");
-  assert.equal(refused.status, 421);
+  const rejected = await request(app, "evil.example:2379");
+  assert.equal(rejected.status, 421);
   assert.equal(
-    await refused.text(),
+    await rejected.text(),
     "\netcd received your request, but the Host header was unrecognized.\n\n" +
       "To fix this, choose one of the following options:\n" +
       "- Enable TLS, then any HTTPS request will be allowed.\n" +
@@ -35,15 +35,15 @@ it("rejects hosts that are not whitelisted, with etcd's text", async () => {
 it("compares a value that is not host:port verbatim, and rejects a missing host", async () => {
   const app = appFor(["localhost", "::1", "fe80::1%eth0"]);
   for (const host of ["::1", "[fe80::1%eth0]:1", "localhost:", "localhost:x"]) {
-    assert.equal((await ask(app, host)).status, 200, host);
+    assert.equal((await request(app, host)).status, 200, host);
   }
   for (const host of ["[::1]", "localhost:1:", ":1", "", "localhost/", undefined]) {
-    assert.equal((await ask(app, host)).status, 421, host);
+    assert.equal((await request(app, host)).status, 421, host);
   }
 });
 
 it("allows every host by default and over TLS", async () => {
   for (const app of [appFor(["*"]), appFor([]), appFor(["localhost"], true)]) {
-    assert.equal((await ask(app, "evil.example")).status, 200);
+    assert.equal((await request(app, "evil.example")).status, 200);
   }
 });

@@ -17,22 +17,26 @@ it("responds to probes with Content-Length and Content-Type", async () => {
     tryRead: async () => {},
   };
   addHealth(app, source, new Metrics(), logger);
-  const ask = async (path: string, method = "GET") => {
-    const { status, headers, ...response } = await whole(await app.request(path, { method }));
+  const request = async (path: string, method = "GET") => {
+    const { status, headers, ...response } = await readResponse(await app.request(path, { method }));
     assert.equal(headers.get("content-length"), String(response.text.length));
     assert.equal(headers.get("content-type"), "text/plain; charset=utf-8");
     return [status, response.text, headers.get("x-content-type-options")];
   };
-  assert.deepEqual(await ask("/health"), [200, '{"health":"true","reason":""}', null]);
-  assert.deepEqual(await ask("/livez"), [200, "ok\n", "nosniff"]);
-  assert.deepEqual(await ask("/health", "POST"), [405, "Method Not Allowed\n", "nosniff"]);
+  assert.deepEqual(await request("/health"), [200, '{"health":"true","reason":""}', null]);
+  assert.deepEqual(await request("/livez"), [200, "ok\n", "nosniff"]);
+  assert.deepEqual(await request("/health", "POST"), [405, "Method Not Allowed\n", "nosniff"]);
   alarms = ["CORRUPT"];
-  assert.deepEqual(await ask("/health"), [503, '{"health":"false","reason":"ALARM CORRUPT"}\n', "nosniff"]);
-  const [status, text] = await ask("/readyz?exclude=serializable_read");
+  assert.deepEqual(await request("/health"), [
+    503,
+    '{"health":"false","reason":"ALARM CORRUPT"}\n',
+    "nosniff",
+  ]);
+  const [status, text] = await request("/readyz?exclude=serializable_read");
   assert.equal(status, 503);
   assert.match(String(text), /^\[-\]data_corruption failed: alarm activated: CORRUPT\n/);
 });
 
-async function whole(response: Response) {
+async function readResponse(response: Response) {
   return { status: response.status, headers: response.headers, text: await response.text() };
 }

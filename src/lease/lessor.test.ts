@@ -33,13 +33,13 @@ describe("grant", () => {
     assert.equal(lessor.grant({ id: id(1), ttlSeconds: -5 }, 0).ttlSeconds, 2);
     assert.equal(lessor.grant({ id: id(2), ttlSeconds: 1 }, 0).ttlSeconds, 2);
     assert.equal(lessor.grant({ id: id(3), ttlSeconds: maxLeaseTtlSeconds }, 0).ttlSeconds, 9e9);
-    const refused: [number | bigint, number, { text: string }][] = [
+    const rejected: [number | bigint, number, { text: string }][] = [
       [4, maxLeaseTtlSeconds + 1, errors.leaseTtlTooLarge],
       [4, Number.MAX_VALUE, errors.leaseTtlTooLarge],
       [3, 60, errors.leaseExist],
       [0, 60, errors.leaseNotFound],
     ];
-    for (const [lease, ttlSeconds, { text }] of refused) {
+    for (const [lease, ttlSeconds, { text }] of rejected) {
       assert.throws(() => lessor.grant({ id: id(lease), ttlSeconds }, 0), { message: text });
     }
     assert.equal(lessor.size, 3);
@@ -179,13 +179,13 @@ describe("incremental promotion", () => {
 describe("checkpoints", () => {
   it("are due after half of the remaining time, except in the last ten seconds", () => {
     const lessor = granted(leader(), 80);
-    const heard: [number, number][] = [];
+    const issued: [number, number][] = [];
     for (let nowMs = 0; nowMs < 80_000; nowMs += 500) {
       const { checkpoints } = lessor.dueCheckpoints(nowMs, 1000);
-      for (const { remainingTtlSeconds } of checkpoints) heard.push([nowMs, remainingTtlSeconds]);
+      for (const { remainingTtlSeconds } of checkpoints) issued.push([nowMs, remainingTtlSeconds]);
       lessor.checkpoint(checkpoints);
     }
-    assert.deepEqual(heard, [
+    assert.deepEqual(issued, [
       [40_000, 40],
       [60_000, 20],
       [70_000, 10],

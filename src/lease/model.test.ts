@@ -32,7 +32,7 @@ type LogEntry =
       readonly promise?: Promised;
     };
 
-interface Known {
+interface LeaseModel {
   readonly ttlMs: number;
   /** The latest deadline promised to the owner. */
   promisedMs: number;
@@ -45,12 +45,12 @@ class World {
   nowMs = 0;
   lessor = new Lessor({ minTtlSeconds: 2 });
   readonly rows = new Map<string, Uint8Array>();
-  readonly known = new Map<LeaseId, Known>();
+  readonly known = new Map<LeaseId, LeaseModel>();
   log: LogEntry[] = [];
   #lastId = 0n;
   #ticksSinceAll = 0;
   /** Leases that the current leader has reported as expired. */
-  readonly #ended = new Set<LeaseId>();
+  readonly #expired = new Set<LeaseId>();
   #pending: Generator<undefined, void, undefined> | undefined;
 
   constructor(seed: number) {
@@ -94,12 +94,12 @@ class World {
     for (let more = true; more; ) {
       const expired = this.lessor.expired(this.nowMs, 100);
       more = expired.more;
-      for (const id of expired.leases) this.#end(id);
+      for (const id of expired.leases) this.#expire(id);
     }
     const { checkpoints } = this.lessor.dueCheckpoints(this.nowMs, 1000);
     if (checkpoints.length > 0) this.log.push({ kind: "checkpoint", checkpoints });
     for (const [id, lease] of this.known) {
-      const overdue = this.nowMs > lease.latestMs + tickMs && !this.#ended.has(id);
+      const overdue = this.nowMs > lease.latestMs + tickMs && !this.#expired.has(id);
       assert.ok(
         !overdue,
         `lease ${id} should have expired at ${lease.latestMs} but is alive at ${this.nowMs}`,
@@ -107,14 +107,14 @@ class World {
     }
   }
 
-  #end(id: LeaseId): void {
+  #expire(id: LeaseId): void {
     const lease = this.known.get(id);
     assert.ok(lease !== undefined, `lease ${id} does not exist`);
     assert.ok(
       this.nowMs >= lease.promisedMs,
       `lease ${id} expired at ${this.nowMs}, before its promised deadline ${lease.promisedMs}`,
     );
-    this.#ended.add(id);
+    this.#expired.add(id);
     this.log.push({ kind: "revoke", id });
   }
 
@@ -147,7 +147,7 @@ class World {
   changeLeader(): void {
     const kept = this.log.slice(0, this.random.below(this.log.length + 1));
     this.log = [];
-    this.#ended.clear();
+    this.#expired.clear();
     const restart = this.random.chance(0.5);
     if (!restart) this.lessor.demote();
     for (const entry of kept) this.#apply(entry);
@@ -160,7 +160,7 @@ class World {
     const steps = this.lessor.promote(this.nowMs, extendMs);
     if (this.random.chance(0.5)) finish(steps);
     else this.#pending = steps;
-    for (const lease of this.known.values()) this.#mayLiveLonger(lease, diedMs);
+    for (const lease of this.known.values()) this.#extendBound(lease, diedMs);
   }
 
   finishPromotion(): void {
@@ -172,7 +172,7 @@ class World {
    * The bound from DESIGN.md: a leader change at most doubles the remaining time and adds at most five
    * minutes. Short leases may gain ten seconds.
    */
-  #mayLiveLonger(lease: Known, diedMs: number): void {
+  #extendBound(lease: LeaseModel, diedMs: number): void {
     const leftMs = Math.max(0, lease.latestMs - diedMs);
     const staleMs = Math.max(checkpointFloorMs, Math.min(leftMs, checkpointMaxMs));
     // A checkpoint may be one tick late and then be delayed or lost in the log. Seconds are rounded up.

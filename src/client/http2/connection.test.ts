@@ -16,8 +16,8 @@ import {
 } from "../../transport/http2/protocol.ts";
 import { ClientConnection } from "./connection.ts";
 
-const head = Buffer.from([0x83, 0x86]);
-const deaf = { onMessage: () => true, onEnd: () => {} };
+const headerBlock = Buffer.from([0x83, 0x86]);
+const noopListener = { onMessage: () => true, onEnd: () => {} };
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
 
 interface Frame {
@@ -41,7 +41,7 @@ class Wire extends Duplex {
     else this.#finish.push(done);
   }
 
-  readOn(): void {
+  resumeReading(): void {
     this.isReading = true;
     for (const done of this.#finish.splice(0)) done();
   }
@@ -57,7 +57,7 @@ class Wire extends Duplex {
   }
 
   /** Delivers frames as if the server had sent them. */
-  say(write: (frames: FrameWriter) => void): void {
+  receive(write: (frames: FrameWriter) => void): void {
     const other = new Duplex({
       read() {},
       write: (chunk, _encoding, done) => {
@@ -79,7 +79,7 @@ async function connected(): Promise<{ wire: Wire; connection: ClientConnection }
     { timeMs: 0, timeoutMs: 1_000 },
     () => {},
   );
-  wire.say((frames) => frames.settings([]));
+  wire.receive((frames) => frames.settings([]));
   await connection.ready;
   await nextTurn();
   return { wire, connection };
@@ -90,7 +90,7 @@ describe("ClientConnection", () => {
     const { wire, connection } = await connected();
     const before = wire.writes.length;
     for (let call = 0; call < 50; call++) {
-      const stream = connection.open(head, deaf);
+      const stream = connection.open(headerBlock, noopListener);
       stream.send(new Uint8Array(100));
       stream.halfClose();
     }
@@ -109,16 +109,16 @@ describe("ClientConnection", () => {
 
   it("flushes pending frames on close", async () => {
     const { wire, connection } = await connected();
-    connection.open(head, deaf);
+    connection.open(headerBlock, noopListener);
     connection.close();
     assert.equal(wire.frames.at(-1)?.type, frameHeaders);
   });
 
   it("respects the stream and connection windows, and resumes when they open", async () => {
     const { wire, connection } = await connected();
-    wire.say((frames) => frames.settings([[settingInitialWindowSize, 40_000]]));
+    wire.receive((frames) => frames.settings([[settingInitialWindowSize, 40_000]]));
     await nextTurn();
-    const streams = [connection.open(head, deaf), connection.open(head, deaf)];
+    const streams = [connection.open(headerBlock, noopListener), connection.open(headerBlock, noopListener)];
     for (const stream of streams) {
       stream.send(new Uint8Array(50_000 - 5));
       stream.halfClose();
@@ -130,10 +130,10 @@ describe("ClientConnection", () => {
         .reduce((sum, { bytes }) => sum + bytes, 0);
     // The connection's window is 65,535 bytes.
     assert.deepEqual([sent(1), sent(3)], [40_000, 25_535]);
-    wire.say((frames) => frames.windowUpdate(0, 100_000));
+    wire.receive((frames) => frames.windowUpdate(0, 100_000));
     await nextTurn();
     assert.deepEqual([sent(1), sent(3)], [40_000, 40_000]);
-    wire.say((frames) => frames.windowUpdate(3, 100_000));
+    wire.receive((frames) => frames.windowUpdate(3, 100_000));
     await nextTurn();
     assert.deepEqual([sent(1), sent(3)], [40_000, 50_000]);
     assert.equal(wire.frames.at(-1)?.flags, flagEndStream);
@@ -142,19 +142,19 @@ describe("ClientConnection", () => {
 
   it("keeps data in the stream while the socket is full, and sends it on drain", async () => {
     const { wire, connection } = await connected();
-    wire.say((frames) => {
+    wire.receive((frames) => {
       frames.settings([[settingInitialWindowSize, 0x7fffffff]]);
       frames.windowUpdate(0, 0x7fff0000 - 65_535);
     });
     await nextTurn();
     wire.isReading = false;
-    const stream = connection.open(head, deaf);
+    const stream = connection.open(headerBlock, noopListener);
     const message = new Uint8Array(4 * 1024 * 1024);
     stream.send(message);
     stream.halfClose();
     await nextTurn();
     assert.ok(wire.writableLength < 512 * 1024, `${wire.writableLength} bytes are buffered in the socket`);
-    wire.readOn();
+    wire.resumeReading();
     while (wire.frames.at(-1)?.flags !== flagEndStream) await nextTurn();
     const sent = wire.frames
       .filter(({ type }) => type === frameData)
@@ -165,26 +165,26 @@ describe("ClientConnection", () => {
 
   it("batches window updates and withholds them while the reader is paused", async () => {
     const { wire, connection } = await connected();
-    let wants = true;
-    const stream = connection.open(head, { onMessage: () => wants, onEnd: () => {} });
+    let isReading = true;
+    const stream = connection.open(headerBlock, { onMessage: () => isReading, onEnd: () => {} });
     // A DATA frame with one message.
     const part = Buffer.alloc(frameHeaderBytes + 16_384);
     putFrameHeader(part, 0, 16_384, frameData, 0, 1);
     part.writeUInt32BE(16_384 - 5, frameHeaderBytes + 1);
-    const say = async (count: number) => {
+    const receiveFrames = async (count: number) => {
       for (let at = 0; at < count; at++) wire.push(part);
       await nextTurn();
       await nextTurn();
     };
     const updates = () => wire.frames.filter(({ type, id }) => type === frameWindowUpdate && id === 1).length;
-    await say(15);
+    await receiveFrames(15);
     assert.equal(updates(), 0);
-    await say(1);
+    await receiveFrames(1);
     assert.equal(updates(), 1);
-    wants = false;
-    await say(40);
+    isReading = false;
+    await receiveFrames(40);
     assert.equal(updates(), 1);
-    wants = true;
+    isReading = true;
     stream.resume();
     await nextTurn();
     assert.equal(updates(), 2);

@@ -6,8 +6,8 @@ import { Channel } from "../channel.ts";
 
 const channel = new Channel([process.argv[2]!]);
 channel.open("/a/call", { onMessage: () => true, onEnd: () => {} });
-const look = setInterval(() => {
+const poll = setInterval(() => {
   if (channel.connectError === undefined) return;
-  clearInterval(look);
+  clearInterval(poll);
   process.stdout.write("no server\n");
 }, 1);

@@ -14,7 +14,7 @@ import {
 } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { Health } from "../../gen/grpc/health/v1/health_pb.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
-import { leavingFetch } from "../testing/leaving-fetch.ts";
+import { abortClosingFetch } from "../testing/abort-closing-fetch.ts";
 import { maxReceiveBytes, startTestApp, type TestApp } from "../testing/test-app.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -54,8 +54,8 @@ before(async () => {
 });
 after(() => app.stop());
 
-type MakeTransport = (options?: { readonly fetch?: typeof fetch }) => Transport;
-const transports: Record<string, MakeTransport> = {
+type TransportFactory = (options?: { readonly fetch?: typeof fetch }) => Transport;
+const transports: Record<string, TransportFactory> = {
   "gRPC-web": (options) => createGrpcWebTransport({ baseUrl: app.url, ...options }),
   "gRPC-web, JSON": (options) =>
     createGrpcWebTransport({ baseUrl: app.url, useBinaryFormat: false, ...options }),
@@ -84,24 +84,24 @@ for (const [name, transport] of Object.entries(transports)) {
     });
 
     it("fails a call at its deadline, and rejects an unimplemented method", async () => {
-      const refusal = (code: Code) => (error: unknown) => ConnectError.from(error).code === code;
+      const hasCode = (code: Code) => (error: unknown) => ConnectError.from(error).code === code;
       const hash = createClient(Maintenance, transport()).hash({}, { timeoutMs: 20 });
-      await assert.rejects(hash, refusal(Code.DeadlineExceeded));
+      await assert.rejects(hash, hasCode(Code.DeadlineExceeded));
       const list = createClient(Cluster, transport()).memberList({});
-      await assert.rejects(list, refusal(Code.Unimplemented));
+      await assert.rejects(list, hasCode(Code.Unimplemented));
     });
 
     it("streams watch events, and cancels the watch when the client disconnects", async () => {
       const kv = createClient(KV, transport());
       const key = bytes(`${name}/w`);
-      const leave = new AbortController();
+      const controller = new AbortController();
       const createRequest = create(WatchCreateRequestSchema, { key });
       const request = create(WatchRequestSchema, {
         requestUnion: { case: "createRequest", value: createRequest },
       });
-      const stream = await transport({ fetch: leavingFetch }).stream(
+      const stream = await transport({ fetch: abortClosingFetch }).stream(
         watchFromBrowser,
-        leave.signal,
+        controller.signal,
         undefined,
         undefined,
         (async function* () {
@@ -109,19 +109,19 @@ for (const [name, transport] of Object.entries(transports)) {
         })(),
       );
       assert.equal(stream.header.get("x-accel-buffering"), "no");
-      const answers = stream.message[Symbol.asyncIterator]();
-      assert.equal((await answers.next()).value?.created, true);
+      const responses = stream.message[Symbol.asyncIterator]();
+      assert.equal((await responses.next()).value?.created, true);
       for (const value of ["1", "2"]) {
         await kv.put({ key, value: bytes(value) });
-        const answer = await answers.next();
-        assert.equal(text(answer.value?.events[0]?.kv?.value), value);
+        const response = await responses.next();
+        assert.equal(text(response.value?.events[0]?.kv?.value), value);
       }
       assert.equal(open.size, 1);
       const [call] = open;
-      const gone = new Promise<void>((resolve) => call!.onCancel(resolve));
-      leave.abort();
-      await assert.rejects(answers.next());
-      await gone;
+      const cancelled = new Promise<void>((resolve) => call!.onCancel(resolve));
+      controller.abort();
+      await assert.rejects(responses.next());
+      await cancelled;
       assert.equal(open.size, 0);
     });
 
@@ -146,21 +146,21 @@ for (const [name, transport] of Object.entries(transports)) {
         [1n, 1],
         [6n, 6],
       ] as const) {
-        const pieces = [];
+        const messages = [];
         for await (const { rangeResponse } of kv.rangeStream({ ...range, limit }))
-          pieces.push(rangeResponse!);
-        const last = pieces.pop()!;
+          messages.push(rangeResponse!);
+        const last = messages.pop()!;
         assert.ok(last.kvs.length > 0, `limit ${limit}: the last message is empty`);
         assert.ok((last.header?.revision ?? 0n) > 0n);
         assert.deepEqual([last.more, last.count], [rows < 7, 7n]);
-        for (const { header, more, count } of pieces)
+        for (const { header, more, count } of messages)
           assert.deepEqual([header, more, count], [undefined, false, 0n]);
         assert.equal(
-          pieces.length > 0,
+          messages.length > 0,
           rows > 1,
-          `limit ${limit}: ${pieces.length} messages before the last`,
+          `limit ${limit}: ${messages.length} messages before the last`,
         );
-        assert.equal(pieces.flatMap(({ kvs }) => kvs).length + last.kvs.length, rows);
+        assert.equal(messages.flatMap(({ kvs }) => kvs).length + last.kvs.length, rows);
       }
     });
 
@@ -283,8 +283,8 @@ describe("CORS", () => {
   });
 
   it("sends etcd's headers on other paths", async () => {
-    const answer = await fetch(`${app.url}/version`);
-    assert.equal(answer.headers.get("access-control-allow-headers"), "accept, content-type, authorization");
-    assert.equal(answer.headers.get("access-control-expose-headers"), null);
+    const response = await fetch(`${app.url}/version`);
+    assert.equal(response.headers.get("access-control-allow-headers"), "accept, content-type, authorization");
+    assert.equal(response.headers.get("access-control-expose-headers"), null);
   });
 });

@@ -34,13 +34,15 @@ describe("the console", () => {
     assert.equal(page.status, 200);
     assert.match(page.headers.get("content-type")!, /^text\/html/);
     const html = await page.text();
-    const named = [...html.matchAll(/(?:src|href)="([^"]+)"/g)].map(([, path]) => path!);
-    assert.equal(named.length, 3);
+    const assets = [...html.matchAll(/(?:src|href)="([^"]+)"/g)].map(([, path]) => path!);
+    assert.equal(assets.length, 3);
     const script = await (await fetch(`${app.url}/console/main.js`)).text();
-    const later = [...script.matchAll(/import\("\.\/([\w.-]+)"\)/g)].map(([, name]) => `console/${name}`);
-    assert.equal(later.length, 1);
-    named.push(...later);
-    for (const path of named) {
+    const lazyAssets = [...script.matchAll(/import\("\.\/([\w.-]+)"\)/g)].map(
+      ([, name]) => `console/${name}`,
+    );
+    assert.equal(lazyAssets.length, 1);
+    assets.push(...lazyAssets);
+    for (const path of assets) {
       const response = await fetch(new URL(path, `${app.url}/console`));
       assert.equal(response.status, 200, path);
       assert.ok((await response.text()).length > 100, path);
@@ -48,13 +50,13 @@ describe("the console", () => {
   });
 
   it("redirects / to the console for browsers only", async () => {
-    const ask = (accept: string) =>
+    const request = (accept: string) =>
       fetch(`${app.url}/`, { headers: { Accept: accept }, redirect: "manual" }).then(async (response) => {
         await response.body?.cancel();
         return [response.status, response.headers.get("location")];
       });
-    assert.deepEqual(await ask("text/html,application/xhtml+xml;q=0.9,*/*;q=0.8"), [302, "console"]);
-    assert.deepEqual(await ask("*/*"), [404, null]);
+    assert.deepEqual(await request("text/html,application/xhtml+xml;q=0.9,*/*;q=0.8"), [302, "console"]);
+    assert.deepEqual(await request("*/*"), [404, null]);
   });
 
   it("has no external resources or inline scripts", async () => {

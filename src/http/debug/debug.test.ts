@@ -25,19 +25,19 @@ describe("/debug", () => {
   });
 
   it("/pprof/profile takes one CPU profile at a time", async () => {
-    const taken = get("/debug/pprof/profile?seconds=0.5");
+    const profiling = get("/debug/pprof/profile?seconds=0.5");
     // The first profile has started once a second one is rejected.
-    let refused = await get("/debug/pprof/profile?seconds=0.001");
-    while (refused.status === 200) refused = await get("/debug/pprof/profile?seconds=0.001");
-    assert.equal(refused.status, 500);
-    assert.match(await refused.text(), /cpu profiling already in use/);
+    let rejected = await get("/debug/pprof/profile?seconds=0.001");
+    while (rejected.status === 200) rejected = await get("/debug/pprof/profile?seconds=0.001");
+    assert.equal(rejected.status, 500);
+    assert.match(await rejected.text(), /cpu profiling already in use/);
     // Keep the server busy, so that the profile has samples.
-    let isTaken = false;
-    void taken.then(() => {
-      isTaken = true;
+    let isDone = false;
+    void profiling.then(() => {
+      isDone = true;
     });
-    while (!isTaken) await get("/debug/vars");
-    const response = await taken;
+    while (!isDone) await get("/debug/vars");
+    const response = await profiling;
     assert.match(response.headers.get("content-disposition") ?? "", /etclite\.cpuprofile/);
     const profile = JSON.parse(await response.text());
     assert.ok(profile.nodes.length > 0 && profile.endTime > profile.startTime);

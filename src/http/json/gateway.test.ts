@@ -37,7 +37,7 @@ const post = (path: string, body: unknown, headers: Record<string, string> = {})
     headers,
     body: typeof body === "string" ? body : JSON.stringify(body),
   });
-const ask = async (path: string, body: unknown, headers?: Record<string, string>) => {
+const request = async (path: string, body: unknown, headers?: Record<string, string>) => {
   const response = await post(path, body, headers);
   return { status: response.status, json: (await response.json()) as Record<string, unknown> };
 };
@@ -57,10 +57,10 @@ async function* linesOf(response: Response): AsyncGenerator<Record<string, unkno
 
 describe("JSON gateway", () => {
   it("puts and gets with either field naming style", async () => {
-    const put = await ask("/v3/kv/put", { key: base64("a"), value: base64("1") });
+    const put = await request("/v3/kv/put", { key: base64("a"), value: base64("1") });
     assert.equal(put.status, 200);
     for (const name of ["range_end", "rangeEnd"]) {
-      const { json } = await ask("/v3/kv/range", { key: base64("a"), [name]: base64("b") });
+      const { json } = await request("/v3/kv/range", { key: base64("a"), [name]: base64("b") });
       const { kvs, count } = json as { kvs: { key: string; mod_revision: string }[]; count: string };
       assert.equal(count, "1");
       assert.equal(kvs[0]!.key, base64("a"));
@@ -78,7 +78,7 @@ describe("JSON gateway", () => {
 
   it("redirects unclean paths and decodes percent escapes", async () => {
     // Use a raw socket, because HTTP clients normalize URLs.
-    const ask = async (path: string): Promise<{ status: string; location: string | undefined }> => {
+    const request = async (path: string): Promise<{ status: string; location: string | undefined }> => {
       const { hostname, port } = new URL(app.url);
       const socket = connect(Number(port), hostname);
       const body = '{"key":"YQ=="}';
@@ -88,12 +88,12 @@ describe("JSON gateway", () => {
       return { status: text.slice(9, 12), location: /^location: (.*)\r$/im.exec(text)?.[1] };
     };
     for (const path of ["//v3/kv/range?a=b", "/v3//kv/range?a=b"]) {
-      assert.deepEqual(await ask(path), { status: "307", location: "/v3/kv/range?a=b" });
+      assert.deepEqual(await request(path), { status: "307", location: "/v3/kv/range?a=b" });
     }
-    assert.deepEqual(await ask("/v3"), { status: "307", location: "/v3/" });
-    assert.deepEqual(await ask("/health/../v3/kv/range"), { status: "307", location: "/v3/kv/range" });
-    assert.equal((await ask("/v3/kv/%72ange")).status, "200");
-    assert.equal((await ask("/v3/kv/%zz")).status, "404");
+    assert.deepEqual(await request("/v3"), { status: "307", location: "/v3/" });
+    assert.deepEqual(await request("/health/../v3/kv/range"), { status: "307", location: "/v3/kv/range" });
+    assert.equal((await request("/v3/kv/%72ange")).status, "200");
+    assert.equal((await request("/v3/kv/%zz")).status, "404");
   });
 
   it("sets Content-Length and Content-Type on non-streaming responses", async () => {
@@ -131,18 +131,18 @@ describe("JSON gateway", () => {
 
   it("preserves the precision of 64-bit integers", async () => {
     const id = "7587869134578126337";
-    await ask("/v3/lease/grant", `{"TTL":60,"ID":${id}}`);
-    const { json } = await ask("/v3/lease/timetolive", `{"ID":${id}}`);
+    await request("/v3/lease/grant", `{"TTL":60,"ID":${id}}`);
+    const { json } = await request("/v3/lease/timetolive", `{"ID":${id}}`);
     assert.equal(json["ID"], id);
     assert.equal(json["grantedTTL"], "60");
   });
 
   it("reports errors with an HTTP status, a gRPC code and a message", async () => {
-    assert.deepEqual(await ask("/v3/kv/range", '{"key":5}'), {
+    assert.deepEqual(await request("/v3/kv/range", '{"key":5}'), {
       status: 400,
       json: { code: 3, message: "proto: (line 1:8): invalid value for bytes field key: 5" },
     });
-    assert.deepEqual(await ask("/v3/kv/nothing", {}), {
+    assert.deepEqual(await request("/v3/kv/nothing", {}), {
       status: 404,
       json: { code: 5, message: "Not Found" },
     });
@@ -153,17 +153,17 @@ describe("JSON gateway", () => {
 
   it("rejects an oversized request without buffering all of it", async () => {
     const value = "A".repeat(3 * 1024 * 1024);
-    const { status, json } = await ask("/v3/kv/put", { key: base64("b"), value });
+    const { status, json } = await request("/v3/kv/put", { key: base64("b"), value });
     assert.equal(status, 429);
     assert.match(json["message"] as string, /^grpc: received message larger than max \(\d+ vs\. 2097152\)$/);
-    const huge = await ask("/v3/kv/put", `{"key":"${"A".repeat(3 * maxReceiveBytes)}"}`);
+    const huge = await request("/v3/kv/put", `{"key":"${"A".repeat(3 * maxReceiveBytes)}"}`);
     assert.equal(huge.status, 429);
   });
 
   it("honours the client's Grpc-Timeout", async () => {
-    const late = await ask("/v3/kv/range", { key: base64("a") }, { "Grpc-Timeout": "1n" });
+    const late = await request("/v3/kv/range", { key: base64("a") }, { "Grpc-Timeout": "1n" });
     assert.equal(late.status, 504);
-    const nonsense = await ask("/v3/kv/range", { key: base64("a") }, { "Grpc-Timeout": "soon" });
+    const nonsense = await request("/v3/kv/range", { key: base64("a") }, { "Grpc-Timeout": "soon" });
     assert.deepEqual(nonsense.json, { code: 3, message: "invalid grpc-timeout: soon" });
   });
 
@@ -176,9 +176,9 @@ describe("JSON gateway", () => {
   });
 
   it("accepts plain text with ?keys=utf8 and prefixes binary values with base64:", async () => {
-    await ask("/v3/kv/put?keys=utf8", { key: "plain/é", value: "text" });
-    await ask("/v3/kv/put?keys=utf8", { key: "plain/x", value: "base64:/wA=" });
-    const { json } = await ask("/v3/kv/range?keys=utf8", { key: "plain/", range_end: "plain0" });
+    await request("/v3/kv/put?keys=utf8", { key: "plain/é", value: "text" });
+    await request("/v3/kv/put?keys=utf8", { key: "plain/x", value: "base64:/wA=" });
+    const { json } = await request("/v3/kv/range?keys=utf8", { key: "plain/", range_end: "plain0" });
     const { kvs } = json as { kvs: { key: string; value: string }[] };
     assert.deepEqual(
       kvs.map(({ key, value }) => [key, value]),
@@ -192,7 +192,7 @@ describe("JSON gateway", () => {
   it("writes each message of a stream as one HTTP chunk", async () => {
     const key = base64("chunked");
     const value = base64("v".repeat(700_000));
-    const { json } = await ask("/v3/kv/put", { key, value });
+    const { json } = await request("/v3/kv/put", { key, value });
     const start_revision = (json["header"] as { revision: string }).revision;
     const body = JSON.stringify({ create_request: { key, start_revision } });
     const socket = connect(Number(new URL(app.url).port), "127.0.0.1");
@@ -218,7 +218,7 @@ describe("JSON gateway", () => {
       const { result } = (await lines.next()).value as { result: { created: boolean; watch_id?: string } };
       assert.deepEqual([result.created, result.watch_id], [true, id]);
     }
-    await ask("/v3/kv/put", { key: base64("w"), value: base64("<&>") });
+    await request("/v3/kv/put", { key: base64("w"), value: base64("<&>") });
     const ids = new Set<string>();
     for (let i = 0; i < 2; i++) {
       const { result } = (await lines.next()).value as {
@@ -232,13 +232,13 @@ describe("JSON gateway", () => {
   });
 
   it("sends one keepalive response per request and ends with the request body", async () => {
-    await ask("/v3/lease/grant", { TTL: "60", ID: "77" });
-    const answers: unknown[] = [];
+    await request("/v3/lease/grant", { TTL: "60", ID: "77" });
+    const responses: unknown[] = [];
     for await (const { result } of linesOf(await post("/v3/lease/keepalive", '{"ID":"77"}{"ID":"5"}'))) {
       const { ID, TTL } = result as { ID: string; TTL?: string };
-      answers.push([ID, TTL]);
+      responses.push([ID, TTL]);
     }
-    assert.deepEqual(answers, [
+    assert.deepEqual(responses, [
       ["77", "60"],
       ["5", undefined],
     ]);
@@ -250,16 +250,16 @@ describe("JSON gateway", () => {
       count = (result as { range_response: { count?: string } }).range_response.count ?? count;
     }
     assert.equal(count, "1");
-    const refused = await post("/v3/kv/rangestream", {});
-    assert.equal(refused.status, 400);
-    assert.deepEqual(await refused.json(), {
+    const rejected = await post("/v3/kv/rangestream", {});
+    assert.equal(rejected.status, 400);
+    assert.deepEqual(await rejected.json(), {
       error: { code: 3, message: "etcdserver: key is not provided" },
     });
   });
 
   it("generates a large response as the client reads it", async () => {
     const value = base64("x".repeat(300_000));
-    for (let i = 0; i < 8; i++) await ask("/v3/kv/put", { key: base64(`large/${i}`), value });
+    for (let i = 0; i < 8; i++) await request("/v3/kv/put", { key: base64(`large/${i}`), value });
     const response = await post("/v3/kv/range", { key: base64("large/"), range_end: base64("large0") });
     assert.equal(response.headers.get("content-length"), null);
     const { kvs } = (await response.json()) as { kvs: { value: string }[] };

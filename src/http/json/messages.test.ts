@@ -34,7 +34,7 @@ const written = (desc: DescMessage, parts: Uint8Array[]): string =>
   [...writeMessage(tableOf(desc), parts)].join("");
 
 /** Sample responses that cover every kind of field. */
-const answers: readonly (readonly [DescMessage, JsonValue])[] = [
+const responses: readonly (readonly [DescMessage, JsonValue])[] = [
   [RangeResponseSchema, {}],
   [
     RangeResponseSchema,
@@ -75,13 +75,13 @@ describe("JSON transcoding", () => {
   it("writes the same JSON as the protobuf library, however the input is split", () => {
     const seed = 20_261_121;
     const prng = new Prng(seed);
-    for (const [desc, json] of answers) {
+    for (const [desc, json] of responses) {
       const bytes = toBinary(desc, fromJson(desc, json));
       const expected = JSON.stringify(toJson(desc, fromBinary(desc, bytes), { useProtoFieldName: true }));
       assert.equal(written(desc, [bytes]), expected);
       for (let round = 0; round < 20; round++) {
-        const cuts = Array.from({ length: 4 }, () => prng.below(bytes.length + 1)).sort((a, b) => a - b);
-        const parts = [0, ...cuts].map((start, i) => bytes.subarray(start, cuts[i]));
+        const splits = Array.from({ length: 4 }, () => prng.below(bytes.length + 1)).sort((a, b) => a - b);
+        const parts = [0, ...splits].map((start, i) => bytes.subarray(start, splits[i]));
         assert.equal(written(desc, parts), expected, `seed ${seed}`);
       }
     }
@@ -93,9 +93,9 @@ describe("JSON transcoding", () => {
       value: encode("value"),
     }));
     const bytes = toBinary(RangeResponseSchema, create(RangeResponseSchema, { kvs }));
-    const pieces = [...writeMessage(tables.RangeResponseSchema, [bytes])];
-    assert.ok(pieces.length > 5);
-    assert.equal(JSON.parse(pieces.join("")).kvs.length, 5_000);
+    const chunks = [...writeMessage(tables.RangeResponseSchema, [bytes])];
+    assert.ok(chunks.length > 5);
+    assert.equal(JSON.parse(chunks.join("")).kvs.length, 5_000);
   });
 
   it("parses JSON as the protobuf library does", () => {
@@ -117,8 +117,8 @@ describe("JSON transcoding", () => {
       [WatchRequestSchema, { create_request: { filters: ["NODELETE", 0, "NOSUCH"], fragment: true } }],
     ];
     for (const [desc, json] of requests) {
-      const mine = fromBinary(desc, finish(parseMessage(tableOf(desc), encode(JSON.stringify(json)))));
-      assert.deepEqual(mine, fromJson(desc, json, { ignoreUnknownFields: true }));
+      const actual = fromBinary(desc, finish(parseMessage(tableOf(desc), encode(JSON.stringify(json)))));
+      assert.deepEqual(actual, fromJson(desc, json, { ignoreUnknownFields: true }));
     }
   });
 

@@ -20,10 +20,10 @@ before(async () => {
       const wrapped: typeof watch = {
         kind: "stream",
         open(call) {
-          const one = { authorization: call.metadata.get("authorization"), isCancelled: false };
-          seen.push(one);
+          const record = { authorization: call.metadata.get("authorization"), isCancelled: false };
+          seen.push(record);
           call.onCancel(() => {
-            one.isCancelled = true;
+            record.isCancelled = true;
           });
           return watch.open(call);
         },
@@ -112,13 +112,13 @@ describe("gateway WebSockets", () => {
     for (let at = 0; at < 4; at++) await put(`long/${at}`, "x".repeat(100_000));
     const client = await WebSocketClient.open(port, "/v3/kv/range");
     client.send(text({ key: base64("long/"), range_end: base64("long0") }));
-    let answer = "";
+    let response = "";
     for (let frame = await client.next(); frame !== undefined; frame = await client.next()) {
-      assert.ok(frame.opcode === (answer === "" ? 1 : 0));
-      answer += frame.payload.toString();
+      assert.ok(frame.opcode === (response === "" ? 1 : 0));
+      response += frame.payload.toString();
       if (frame.isLast) break;
     }
-    assert.equal((JSON.parse(answer) as { kvs: unknown[] }).kvs.length, 4);
+    assert.equal((JSON.parse(response) as { kvs: unknown[] }).kvs.length, 4);
     client.socket.destroy();
   });
 
@@ -140,47 +140,47 @@ describe("gateway WebSockets", () => {
   });
 
   it("reject invalid upgrades as etcd does", async () => {
-    const ask = async (path: string, options: Parameters<typeof WebSocketClient.ask>[2]) => {
+    const upgradeStatus = async (path: string, options: Parameters<typeof WebSocketClient.ask>[2]) => {
       const { client, head } = await WebSocketClient.ask(port, path, options);
       client.socket.destroy();
       return Number(head.slice(9, 12));
     };
-    assert.equal(await ask("/v3/watch", { method: "POST" }), 405);
-    assert.equal(await ask("/v3/watch", { headers: { "Sec-WebSocket-Version": "12" } }), 400);
-    assert.equal(await ask("/v3/watch", { headers: { "Sec-WebSocket-Key": "abc" } }), 400);
-    assert.equal(await ask("/v3/watch", { headers: { Host: "evil.example" } }), 421);
+    assert.equal(await upgradeStatus("/v3/watch", { method: "POST" }), 405);
+    assert.equal(await upgradeStatus("/v3/watch", { headers: { "Sec-WebSocket-Version": "12" } }), 400);
+    assert.equal(await upgradeStatus("/v3/watch", { headers: { "Sec-WebSocket-Key": "abc" } }), 400);
+    assert.equal(await upgradeStatus("/v3/watch", { headers: { Host: "evil.example" } }), 421);
     // The upgrade is ignored on other paths and for other protocols.
-    assert.equal(await ask("/version", {}), 200);
-    assert.equal(await ask("/v3/kv/range", { headers: { Upgrade: "h2c" } }), 501);
+    assert.equal(await upgradeStatus("/version", {}), 200);
+    assert.equal(await upgradeStatus("/v3/kv/range", { headers: { Upgrade: "h2c" } }), 501);
   });
 
   it("allow only the server's own origin and those in --cors", async () => {
     const strict = await startTestApp({ cors: ["https://app.example"] });
     const strictPort = Number(new URL(strict.url).port);
-    const ask = async (origin: string | undefined, to = strictPort) => {
+    const upgradeStatus = async (origin: string | undefined, to = strictPort) => {
       const headers = { Host: `127.0.0.1:${to}`, ...(origin === undefined ? {} : { Origin: origin }) };
       const { client, head } = await WebSocketClient.ask(to, "/v3/watch", { headers });
       client.socket.destroy();
       return Number(head.slice(9, 12));
     };
-    assert.equal(await ask("https://app.example"), 101);
-    assert.equal(await ask(`http://127.0.0.1:${strictPort}`), 101);
-    assert.equal(await ask(undefined), 101);
-    assert.equal(await ask("https://evil.example"), 403);
-    assert.equal(await ask("null"), 403);
-    assert.equal(await ask("https://evil.example", port), 101, "--cors='*' allows every origin");
+    assert.equal(await upgradeStatus("https://app.example"), 101);
+    assert.equal(await upgradeStatus(`http://127.0.0.1:${strictPort}`), 101);
+    assert.equal(await upgradeStatus(undefined), 101);
+    assert.equal(await upgradeStatus("https://evil.example"), 403);
+    assert.equal(await upgradeStatus("null"), 403);
+    assert.equal(await upgradeStatus("https://evil.example", port), 101, "--cors='*' allows every origin");
     await strict.stop();
   });
 
   it("close only the offending connection on a protocol violation", async () => {
-    for (const [frame, wanted] of [
+    for (const [frame, expected] of [
       [clientFrame(1, "{}", { isMasked: false }), "1002 bad MASK"],
       [clientFrame(0, "{}"), "1002 continuation after FIN"],
       [Buffer.concat([Buffer.of(0x81, 0xff), Buffer.alloc(12, 0x7f)]), "1009 a frame is too large"],
     ] as const) {
       const client = await WebSocketClient.open(port, "/v3/watch");
       client.send(frame);
-      assert.equal(await client.closeReason(), wanted);
+      assert.equal(await client.closeReason(), expected);
       await client.closed();
     }
     const early = await WebSocketClient.ask(port, "/v3/watch", {

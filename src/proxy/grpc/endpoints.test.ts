@@ -4,16 +4,21 @@ import type { Client } from "../../client/client.ts";
 import { createLogger } from "../../lib/logger.ts";
 import { keepInSync } from "./endpoints.ts";
 
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 
 describe("endpoint auto sync", () => {
   it("logs the endpoints only when they change", async () => {
-    const told = [["http://a:1"], ["http://a:1"], ["http://b:1", "http://a:1"], ["http://a:1", "http://b:1"]];
-    let asked = 0;
+    const memberUrls = [
+      ["http://a:1"],
+      ["http://a:1"],
+      ["http://b:1", "http://a:1"],
+      ["http://a:1", "http://b:1"],
+    ];
+    let requests = 0;
     let endpoints: readonly string[] = ["http://a:1"];
     const client = {
       unary: async () => {
-        const clientURLs = told[Math.min(asked++, told.length - 1)];
+        const clientURLs = memberUrls[Math.min(requests++, memberUrls.length - 1)];
         return { members: [{ isLearner: false, clientURLs }] };
       },
       channel: {
@@ -28,13 +33,13 @@ describe("endpoint auto sync", () => {
     const lines: Record<string, unknown>[] = [];
     const sink = { write: (line: string) => void lines.push(JSON.parse(line)) };
     const end = keepInSync(client, 1, createLogger({ sink, wallMs: () => 0 }));
-    const endMs = performance.now() + patienceMs;
-    while (asked <= told.length && performance.now() < endMs) {
+    const endMs = performance.now() + timeoutMs;
+    while (requests <= memberUrls.length && performance.now() < endMs) {
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
     end();
     assert.deepEqual(
-      lines.map(({ msg, endpoints: shown }) => [msg, shown]),
+      lines.map(({ msg, endpoints: logged }) => [msg, logged]),
       [["updated endpoints", ["http://b:1", "http://a:1"]]],
     );
   });

@@ -4,7 +4,7 @@ import { Channel } from "../../client/channel.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { metadataOf, Upstream } from "./upstream.ts";
 
-const nobody = { onMessage: () => true, onEnd: () => {} };
+const noopListener = { onMessage: () => true, onEnd: () => {} };
 
 async function withUpstream(body: (upstream: Upstream) => Promise<void>): Promise<void> {
   const channel = new Channel(["127.0.0.1:1"]);
@@ -20,11 +20,11 @@ const hasCode = (code: GrpcCode) => (error: unknown) => error instanceof EtcdErr
 describe("Upstream", () => {
   it("fails with Unavailable if no server is reachable, and with Canceled on abort", async () => {
     await withUpstream(async (upstream) => {
-      const waiting = upstream.open("/a/B", nobody, { metadata: [] });
+      const waiting = upstream.open("/a/B", noopListener, { metadata: [] });
       await assert.rejects(waiting, hasCode(GrpcCode.unavailable));
       const signal = AbortSignal.abort();
       await assert.rejects(
-        upstream.open("/a/B", nobody, { metadata: [], signal }),
+        upstream.open("/a/B", noopListener, { metadata: [], signal }),
         hasCode(GrpcCode.canceled),
       );
     });
@@ -32,12 +32,12 @@ describe("Upstream", () => {
 
   it("limits the number and total size of calls", async () => {
     await withUpstream(async (upstream) => {
-      const leave = upstream.admit(512 * 1024 * 1024);
+      const release = upstream.admit(512 * 1024 * 1024);
       assert.throws(() => upstream.admit(1), hasCode(GrpcCode.resourceExhausted));
-      leave();
-      const left = Array.from({ length: 65_536 }, () => upstream.admit(1));
+      release();
+      const releases = Array.from({ length: 65_536 }, () => upstream.admit(1));
       assert.throws(() => upstream.admit(1), hasCode(GrpcCode.resourceExhausted));
-      for (const one of left) one();
+      for (const releaseOne of releases) releaseOne();
       assert.equal(upstream.calls, 0);
     });
   });

@@ -17,12 +17,12 @@ after(() => {
   for (const end of cleanUp) end();
 });
 
-const endpoint = (port: number, over: Partial<Endpoint> = {}): Endpoint => ({
+const endpoint = (port: number, overrides: Partial<Endpoint> = {}): Endpoint => ({
   host: "127.0.0.1",
   port,
   priority: 0,
   weight: 0,
-  ...over,
+  ...overrides,
 });
 
 /** Starts a server that sends `name` and then echoes its input until EOF. */
@@ -76,21 +76,21 @@ describe("TcpProxy", () => {
   it("balances connections round-robin", async () => {
     const [a, b] = [await namedEcho("a"), await namedEcho("b")];
     const proxy = await proxyTo([endpoint(a.port), endpoint(b.port)]);
-    const answers: string[] = [];
-    for (let i = 0; i < 4; i++) answers.push(await exchange(proxy.port, ""));
-    assert.equal(answers.join(""), "abab");
+    const responses: string[] = [];
+    for (let i = 0; i < 4; i++) responses.push(await exchange(proxy.port, ""));
+    assert.equal(responses.join(""), "abab");
   });
 
   it("skips an unreachable server and uses it again once it recovers", async () => {
-    const [gone, b] = [await freePort(), await namedEcho("b")];
-    const proxy = await proxyTo([endpoint(gone), endpoint(b.port)], 20);
+    const [downPort, b] = [await freePort(), await namedEcho("b")];
+    const proxy = await proxyTo([endpoint(downPort), endpoint(b.port)], 20);
     assert.equal(await exchange(proxy.port, ""), "b");
     assert.equal(await exchange(proxy.port, ""), "b");
     const back = createServer((socket) => {
       socket.on("error", () => {});
       socket.end("back");
     });
-    await new Promise<void>((resolve) => back.listen(gone, "127.0.0.1", resolve));
+    await new Promise<void>((resolve) => back.listen(downPort, "127.0.0.1", resolve));
     cleanUp.push(() => back.close());
     while ((await exchange(proxy.port, "").catch(() => "")) !== "back");
   });
@@ -121,12 +121,12 @@ describe("TcpProxy", () => {
     const socket = connect({ port: proxy.port, host: "127.0.0.1" });
     await new Promise((resolve) => socket.once("data", resolve));
     const port = (number: number) => `0100007F:${number.toString(16).toUpperCase().padStart(4, "0")}`;
-    const isOurs = ([, local, remote]: string[]) =>
+    const isProxySocket = ([, local, remote]: string[]) =>
       (local === port(proxy.port) && remote === port(socket.localPort!)) || remote === port(one.port);
     const timers = () => {
       const rows = readFileSync(tcpTable, "utf8").split("\n");
-      const ours = rows.map((row) => row.trim().split(/\s+/)).filter(isOurs);
-      return ours.map((row) => row[5]!.slice(0, 2)).join();
+      const proxyRows = rows.map((row) => row.trim().split(/\s+/)).filter(isProxySocket);
+      return proxyRows.map((row) => row[5]!.slice(0, 2)).join();
     };
     // The retransmission timer runs instead until the sent data is acknowledged.
     await waitFor("the timers", () => timers() === `${keepAliveTimer},${keepAliveTimer}`);

@@ -17,10 +17,13 @@ describe("Namespace", () => {
       ["pfx/", "abc", "\0", "pfx/abc", "pfx0"],
       ["\x7f", "abc", "\0", "\x7fabc", "\x80"],
     ];
-    for (const [prefix, key, end, wantedKey, wantedEnd] of cases) {
+    for (const [prefix, key, end, expectedKey, expectedEnd] of cases) {
       const message = encode(RangeRequestSchema, { key: bytes(key), range_end: bytes(end), limit: 7n });
       const edited = decode(RangeRequestSchema, new Namespace(prefix).edit(message, rangeRequest));
-      assert.deepEqual([text(edited.key), text(edited.range_end), edited.limit], [wantedKey, wantedEnd, 7n]);
+      assert.deepEqual(
+        [text(edited.key), text(edited.range_end), edited.limit],
+        [expectedKey, expectedEnd, 7n],
+      );
     }
   });
 

@@ -5,30 +5,30 @@ import type { GrpcCall, GrpcHandler } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { Client } from "../client.ts";
 
-export class Logins {
-  given = 0;
+export class Tokens {
+  issued = 0;
 
   /** Invalidates all tokens issued so far. */
-  forget(): void {
-    this.given++;
+  invalidate(): void {
+    this.issued++;
   }
 
   isLatest(call: GrpcCall): boolean {
-    return call.metadata.get("token") === `token.${this.given}`;
+    return call.metadata.get("token") === `token.${this.issued}`;
   }
 }
 
 /** Calls `run` with an authenticated client of a server that has one streaming method at `path`. */
-export async function withLogins(
+export async function withTokenServer(
   path: string,
-  onMessage: (call: GrpcCall, message: Uint8Array, logins: Logins) => void,
-  run: (client: Client, logins: Logins) => Promise<void>,
+  onMessage: (call: GrpcCall, message: Uint8Array, tokens: Tokens) => void,
+  run: (client: Client, tokens: Tokens) => Promise<void>,
 ): Promise<void> {
-  const logins = new Logins();
+  const logins = new Tokens();
   const authenticate: GrpcHandler = {
     kind: "single",
     onRequest: (call) =>
-      call.respond(encode(AuthenticateResponseSchema, { token: `token.${++logins.given}` })),
+      call.respond(encode(AuthenticateResponseSchema, { token: `token.${++logins.issued}` })),
   };
   const stream: GrpcHandler = {
     kind: "stream",

@@ -112,7 +112,7 @@ for (const [name, transport] of Object.entries(transports)) {
     it("ends a watch with Unavailable", async () => {
       const createRequest = { case: "createRequest", value: { key: Buffer.from("a") } } as const;
       const request = create(WatchRequestSchema, { requestUnion: createRequest });
-      const answers = await stopDuring(async (app) => {
+      const responses = await stopDuring(async (app) => {
         const requests = (async function* () {
           yield request;
         })();
@@ -123,11 +123,11 @@ for (const [name, transport] of Object.entries(transports)) {
           undefined,
           requests,
         );
-        const answers = stream.message[Symbol.asyncIterator]();
-        assert.equal((await answers.next()).value?.created, true);
-        return answers;
+        const responses = stream.message[Symbol.asyncIterator]();
+        assert.equal((await responses.next()).value?.created, true);
+        return responses;
       });
-      await assert.rejects(answers.next(), isStopped);
+      await assert.rejects(responses.next(), isStopped);
     });
   });
 }
