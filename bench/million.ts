@@ -99,7 +99,7 @@ async function restarts(
   dir: string,
   { clientPort, peerPort }: ServerProcess,
 ): Promise<void> {
-  const options = { program: subject.binary, dir, clientPort, peerPort };
+  const options = { binary: subject.binary, dir, clientPort, peerPort };
   const add = (metric: Metric, value: number) => context.results.add(metric, subject.name, value);
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
     const clean = await ServerProcess.start(options);

@@ -51,8 +51,8 @@ const writePage = (): void =>
 
 async function prove(command: string): Promise<boolean> {
   console.log(`== ${command}`);
-  const [binary = "", ...args] = command.split(" ");
-  const { status, stdout, stderr } = await exec(binary, args, {
+  const [executable = "", ...args] = command.split(" ");
+  const { status, stdout, stderr } = await exec(executable, args, {
     cwd: repository,
     // Fuzzing takes nine hours on one core.
     timeoutMs: 86_400_000,

@@ -11,8 +11,8 @@ const binary = process.env["ETCLITE_PROGRAM"];
 
 /** Returns the command that starts the server. */
 export function sourceCommand(): Pick<ServerOptions, "binary" | "leadingArgs"> {
-  if (binary !== undefined) return { program: binary };
-  return { program: process.execPath, leadingArgs: [...denoArgs, join(repository, "src/cmd/main.ts")] };
+  if (binary !== undefined) return { binary };
+  return { binary: process.execPath, leadingArgs: [...denoArgs, join(repository, "src/cmd/main.ts")] };
 }
 
 /** Starts a server and waits until it is healthy. */

@@ -6,7 +6,7 @@ import { killOnExit } from "../../support/exec.ts";
 import { sourceCommand } from "../../support/source-server.ts";
 
 it("etclite dev prints its endpoints and exits on Ctrl+C", { timeout: 120_000 }, async () => {
-  const { program: binary, leadingArgs = [] } = sourceCommand();
+  const { binary, leadingArgs = [] } = sourceCommand();
   const child = spawn(binary, [...leadingArgs, "dev", "--members=3"], {
     stdio: ["ignore", "pipe", "inherit"],
   });

@@ -5,7 +5,7 @@ import { describe, it } from "node:test";
 import { type ExecResult, exec, killOnExit, lineSplitter } from "../../support/exec.ts";
 import { sourceCommand } from "../../support/source-server.ts";
 
-const { program: binary, leadingArgs = [] } = sourceCommand();
+const { binary, leadingArgs = [] } = sourceCommand();
 const main = [binary, ...leadingArgs] as const;
 const run = (...args: string[]): Promise<ExecResult> => exec(binary, [...leadingArgs, "run", ...args]);
 

@@ -36,7 +36,7 @@ describe("invalid UTF-8 bytes", () => {
       ]),
     });
     try {
-      const { program: binary, leadingArgs = [] } = sourceCommand();
+      const { binary, leadingArgs = [] } = sourceCommand();
       const env = { ...process.env, ETCDCTL_ENDPOINTS: `127.0.0.1:${server.port}` };
       const { status, stderr } = await exec("sh", ["-c", script, "sh", binary, ...leadingArgs, "ctl"], {
         env,
@@ -78,7 +78,7 @@ describe("invalid UTF-8 bytes", () => {
 it("reports an output write error without a stack trace", slow, async () => {
   // Only Linux has /dev/full.
   if (process.platform !== "linux") return;
-  const { program: binary, leadingArgs = [] } = sourceCommand();
+  const { binary, leadingArgs = [] } = sourceCommand();
   const script = '"$@" ctl help > /dev/full';
   const { status, stderr } = await exec("sh", ["-c", script, "sh", binary, ...leadingArgs]);
   assert.equal(status, 1);

@@ -16,7 +16,7 @@ const writers = 12;
 
 export async function leaderStalls(options: Pick<KillOptions, "binary" | "dir">, ms: number): Promise<void> {
   const dir = join(options.dir, "three");
-  const cluster = await ProcessCluster.start({ binary: options.program, dir, size: 3 });
+  const cluster = await ProcessCluster.start({ binary: options.binary, dir, size: 3 });
   try {
     const leader = await cluster.waitForLeader();
     const others = cluster.members.filter((member) => member !== leader);

@@ -43,7 +43,7 @@ await report.check(
     const settings = { "initial-cluster-state": "auto" };
     const run = {
       binary,
-      folder: join(dir, "cluster"),
+      dir: join(dir, "cluster"),
       seed,
       nemesis,
       settings,

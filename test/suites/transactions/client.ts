@@ -84,7 +84,7 @@ export class TransactionClient {
     let states = await this.#read(ops.filter(([kind]) => kind === "append").map(([, key]) => key));
     for (let attempt = 0; states !== undefined && attempt < attemptsMax; attempt++) {
       const outcome = await this.#endpoint.call("KV/Txn", txnRequest(ops, states));
-      if (outcome.kind === "refused") return failed;
+      if (outcome.kind === "rejected") return failed;
       if (outcome.kind === "unknown") return { type: "info", value: ops };
       const result = decodeTxn(ops, states, outcome.bytes);
       if (result.isCommitted) return { type: "ok", value: result.value };
@@ -102,7 +102,7 @@ export class TransactionClient {
     for (const key of keys) {
       const isSerializable = this.#options.random.chance(0.5);
       const outcome = await this.#endpoint.call("KV/Range", readRequest(key, isSerializable));
-      if (outcome.kind !== "answer") return undefined;
+      if (outcome.kind !== "response") return undefined;
       const now = decodeRead(outcome.bytes);
       this.#options.keys.observe(key, now.list.length);
       states.set(key, now);

@@ -53,7 +53,7 @@ for (const version of releasedVersions) {
   await report.check(
     `three members upgrade from ${version} to the current build and back without data loss`,
     async () => {
-      const paths = { binary: released, folder: join(dir, version) };
+      const paths = { binary: released, dir: join(dir, version) };
       printReport(await new FaultRun({ ...paths, seed, nemesis, snapshotCount, log }).run());
     },
     900_000,
