@@ -32,14 +32,14 @@ export class MemberProcess {
   readonly url: string;
   readonly peerUrl: string;
   readonly dataDir: string;
-  readonly #program: string | undefined;
+  readonly #binary: string | undefined;
   readonly #logFile: string;
   #child: ChildProcess | undefined;
   #ended: Promise<number | null> = Promise.resolve(null);
 
   constructor({ name, dir, binary, clientPort, peerPort }: MemberOptions) {
     this.name = name;
-    this.#program = binary;
+    this.#binary = binary;
     this.url = `http://127.0.0.1:${clientPort}`;
     this.peerUrl = `http://127.0.0.1:${peerPort}`;
     this.dataDir = join(dir, name);
@@ -57,7 +57,7 @@ export class MemberProcess {
       `--listen-peer-urls=${this.peerUrl}`,
       `--initial-advertise-peer-urls=${this.peerUrl}`,
     ];
-    const command = this.#program === undefined ? [process.execPath, ...deno, main] : [this.#program];
+    const command = this.#binary === undefined ? [process.execPath, ...deno, main] : [this.#binary];
     const child = spawn(command[0] as string, [...command.slice(1), ...own, ...flags], {
       stdio: ["ignore", log, log],
       env: cleanEnvironment(),

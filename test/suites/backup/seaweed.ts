@@ -12,7 +12,7 @@ export const s3Keys = { accessKey: "suite", secretKey: "secret-of-the-suite" };
 
 export class Seaweed {
   readonly s3Port: number;
-  readonly #program: string;
+  readonly #binary: string;
   readonly #dir: string;
   readonly #arguments: readonly string[];
   #child: ChildProcess | undefined;
@@ -20,7 +20,7 @@ export class Seaweed {
   private constructor(binary: string, dir: string, ports: readonly number[]) {
     const [s3Port, master, volume, filer] = ports as [number, number, number, number];
     this.s3Port = s3Port;
-    this.#program = binary;
+    this.#binary = binary;
     this.#dir = dir;
     mkdirSync(join(dir, "data"), { recursive: true });
     const config = join(dir, "s3.json");
@@ -49,7 +49,7 @@ export class Seaweed {
 
   async start(): Promise<void> {
     const log = openSync(join(this.#dir, "log"), "a");
-    const child = spawn(this.#program, this.#arguments, { cwd: this.#dir, stdio: ["ignore", log, log] });
+    const child = spawn(this.#binary, this.#arguments, { cwd: this.#dir, stdio: ["ignore", log, log] });
     closeSync(log);
     killOnExit(child);
     this.#child = child;
