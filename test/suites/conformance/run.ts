@@ -32,7 +32,7 @@ const { options, binary, dir } = setUpSuite(
   --own-ctl       also use the server binary as etcdctl and etcdutl`,
 );
 
-const clientProgram = (named: string | undefined) =>
+const clientBinary = (named: string | undefined) =>
   named === undefined ? (options["own-ctl"] ? binary : undefined) : resolve(named);
 const report = new Report();
 const suites = [
@@ -52,8 +52,8 @@ for (const { suite, expected } of suites) {
     report,
     expectedFile: join(repository, "test", "suites", "conformance", expected),
     run: new RegExp(options.run),
-    etcdctl: clientProgram(options.etcdctl),
-    etcdutl: clientProgram(options.etcdutl),
+    etcdctl: clientBinary(options.etcdctl),
+    etcdutl: clientBinary(options.etcdutl),
     update: options.update,
   });
 }

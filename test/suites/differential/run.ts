@@ -33,7 +33,7 @@ const { options, binary, dir } = setUpSuite(
   --seed N        seed of the first pair; incremented for each further pair`,
 );
 
-const programs = { etcd: options.etcd ?? (await tool("etcd")), etclite: binary };
+const binaries = { etcd: options.etcd ?? (await tool("etcd")), etclite: binary };
 const finalChecks = [
   call("KV/Range", rpc.RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }),
   call("Lease/LeaseLeases", rpc.LeaseLeasesRequestSchema, {}),
@@ -99,7 +99,7 @@ function same(sent: Call, etcd: Outcome, actual: Outcome): Outcome {
 
 async function oneSeed(seed: number, count: number): Promise<void> {
   const random = new Random(seed);
-  const pair = await Pair.start({ ...programs, dir: join(dir, String(seed)) });
+  const pair = await Pair.start({ ...binaries, dir: join(dir, String(seed)) });
   const requests = new RandomRequests(random);
   const watches = new RandomWatches(random, requests, pair);
   let at = 0;
