@@ -135,9 +135,9 @@ if (values["writes-only"]) {
   process.exit();
 }
 
-time("newestHead, random", 100_000, () => backend.newestHead(name(randomKey())));
-time("newestHead, 1,000 hot keys", 100_000, () => backend.newestHead(name(random.below(1000))));
-time("newestHead, missing", 100_000, () => backend.newestHead(`${name(randomKey())}x`));
+time("latestHead, random", 100_000, () => backend.latestHead(name(randomKey())));
+time("latestHead, 1,000 hot keys", 100_000, () => backend.latestHead(name(random.below(1000))));
+time("latestHead, missing", 100_000, () => backend.latestHead(`${name(randomKey())}x`));
 time("versionAt latest, random", 50_000, () => backend.versionAt(name(randomKey()), latestRevision()));
 time("versionAt latest, 1,000 hot keys", 50_000, () =>
   backend.versionAt(name(random.below(1000)), latestRevision()),

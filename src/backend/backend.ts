@@ -8,7 +8,7 @@
  *
  * A generation becomes readable at any time between the call to `write` and the resolution of its promise,
  * even between two reads in one event-loop iteration. Reads at or below `position.revision` are stable.
- * `newestHead` and `keysOfLease` take no revision, so callers must check the overlay first for keys that are
+ * `latestHead` and `keysOfLease` take no revision, so callers must check the overlay first for keys that are
  * being flushed.
  *
  * Reads are correct at or above the latest `compactRevision` written. Below it, versions may be missing.
@@ -99,7 +99,7 @@ export interface Generation {
    * More import generations follow. The imported data may be unreadable until a generation without this flag
    * is written.
    */
-  readonly importGoesOn?: boolean;
+  readonly importContinues?: boolean;
 }
 
 export interface ScanOptions {
@@ -196,7 +196,7 @@ export interface Backend {
    */
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined;
   /** Returns the latest version without its value. Every put of an existing key needs this read. */
-  newestHead(key: BinaryKey): VersionHead | undefined;
+  latestHead(key: BinaryKey): VersionHead | undefined;
   /**
    * Returns the keys that are live at `atRevision`, in key order. Fewer than `limit` rows means that the span
    * is exhausted. Neither deleted keys skipped nor bytes read are bounded: use `scanPart` for spans of
@@ -226,7 +226,7 @@ export interface Backend {
    * Creates a prefetcher for a full scan with `history` (`withValues`) or `historySizes`. Absent if the
    * backend does not read from disk.
    */
-  historyAhead?(withValues: boolean): HistoryPrefetcher;
+  prefetchHistory?(withValues: boolean): HistoryPrefetcher;
   /** Returns the live keys attached to `lease`, in key order, strictly after `after`. */
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[];
 

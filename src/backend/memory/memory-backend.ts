@@ -80,7 +80,7 @@ export class MemoryBackend implements Backend {
     return versions && newestAt(versions, atRevision);
   }
 
-  newestHead(key: BinaryKey): VersionHead | undefined {
+  latestHead(key: BinaryKey): VersionHead | undefined {
     this.#throwIfClosed();
     return this.#keys.get(key)?.at(-1);
   }

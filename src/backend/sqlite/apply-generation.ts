@@ -75,7 +75,7 @@ export class GenerationWriter {
     const { rowCount } = generation;
     checkOrder(generation, state);
     // Buffering heads during an import is only correct if the table started empty.
-    if (generation.importGoesOn && state.next_seq === 1) {
+    if (generation.importContinues && state.next_seq === 1) {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
     }
     if (this.#import === undefined) this.#applyRows(generation, state.next_seq);
@@ -119,7 +119,7 @@ export class GenerationWriter {
       const seq = firstSeq + row;
       this.#appendLog(generation, row, seq, heads.add(generation, row, seq));
     }
-    if (generation.importGoesOn) return;
+    if (generation.importContinues) return;
     heads.end(rest);
     this.#import = undefined;
   }

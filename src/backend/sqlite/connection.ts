@@ -23,7 +23,7 @@ export interface ConnectionOptions {
   /** A limit on the file's size in pages; 0 for none. */
   readonly pagesMax: number;
   /** Disables the journal, for a new file that is discarded unless it is completed. */
-  readonly isFilling: boolean;
+  readonly isBulkLoad: boolean;
 }
 
 /** Creates or opens the database for writing, checkpoints its WAL and validates it. */
@@ -45,8 +45,8 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     // Both only take effect in an empty file.
     pragma(`page_size = ${options.pageSize}`);
     pragma("auto_vacuum = INCREMENTAL");
-    assert(isNew || !options.isFilling, "sqlite: bulk load requires a new database");
-    if (options.isFilling) {
+    assert(isNew || !options.isBulkLoad, "sqlite: bulk load requires a new database");
+    if (options.isBulkLoad) {
       pragma("journal_mode = OFF");
       pragma("synchronous = OFF");
     } else {

@@ -33,13 +33,13 @@ it("the key filter has no false negatives", {
   const check = () => {
     const { revision } = store.position;
     for (const key of keys) {
-      const lives = (store.newestHead(key)?.version ?? 0) > 0;
+      const lives = (store.latestHead(key)?.version ?? 0) > 0;
       assert.equal(lives, maker.isLive(key), `${key} (seed ${seed})`);
       assert.equal(store.versionAt(key, revision)?.value.length ?? 0, lives ? key.length : 0);
     }
   };
   await write(1_000);
-  for (let i = 0; i < 5_000; i++) assert.equal(store.newestHead(`other ${i}`), undefined);
+  for (let i = 0; i < 5_000; i++) assert.equal(store.latestHead(`other ${i}`), undefined);
   // Keep writing while the filter is being built.
   for (let i = 0; i < 10; i++) {
     await write(100);
@@ -55,7 +55,7 @@ it("no key is missed while the filter is rebuilt for a growing file", { timeout:
   const seed = Math.floor(Math.random() * 1e9);
   const random = new Prng(seed);
   const dir = join(tempDir, "growing");
-  const store = await openSqliteBackend({ dir, sync: false, searchesBeforeFilter: 0 });
+  const store = await openSqliteBackend({ dir, sync: false, missesBeforeFilter: 0 });
   const maker = new HistoryMaker();
   const background: Promise<unknown>[] = [];
   let made = 0;
@@ -67,11 +67,11 @@ it("no key is missed while the filter is rebuilt for a growing file", { timeout:
     for (let i = first; i < made; i++) maker.put(`key ${i}`, "value");
     await store.write(maker.generation());
     for (let i = first; i < made; i++) {
-      assert.equal(store.newestHead(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
+      assert.equal(store.latestHead(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
     }
   }
   for (let i = 0; i < made; i++)
-    assert.equal(store.newestHead(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
+    assert.equal(store.latestHead(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
   await Promise.all(background);
   await store.close();
 });

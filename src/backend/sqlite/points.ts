@@ -23,7 +23,7 @@ export const joined = `SELECT ${joinedColumns} FROM cur c LEFT JOIN log l ON l.s
  * thousands of tombstones may separate two live keys. Tombstones are verified with the checksum from `cur`,
  * which also catches a row that corruption turned into one.
  */
-export const joinedLiving = `SELECT c.key AS key, c.version AS version, c.main AS main, c.seq AS seq, c.chain AS chain,
+export const joinedLive = `SELECT c.key AS key, c.version AS version, c.main AS main, c.seq AS seq, c.chain AS chain,
   coalesce(l.sub, c.sub) AS sub, coalesce(l.create_rev, c.create_rev) AS create_rev, l.lease AS lease, l.prev AS prev,
   coalesce(l.head_check, c.head_check) AS head_check, l.value_check AS value_check, l.value AS value
   FROM cur c LEFT JOIN log l ON l.seq = iif(c.version = 0, NULL, c.seq)`;
@@ -42,8 +42,8 @@ export function verifyJoined(row: LogRow, file: string): void {
   verifyLogRow(row, file);
 }
 
-/** Throws unless a row returned by `joinedLiving` is intact. */
-export function verifyJoinedLiving(row: LogRow, file: string): void {
+/** Throws unless a row returned by `joinedLive` is intact. */
+export function verifyJoinedLive(row: LogRow, file: string): void {
   if (row.version === 0) verifyCur(row, row.key, file);
   else verifyJoined(row, file);
 }
@@ -71,7 +71,7 @@ export class PointReader {
       UNION ALL SELECT * FROM (SELECT ${curColumns} FROM cur WHERE key > +? ORDER BY key LIMIT 1)`);
   }
 
-  newestHead(key: BinaryKey): VersionHead | undefined {
+  latestHead(key: BinaryKey): VersionHead | undefined {
     const bytes = fromBinaryKey(key);
     if (this.#keys.isMissing(bytes)) return undefined;
     const row = this.#head.get(bytes);

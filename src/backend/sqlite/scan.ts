@@ -4,7 +4,7 @@ import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BinaryKey, KeySpan, ScanOptions, ScanPart, ScanPartOptions, Version } from "../backend.ts";
 import { noBytes, versionFrom } from "./heads.ts";
 import type { PastReader } from "./past.ts";
-import { curColumns, joinedLiving, type PointReader, verifyJoinedLiving } from "./points.ts";
+import { curColumns, joinedLive, type PointReader, verifyJoinedLive } from "./points.ts";
 import type { LogRow } from "./schema.ts";
 import { type Segment, SparseReader } from "./sparse.ts";
 import { outOfOrder, verifyCur } from "./verify-row.ts";
@@ -210,7 +210,7 @@ export class ScanReader {
   #visitRow(row: LogRow, options: ScanPartOptions, walk: Walk): boolean {
     const { atRevision, limit, bytes, keysOnly = false } = options;
     if (keysOnly) verifyCur(row, row.key, this.#file);
-    else verifyJoinedLiving(row, this.#file);
+    else verifyJoinedLive(row, this.#file);
     walk.last = row.key;
     if (row.main > atRevision) {
       walk.past++;
@@ -248,7 +248,7 @@ export class ScanReader {
   }
 
   #statement(hasEnd: boolean, descending: boolean, keysOnly: boolean): SqliteStatement<LogRow> {
-    const select = keysOnly ? `SELECT ${curColumns} FROM cur c` : joinedLiving;
+    const select = keysOnly ? `SELECT ${curColumns} FROM cur c` : joinedLive;
     const end = hasEnd ? " AND c.key < +?" : "";
     const sql = `${select} WHERE c.key >= +?${end} ORDER BY c.key ${descending ? "DESC" : "ASC"} LIMIT +?`;
     let statement = this.#statements.get(sql);

@@ -10,7 +10,7 @@
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { lastSub, type PastReader } from "./past.ts";
-import { curColumns, joinedLiving } from "./points.ts";
+import { curColumns, joinedLive } from "./points.ts";
 import type { LogRow } from "./schema.ts";
 
 /** Uses IS NOT TRUE because a column with a corrupt type makes the condition NULL. */
@@ -38,7 +38,7 @@ export class SparseReader {
     this.#bounded = db.prepare(boundsSql("key >= +? AND key < +?"));
     this.#unbounded = db.prepare(boundsSql("key >= +?"));
     const end = `WHERE c.key >= +? AND c.key < +? AND ${notDead} ORDER BY c.key LIMIT +?`;
-    this.#rows = db.prepare(`${joinedLiving} ${end}`);
+    this.#rows = db.prepare(`${joinedLive} ${end}`);
     this.#heads = db.prepare(`SELECT ${curColumns} FROM cur c ${end}`);
     this.#entries = db.prepare("SELECT count(*) AS n FROM cur WHERE key >= +? AND key < +?");
     this.#tombstones = db.prepare(

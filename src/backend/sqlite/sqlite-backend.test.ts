@@ -79,7 +79,7 @@ for (const driver of drivers) {
     driver,
     sync: false,
     walBytesMax: 256 * 1024,
-    searchesBeforeFilter: 0,
+    missesBeforeFilter: 0,
   });
   const subject = {
     name: `sqlite on ${driver}`,
@@ -101,12 +101,12 @@ for (const driver of drivers) {
     ...subject,
     name: `sqlite on ${driver}, filled without a journal`,
     open: () =>
-      openSqliteBackend({ ...options(mkdtempSync(join(tempDir, "filled-"))), sync: true, isFilling: true }),
+      openSqliteBackend({ ...options(mkdtempSync(join(tempDir, "filled-"))), sync: true, isBulkLoad: true }),
   });
   importSuite({
     ...subject,
     name: `sqlite on ${driver}, with an import buffer of seven keys`,
-    open: () => openLocally(mkdtempSync(join(tempDir, "gathered-")), { importKeysMax: 7, isFilling: true }),
+    open: () => openLocally(mkdtempSync(join(tempDir, "gathered-")), { importKeysMax: 7, isBulkLoad: true }),
   });
 }
 
@@ -133,9 +133,9 @@ it("fails a write that the read connection cannot see", async () => {
 
 it("becomes a regular durable store after a bulk load", async () => {
   const dir = mkdtempSync(join(tempDir, "filling-"));
-  const store = await openSqliteBackend({ dir, isFilling: true });
+  const store = await openSqliteBackend({ dir, isBulkLoad: true });
   const maker = new HistoryMaker().put("a").put("b");
-  await store.write({ ...maker.generation(), isImport: true, importGoesOn: true });
+  await store.write({ ...maker.generation(), isImport: true, importContinues: true });
   await store.write({ ...maker.put("a").generation(), isImport: true });
   assert.ok(!readdirSync(dir).includes(`${fileName}-wal`));
   await store.sync();
@@ -144,13 +144,13 @@ it("becomes a regular durable store after a bulk load", async () => {
   assert.ok(readdirSync(dir).includes(`${fileName}-wal`));
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
-  await assert.rejects(openSqliteBackend({ dir, isFilling: true }), /bulk load requires a new database/);
+  await assert.rejects(openSqliteBackend({ dir, isBulkLoad: true }), /bulk load requires a new database/);
 });
 
 it("rejects a regular write during an import", async () => {
-  const store = await openSqliteBackend({ dir: mkdtempSync(join(tempDir, "half-")), isFilling: true });
+  const store = await openSqliteBackend({ dir: mkdtempSync(join(tempDir, "half-")), isBulkLoad: true });
   const maker = new HistoryMaker().put("a");
-  await store.write({ ...maker.generation(), isImport: true, importGoesOn: true });
+  await store.write({ ...maker.generation(), isImport: true, importContinues: true });
   await assert.rejects(store.write(maker.put("b").generation()), /regular write during an unfinished import/);
   await store.close();
 });

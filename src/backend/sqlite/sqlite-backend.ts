@@ -62,9 +62,9 @@ export interface SqliteBackendOptions {
    * Bulk-load mode, without a journal, for a new store that is discarded unless the import completes. The
    * first `sync` ends it; reads are not allowed before that.
    */
-  readonly isFilling?: boolean;
+  readonly isBulkLoad?: boolean;
   /** Number of lookup misses after which a Bloom filter of all keys is built. Default 5,000. */
-  readonly searchesBeforeFilter?: number;
+  readonly missesBeforeFilter?: number;
 }
 
 /** Maximum time for which one slice of background work delays queued writes. */
@@ -84,7 +84,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
       walBytesMax: options.walBytesMax ?? 32 * 1024 * 1024,
       sync: options.sync ?? true,
       pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),
-      isFilling: options.isFilling ?? false,
+      isBulkLoad: options.isBulkLoad ?? false,
     },
   });
   try {
@@ -116,7 +116,7 @@ export class SqliteBackend implements Backend {
   #position: BackendPosition;
   #durable: BackendPosition;
   /** Without a journal, the reader and the writer would block each other. */
-  #isFilling: boolean;
+  #isBulkLoad: boolean;
   #closed = false;
   /** Serializes compaction and defragmentation. */
   #background: Promise<unknown> = Promise.resolve();
@@ -128,9 +128,9 @@ export class SqliteBackend implements Backend {
     options: Partial<SqliteBackendOptions> = {},
     journal?: CorruptionJournal,
   ) {
-    this.#isFilling = options.isFilling ?? false;
+    this.#isBulkLoad = options.isBulkLoad ?? false;
     this.corruptionJournal = journal;
-    this.#keys = new KnownKeys(options.searchesBeforeFilter);
+    this.#keys = new KnownKeys(options.missesBeforeFilter);
     const { state, durable } = client.status;
     this.file = file;
     this.#db = db;
@@ -163,8 +163,8 @@ export class SqliteBackend implements Backend {
     return this.#read(() => this.#points.versionAt(key, atRevision));
   }
 
-  newestHead(key: BinaryKey): VersionHead | undefined {
-    return this.#read(() => this.#points.newestHead(key));
+  latestHead(key: BinaryKey): VersionHead | undefined {
+    return this.#read(() => this.#points.latestHead(key));
   }
 
   scan(span: KeySpan, options: ScanOptions): Version[] {
@@ -188,7 +188,7 @@ export class SqliteBackend implements Backend {
     return this.#read(() => this.#lists.historySizes(after, limit));
   }
 
-  historyAhead(withValues: boolean): HistoryPrefetcher {
+  prefetchHistory(withValues: boolean): HistoryPrefetcher {
     return new LogPrefetcher(async (seq) => {
       return (await this.#client.request({ kind: "touch", seq, withValues })).touched;
     });
@@ -206,11 +206,11 @@ export class SqliteBackend implements Backend {
     if (this.#closed) throw new BackendClosedError();
     this.#horizon.submitted(generation);
     await this.#client.write(generation);
-    if (!this.#closed && !this.#isFilling) this.#assertReadable();
+    if (!this.#closed && !this.#isBulkLoad) this.#assertReadable();
     this.#catchUp();
     const { inUseBytes } = this.sizes();
     // Imported keys are not in `cur` until the import completes.
-    if (!generation.importGoesOn && this.#keys.isDue(inUseBytes)) this.#collectKeys(inUseBytes);
+    if (!generation.importContinues && this.#keys.isDue(inUseBytes)) this.#collectKeys(inUseBytes);
   }
 
   #collectKeys(bytesInUse: number): void {
@@ -243,7 +243,7 @@ export class SqliteBackend implements Backend {
   async sync(): Promise<void> {
     if (this.#closed) throw new BackendClosedError();
     await this.#client.request({ kind: "sync" });
-    this.#isFilling = false;
+    this.#isBulkLoad = false;
     this.#catchUp();
   }
 

@@ -84,7 +84,7 @@ export class SqliteWriter {
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
       this.#pageSize = Number(pragmaValue(db, "page_size"));
-      if (options.isFilling) this.#filling = new BulkLoadSyncer(file, options.sync);
+      if (options.isBulkLoad) this.#filling = new BulkLoadSyncer(file, options.sync);
     } catch (error) {
       db?.close();
       throw toBackendError(error, file);

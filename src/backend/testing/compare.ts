@@ -82,7 +82,7 @@ export function compareWith(backend: Backend, expected: Expected): void {
     }
   }
   for (const { key, modRevision } of expected.heads) {
-    const actual = backend.newestHead(key)?.modRevision;
+    const actual = backend.latestHead(key)?.modRevision;
     if (actual !== modRevision) assert.fail(`head of ${key}: ${actual} instead of ${modRevision}`);
   }
   const after = afterCompacted(expected.compactRevision);

@@ -44,7 +44,7 @@ function emptyStore(subject: ContractSubject): void {
       assert.deepEqual(backend.position, position as BackendPosition);
       assert.deepEqual(backend.durable, position as BackendPosition);
       assert.equal(backend.versionAt("a", rev(1)), undefined);
-      assert.equal(backend.newestHead("a"), undefined);
+      assert.equal(backend.latestHead("a"), undefined);
       assert.deepEqual(backend.scan(everything, { atRevision: rev(1), limit: 10 }), []);
       assert.deepEqual(backend.scanPart(everything, { atRevision: rev(1), limit: 10 }), {
         rows: [],
@@ -89,8 +89,8 @@ function fields(subject: ContractSubject): void {
       await write(backend, maker, model);
       for (const { key, modRevision } of model.versions) {
         assert.deepEqual(plain(backend.versionAt(key, modRevision)), model.versionAt(key, modRevision));
-        const { value: _, ...head } = model.newestHead(key)!;
-        const { value: __, ...actual } = backend.newestHead(key)! as Version;
+        const { value: _, ...head } = model.latestHead(key)!;
+        const { value: __, ...actual } = backend.latestHead(key)! as Version;
         assert.deepEqual(actual, head);
       }
       sameRows(
@@ -155,8 +155,8 @@ function past(subject: ContractSubject): void {
       maker.put("b", "old");
       maker.transaction({ put: "c" }, { put: "a" }, { delete: "b" }, { put: "d", lease: 5n });
       await write(backend, maker, model);
-      assert.equal(backend.newestHead("a")!.sub, 1);
-      assert.equal(backend.newestHead("d")!.sub, 3);
+      assert.equal(backend.latestHead("a")!.sub, 1);
+      assert.equal(backend.latestHead("d")!.sub, 3);
       assert.equal(backend.versionAt("b", rev(3))!.version, 0);
       assert.deepEqual(plain(backend.versionAt("b", rev(2))), model.versionAt("b", 2));
       sameRows(backend.scan(everything, { atRevision: rev(3), limit: 9 }), model.scan(everything, 3));

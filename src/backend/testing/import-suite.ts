@@ -55,7 +55,7 @@ async function importAll(
       revision: isLast ? rev(maker.revision) : part.at(-1)!.modRevision,
       compactRevision: rev(isLast ? maker.compactRevision : 0),
       isImport: true,
-      importGoesOn: !isLast,
+      importContinues: !isLast,
     };
     await backend.write(generation);
   }

@@ -50,7 +50,7 @@ export async function openLocally(
     walBytesMax: 1e6,
     sync: false,
     pagesMax: 0,
-    isFilling: false,
+    isBulkLoad: false,
   };
   const writer = new SqliteWriter(driver, file, { ...defaults, ...options });
   try {

@@ -183,7 +183,7 @@ class Run {
   /** Reads without a revision are only deterministic while no write is pending. */
   #compareNewest(backend: Backend, model: NaiveModel): void {
     const key = this.#random.pick(this.#keys);
-    assert.equal(liveRevision(backend.newestHead(key)), liveRevision(model.newestHead(key)));
+    assert.equal(liveRevision(backend.latestHead(key)), liveRevision(model.latestHead(key)));
     for (const lease of [-1n, 0n, 1n] as LeaseId[]) {
       if (lease !== 0n)
         assert.deepEqual(backend.keysOfLease(lease, undefined, 1e6), model.keysOfLease(lease));

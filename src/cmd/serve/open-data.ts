@@ -80,7 +80,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
     const disks = await dataDisksOf(paths);
     diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("server/disk/disk-space-monitor.ts"), disks);
     await diskMonitor.start();
-    const stores = await openStoreSlots(paths.stores, (storeDir, isFilling) =>
+    const stores = await openStoreSlots(paths.stores, (storeDir, isBulkLoad) =>
       openBackend({
         kind: "sqlite",
         dir: storeDir,
@@ -89,7 +89,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
         // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
         walBytesMax: disks[0]!.reserveBytes / 2,
         sync: !config.unsafeNoFsync,
-        isFilling,
+        isBulkLoad,
       }),
     );
     return {

@@ -17,13 +17,13 @@ after(() => rm(dir, { recursive: true, force: true }));
 
 let dirs = 0;
 const freshDir = async () => join(await mkdtemp(join(dir, `${++dirs}-`)));
-const open = (storeDir: string, isFilling: boolean) =>
+const open = (storeDir: string, isBulkLoad: boolean) =>
   openBackend({
     kind: "sqlite",
     dir: storeDir,
     cacheBytes: 100_000,
     writerCacheBytes: 100_000,
-    isFilling,
+    isBulkLoad,
     // No power failure is simulated, and fsync is slow when many tests run in parallel.
     sync: false,
   });

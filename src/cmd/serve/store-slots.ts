@@ -23,10 +23,10 @@ interface Slot {
 }
 
 /**
- * Opens a backend. `isFilling` denotes a new backend that is discarded unless it is filled completely, and is
+ * Opens a backend. `isBulkLoad` denotes a new backend that is discarded unless it is filled completely, and is
  * read only after it has been synced.
  */
-export type OpenStore = (dir: string, isFilling: boolean) => Promise<Backend>;
+export type OpenStore = (dir: string, isBulkLoad: boolean) => Promise<Backend>;
 
 /** Opens the backends in `dir`, and removes any that is incomplete. */
 export async function openStoreSlots(dir: string, open: OpenStore): Promise<FileSlots> {

@@ -21,11 +21,11 @@ export type ReadableBackend = Pick<
   Backend,
   | "position"
   | "versionAt"
-  | "newestHead"
+  | "latestHead"
   | "scanPart"
   | "count"
   | "history"
-  | "historyAhead"
+  | "prefetchHistory"
   | "keysOfLease"
   | "meta"
 >;
@@ -138,7 +138,7 @@ export class Layers {
     if (sealed !== undefined) return sealed;
     if (this.#lastKey !== undefined && key > this.#lastKey) return undefined;
     const cached = this.cache.get(key);
-    return cached === undefined ? this.backend.newestHead(key) : cached.version;
+    return cached === undefined ? this.backend.latestHead(key) : cached.version;
   }
 
   /** Starts a transaction. Only one may be in progress. */

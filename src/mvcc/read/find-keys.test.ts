@@ -11,7 +11,7 @@ function findIn(
   substring: string,
   more: Partial<FindRequest> = {},
 ) {
-  const request = { span: everything, part: substring, limit: 1000, scannedMax: 1000, ...more };
+  const request = { span: everything, substring, limit: 1000, scannedMax: 1000, ...more };
   return finish(fixture.store.findKeys(request));
 }
 

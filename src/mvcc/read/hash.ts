@@ -123,7 +123,7 @@ class Hasher {
     const view = this.#view;
     yield* this.#checkForLiveKeys();
     yield* this.#collectChangedKeys();
-    const prefetcher = view.backend.historyAhead?.(true);
+    const prefetcher = view.backend.prefetchHistory?.(true);
     let position = { revision: 0 as Revision, sub: 0 };
     for (;;) {
       yield prefetcher?.before(position);
@@ -245,7 +245,7 @@ class Hasher {
 function isLatest(view: ReadView, version: Version): boolean {
   let latest: Pick<Version, "modRevision" | "sub"> | undefined = view.overlayVersionAt(version.key);
   if (latest === undefined) {
-    latest = view.backend.newestHead(version.key);
+    latest = view.backend.latestHead(version.key);
     if (latest !== undefined && latest.modRevision > view.backendRevision) {
       latest = view.backend.versionAt(version.key, view.backendRevision);
     }

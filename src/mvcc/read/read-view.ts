@@ -64,7 +64,7 @@ export class ReadView {
       return this.versionAt(key);
     } catch (error) {
       if (!(error instanceof BackendCorruptError)) throw error;
-      const head = this.backend.newestHead(key);
+      const head = this.backend.latestHead(key);
       if (head === undefined || head.modRevision > this.backendRevision) throw error;
       return { ...head, key, value: new Uint8Array(0) };
     }

@@ -16,7 +16,7 @@ export interface BackendUnderTest {
 async function sqlite(): Promise<BackendUnderTest> {
   const dir = mkdtempSync(join(tmpdir(), "etclite-mvcc-"));
   // Build the key filter immediately, as a long-running store would have it.
-  const backend = await openSqliteBackend({ dir, sync: false, searchesBeforeFilter: 0 });
+  const backend = await openSqliteBackend({ dir, sync: false, missesBeforeFilter: 0 });
   return {
     backend,
     dispose: async () => {

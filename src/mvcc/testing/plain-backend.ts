@@ -33,15 +33,15 @@ export class PlainBackend implements Backend {
   #versions: Version[] = [];
   readonly #meta = new Map<string, Map<BinaryKey, Uint8Array>>();
   /** The number of reads of each kind. */
-  readonly reads = { versionAt: 0, newestHead: 0, scan: 0, count: 0 };
+  readonly reads = { versionAt: 0, latestHead: 0, scan: 0, count: 0 };
 
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
     this.reads.versionAt++;
     return this.#versions.findLast((v) => v.key === key && v.modRevision <= atRevision);
   }
 
-  newestHead(key: BinaryKey): VersionHead | undefined {
-    this.reads.newestHead++;
+  latestHead(key: BinaryKey): VersionHead | undefined {
+    this.reads.latestHead++;
     return this.#versions.findLast((v) => v.key === key);
   }
 

@@ -35,7 +35,7 @@ function findKeysHandler(server: RpcServer): SingleRequestHandler {
     if (!serializable) await linearized(server);
     const query = {
       span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
-      part: toBinaryKey(part),
+      substring: toBinaryKey(part),
       limit: Math.min(Number(limit) || keysMax, keysMax),
       scannedMax,
     };

@@ -161,7 +161,7 @@ class BatchWriter {
   }): Promise<void> {
     const { index, term, revision, compactRevision } = last;
     await this.#write({
-      importGoesOn: false,
+      importContinues: false,
       appliedIndex: index,
       appliedTerm: term,
       revision,
@@ -172,7 +172,7 @@ class BatchWriter {
 
   async #write(
     position: Omit<Generation, "versions" | "meta" | "isImport"> = {
-      importGoesOn: true,
+      importContinues: true,
       appliedIndex: 0 as RaftIndex,
       appliedTerm: 0 as Term,
       revision: Math.max(this.latestRevision, 1) as Revision,

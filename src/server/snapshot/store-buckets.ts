@@ -30,7 +30,7 @@ import { encodeNumber, encodeRevisionKey, revisionKeyBytes, tombstoneKeyBytes } 
 /** The part of a backend that a snapshot reads. */
 export type SnapshotBackend = Pick<
   Backend,
-  "position" | "history" | "historySizes" | "historyAhead" | "meta"
+  "position" | "history" | "historySizes" | "prefetchHistory" | "meta"
 >;
 
 const historyRows = 128;
@@ -163,11 +163,11 @@ function historyBucket(backend: SnapshotBackend, revision: Revision): BucketSour
   return {
     name: keyBucket,
     sizes: () => {
-      const ahead = backend.historyAhead?.(false);
+      const ahead = backend.prefetchHistory?.(false);
       return historyPages(revision, ahead, (after) => backend.historySizes(after, sizesRows), sizeOf);
     },
     rows: () => {
-      const ahead = backend.historyAhead?.(true);
+      const ahead = backend.prefetchHistory?.(true);
       const read = (after: HistoryPosition) => backend.history(after, historyRows, historyBytes);
       return historyPages(revision, ahead, read, rowOf);
     },

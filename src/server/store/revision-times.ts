@@ -240,7 +240,7 @@ function writeRows(
     versions: [],
     meta: rows.map(({ key, value }) => ({ bucket: timesBucket, key, value })),
     isImport: true,
-    importGoesOn: true,
+    importContinues: true,
     appliedIndex: 0 as RaftIndex,
     appliedTerm: 0 as Term,
     revision: 1 as Revision,

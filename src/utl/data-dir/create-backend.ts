@@ -16,7 +16,7 @@ export async function createBackendFromFile(
     dir,
     // The backend is not used until it is complete, so one final sync is enough.
     sync: false,
-    isFilling: true,
+    isBulkLoad: true,
   });
   let imported: Imported;
   try {

@@ -71,7 +71,7 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
   const revisionMax = target.position.revision + entries.length;
   const writes = await replay(withoutPlaceholders(target, salvaged.placeholders), source);
   const keys = salvaged.placeholders.filter(
-    (version) => idOf(target.newestHead(version.key)) === idOf(version),
+    (version) => idOf(target.latestHead(version.key)) === idOf(version),
   );
   const position = { ...target.position, appliedIndex: index, appliedTerm: term };
   // A watcher resumes one revision after the last that it has seen, and must find that revision compacted.

@@ -28,7 +28,7 @@ const progressOvertakesEvents: EtcdBug = {
   equivalent: "A progress notification is sent immediately, ahead of pending events.",
   detector: "comparing random watchers with the full change history",
   unit: "histories",
-  found: /no event comes after it was promised to have come/,
+  found: /no event arrives after its revision was reported as delivered/,
   run: (seed) =>
     new WatchRun(seed, new MemoryBackend(), (hub) => {
       hub.scheduleProgress = (stream) => stream.sendProgress();

@@ -94,8 +94,8 @@ export class DurableStore implements Backend {
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
     return this.#inner.versionAt(key, atRevision);
   }
-  newestHead(key: BinaryKey): VersionHead | undefined {
-    return this.#inner.newestHead(key);
+  latestHead(key: BinaryKey): VersionHead | undefined {
+    return this.#inner.latestHead(key);
   }
   scan(span: KeySpan, options: ScanOptions): Version[] {
     return this.#inner.scan(span, options);
