@@ -70,7 +70,7 @@ export class GenerationWriter {
     return this.#import !== undefined;
   }
 
-  /** Returns the new state, which the caller must store. Calls `rest` periodically during bulk writes. */
+  /** Returns the new state, which the caller must store. Calls `pause` periodically during bulk writes. */
   apply(generation: GenerationReader, state: State, rest: () => void): State {
     const { rowCount } = generation;
     checkOrder(generation, state);

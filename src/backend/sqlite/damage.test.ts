@@ -230,7 +230,7 @@ describe("a corrupt superseded version", () => {
       const dir = mkdtempSync(join(tempDir, "superseded-"));
       const maker = new HistoryMaker();
       let store = await openLocally(dir);
-      // The newest version of "a" is a milestone.
+      // The latest version of "a" is a milestone.
       for (let i = 0; i <= 8; i++) maker.put("a", `${i}`);
       maker.put("b").compactTo(maker.revision);
       await store.write(maker.generation());

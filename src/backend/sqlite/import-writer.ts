@@ -109,7 +109,7 @@ export class ImportWriter {
     return link;
   }
 
-  /** Writes all buffered heads to `cur`, calling `rest` periodically. */
+  /** Writes all buffered heads to `cur`, calling `pause` periodically. */
   flush(rest: () => void): void {
     this.#known ??= new KeyFilter(new ArrayBuffer(filterBytes));
     this.#write(rest, this.#known);

@@ -14,7 +14,10 @@ const batchRowsMax = 512;
 /** Maximum bytes per prefetch, unless a single value is larger. */
 const aheadBytes = 8 * 1024 * 1024;
 const aheadMs = 10;
-/** Upper bound of what a row needs in its page besides key and value. A longer row has overflow pages. */
+/**
+ * Upper bound on a row's size in its page, excluding key and value. A row that does not fit has overflow
+ * pages.
+ */
 const rowOverheadBytes = 160;
 
 /** The position of a row in `log`. */

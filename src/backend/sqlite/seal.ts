@@ -34,7 +34,7 @@ interface Seal extends Totals {
   readonly isClosed?: true;
 }
 
-/** What follows the transaction of a seal. */
+/** What follows the transaction that writes a seal. */
 export type SealOccasion = "transaction" | "checkpoint" | "close";
 
 export class SealWriter {
@@ -50,7 +50,7 @@ export class SealWriter {
     this.#put = db.prepare("INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)");
     const seal = readSeal(db);
     this.isClosed = seal?.isClosed === true;
-    // Earlier versions write the database without updating the seal.
+    // Older etclite releases write the database without updating the seal.
     const { metaSum, removedRows } = seal?.state === stateCheck(state) ? seal : countTotals(db, state);
     this.#committed = { metaSum, removedRows };
     this.#pending = { ...this.#committed };
@@ -97,7 +97,7 @@ export function isCopy(db: SqliteDatabase, file: string, walBytes: number | unde
   const seal = readSeal(db);
   const hasFrames = (walBytes ?? 0) > 0;
   if (seal?.isClosed && !hasFrames) return false;
-  // Only closing removes the -wal file. Earlier versions wrote no seal.
+  // Only closing removes the -wal file. Older etclite releases wrote no seal.
   if (walBytes === undefined) return seal !== undefined;
   const { fileId, mtimeNs } = identify(file);
   if (seal?.fileId !== fileId) return true;
@@ -116,7 +116,7 @@ export function sealProblems(db: SqliteDatabase, file: string, state: State): st
   const seal = readSeal(db);
   if (seal === undefined) return [];
   if (seal.state !== stateCheck(state)) {
-    // In the original file, an earlier version has written after a rollback.
+    // If this is the original file, an older etclite release wrote to it after a downgrade.
     return seal.fileId === identify(file).fileId ? [] : ["state and meta are from different transactions"];
   }
   const { metaSum, removedRows } = countTotals(db, state);

@@ -7,7 +7,7 @@ import { NaiveModel } from "./naive-model.ts";
 
 export interface ContractSubject {
   readonly name: string;
-  /** A new, empty store. */
+  /** Opens a new, empty store. */
   open(): Promise<Backend>;
   /** Closes a store and opens the same data again; undefined if nothing survives a close. */
   readonly reopen?: (backend: Backend) => Promise<Backend>;
@@ -28,14 +28,14 @@ export function sameRows(actual: readonly Version[], expected: readonly Version[
   assert.deepEqual(actual.map(plain), expected);
 }
 
-/** Writes what `maker` has to the backend and to the model. */
+/** Writes the builder's pending changes to the backend and the model. */
 export async function write(backend: Backend, maker: HistoryMaker, model?: NaiveModel): Promise<void> {
   const generation = maker.generation();
   model?.write(generation);
   await backend.write(generation);
 }
 
-/** A store for one test. */
+/** Runs one test against a new store, then closes and inspects the store. */
 export async function withStore(
   subject: ContractSubject,
   test: (backend: Backend) => Promise<void>,
@@ -49,7 +49,7 @@ export async function withStore(
   await subject.inspect?.(backend);
 }
 
-/** Adds up the parts of a count. */
+/** Counts an entire span by summing partial counts. */
 export function countAll(backend: Backend, span: KeySpan, at: number, limit: number): number {
   let total = 0;
   let calls = 0;
@@ -63,7 +63,7 @@ export function countAll(backend: Backend, span: KeySpan, at: number, limit: num
   return total;
 }
 
-/** 300 keys of which some are deleted, some come back, some are overwritten, over about 1000 revisions. */
+/** Writes 300 keys over about 1,000 revisions, with overwrites, deletes and re-creations. */
 export async function fill(backend: Backend): Promise<{ maker: HistoryMaker; model: NaiveModel }> {
   const maker = new HistoryMaker();
   const model = new NaiveModel();

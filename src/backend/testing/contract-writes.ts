@@ -49,7 +49,7 @@ function compaction(subject: ContractSubject): void {
           assert.equal(countAll(backend, everything, at, 1000), model.scan(everything, at).length);
         }
       }
-      // Keys whose tombstones are gone can come back.
+      // Keys can be recreated after their tombstones were removed.
       for (let i = 0; i < 300; i++) maker.put(`key ${String(i).padStart(3, "0")}`, "again");
       await write(backend, maker, model);
       for (const at of [maker.revision - 150, maker.revision]) {

@@ -56,7 +56,7 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
   await write(maker.generation());
   await store.compact(compactRevision);
   await store.defragment();
-  // Some free pages are left.
+  // Leave some free pages in the file.
   await write(maker.put("/things/long", "long ".repeat(3000)).put("/things/long", "short").generation());
   maker.compactTo(maker.revision);
   await write(maker.generation());

@@ -12,7 +12,7 @@ const seeds = [1, 2, 3, 4, 5];
 const rowsMax = 10_000;
 const bytesMax = Number.POSITIVE_INFINITY;
 
-/** A history of some keys, of which the versions before some revision are compacted away. */
+/** Builds a random history that is compacted at a random revision. */
 function compactedHistory(random: Prng): { maker: HistoryMaker; model: NaiveModel } {
   const maker = new HistoryMaker();
   const model = new NaiveModel();

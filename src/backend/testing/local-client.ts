@@ -1,4 +1,4 @@
-/** The SQLite backend with its writer in the same thread: for tests that open thousands of stores. */
+/** Runs the SQLite backend with its writer in the same thread, for tests that open thousands of stores. */
 import { join } from "node:path";
 import { type SqliteDriver, sqliteDriver } from "../../runtime/sqlite.ts";
 import type { Generation } from "../backend.ts";

@@ -20,7 +20,7 @@ export class NaiveModel {
     this.compactRevision = generation.compactRevision;
   }
 
-  /** Removes what a finished compaction removes. */
+  /** Removes the versions that a completed compaction removes. */
   compact(revision: number): void {
     this.versions = this.versions.filter((version) => {
       if (version.modRevision > revision) return true;

@@ -192,7 +192,7 @@ class Run {
   }
 }
 
-/** Tombstones may be gone. */
+/** Treats a tombstone as absent, because compaction may have removed it. */
 function live(version: Version | undefined): Version | undefined {
   return version && version.version > 0 ? version : undefined;
 }
