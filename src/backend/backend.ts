@@ -149,7 +149,7 @@ export interface CompactionPace {
   /** Versions to remove between pauses. A backend may also count versions that it only scans. */
   readonly batchRows: number;
   /** Not called after the last batch. */
-  readonly rest: () => Promise<void>;
+  readonly pause: () => Promise<void>;
 }
 
 export interface CompactionProgress {

@@ -286,7 +286,7 @@ export class MemoryBackend implements Backend {
       scanned += batch.length;
       if (pace === undefined || scanned < pace.batchRows) continue;
       scanned = 0;
-      await pace.rest();
+      await pace.pause();
     }
     return { removed };
   }

@@ -160,7 +160,11 @@ export class GenerationWriter {
     if (from === null && to === null) return;
     if (from !== null && to !== null && Buffer.compare(from, to) === 0) return;
     if (from !== null && Number(this.#deleteLeased.run(from, key).changes) !== 1) {
-      throw new BackendCorruptError(this.#file, `key ${keyName(key)}`, "its entry in leased is missing");
+      throw new BackendCorruptError(
+        this.#file,
+        `key ${keyName(key)}`,
+        "the key has no row in the leased table",
+      );
     }
     if (to !== null) this.#insertLeased.run(to, key, leasedCheck(to, key));
   }
@@ -172,13 +176,14 @@ export class GenerationWriter {
   #stored(key: Uint8Array, creates: boolean | undefined): CurRow {
     const row = this.#findCur.get(key);
     const location = `key ${keyName(key)}`;
-    if (!row) throw new BackendCorruptError(this.#file, location, "a known key has no entry in cur");
+    if (!row)
+      throw new BackendCorruptError(this.#file, location, "an existing key has no row in the cur table");
     verifyCur(row, key, this.#file);
     if (creates !== undefined && creates !== (row.version === 0)) {
       throw new BackendCorruptError(
         this.#file,
         location,
-        "a new version does not follow from the stored one",
+        "the new version is inconsistent with the stored version",
       );
     }
     return row;

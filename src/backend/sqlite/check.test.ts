@@ -53,10 +53,10 @@ const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
     sql: "UPDATE cur SET seq = seq - 1 WHERE key = (SELECT min(key) FROM cur)",
     finds: /differs from log row/,
   },
-  { sql: "UPDATE state SET revision = revision - 1", finds: /row with the position fails its checksum/ },
+  { sql: "UPDATE state SET revision = revision - 1", finds: /state row fails its checksum/ },
   { sql: "UPDATE meta SET value = x'00'", finds: /meta lease .* fails its checksum/ },
-  { sql: "DELETE FROM state", finds: /row with the position is missing/ },
-  { sql: "DROP TABLE milestone", finds: /not the ones this program made/ },
+  { sql: "DELETE FROM state", finds: /state row is missing/ },
+  { sql: "DROP TABLE milestone", finds: /schema differs from the expected one/ },
 ];
 
 describe("checkStore", () => {

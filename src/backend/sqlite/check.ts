@@ -216,7 +216,8 @@ class StoreCheck {
   #checkState(state: State): void {
     const { revision, compact_revision, compacted_revision, compact_seq, next_seq } = state;
     if (compact_revision > revision) this.#report("state: the compact revision is beyond the revision");
-    if (compacted_revision > compact_revision) this.#report("state: more is compacted than was asked for");
+    if (compacted_revision > compact_revision)
+      this.#report("state: the compacted revision is beyond the compact revision");
     if (compact_seq >= next_seq) this.#report("state: compaction is beyond the log");
   }
 
@@ -265,24 +266,27 @@ class StoreCheck {
   /** Checks a row's `prev`, `chain` and milestone, and that compaction removed what it should have. */
   #checkLink(row: LogRow, state: State, firstKept: number): void {
     const name = `log row ${row.seq}`;
-    if ((row.chain === 0) !== (row.prev === 0) || row.prev >= row.seq) this.#report(`${name}: a wrong link`);
+    if ((row.chain === 0) !== (row.prev === 0) || row.prev >= row.seq)
+      this.#report(`${name}: invalid link to the previous version`);
     if (isMilestone(row.chain)) {
       this.#milestones++;
       if (!this.#milestone.get(row.key, row.seq)) this.#report(`${name}: its milestone is missing`);
     }
     const wasVisited = row.seq <= state.compact_seq;
-    if (wasVisited && row.version === 0) this.#report(`${name}: a tombstone that compaction left behind`);
+    if (wasVisited && row.version === 0)
+      this.#report(`${name}: a tombstone that compaction should have removed`);
     if (row.prev === 0) return;
     const previous = this.#logHead.get(row.prev);
     if (!previous) {
-      if (row.prev >= firstKept) this.#report(`${name}: the version before it, row ${row.prev}, is missing`);
+      if (row.prev >= firstKept) this.#report(`${name}: its previous version, row ${row.prev}, is missing`);
       return;
     }
     this.#linked++;
     this.#unreferenced = (this.#unreferenced - row.prev) >>> 0;
-    if (wasVisited) this.#report(`log row ${row.prev}: a superseded version that compaction left behind`);
+    if (wasVisited)
+      this.#report(`log row ${row.prev}: a superseded version that compaction should have removed`);
     if (Buffer.compare(previous.key, row.key) !== 0) this.#report(`${name}: linked to another key's version`);
-    if (previous.chain !== row.chain - 1) this.#report(`${name}: its place in the chain does not follow`);
+    if (previous.chain !== row.chain - 1) this.#report(`${name}: its chain number is not consecutive`);
   }
 
   #checkCur(state: State): void {
@@ -314,7 +318,8 @@ class StoreCheck {
       const name = `leased ${keyName(row.key)}`;
       if (leasedCheck(row.lease, row.key) !== row.row_check) this.#corruptHead(`${name}: fails its checksum`);
       const lease = find.get(row.key)?.lease;
-      if (!lease || Buffer.compare(lease, row.lease) !== 0) this.#report(`${name}: not the lease of the key`);
+      if (!lease || Buffer.compare(lease, row.lease) !== 0)
+        this.#report(`${name}: the lease differs from the key's lease`);
     }
     if (stored !== this.#leased) this.#report(`leased: ${stored} rows, ${this.#leased} expected`);
   }

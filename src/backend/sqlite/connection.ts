@@ -32,7 +32,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   const isNew = length === undefined;
   // SQLite would treat a file shorter than its header as empty and reinitialize it.
   if (length !== undefined && length > 0 && length < 512) {
-    throw new BackendCorruptError(file, `offset ${length}`, "the file is cut off in its header");
+    throw new BackendCorruptError(file, `offset ${length}`, "the file is truncated within its header");
   }
   // SQLite copies the database file's permissions to the -wal and -shm files. No locks are held yet, so
   // closing is safe.
@@ -79,7 +79,7 @@ export function requireDiskSpace(file: string): void {
   if (freeBytes !== undefined && freeBytes < sharedBytesMin) {
     throw new BackendIoError(
       file,
-      `no space left on the disk (${freeBytes} bytes), too little to open the database`,
+      `no space left on the disk to open the database (${freeBytes} bytes free)`,
       true,
     );
   }
@@ -137,7 +137,11 @@ export function syncWal(file: string): void {
 /** Switches the database to WAL mode. */
 export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void {
   if (pragmaValue(db, "journal_mode = WAL") !== "wal") {
-    throw new BackendIoError(file, "the file system cannot do write-ahead logging (no shared memory)", false);
+    throw new BackendIoError(
+      file,
+      "the file system does not support SQLite's WAL mode (no shared memory)",
+      false,
+    );
   }
   pragmaValue(db, `synchronous = ${sync ? "NORMAL" : "OFF"}`);
   pragmaValue(db, "wal_autocheckpoint = 0");
@@ -167,7 +171,7 @@ export function pragmaValue(db: SqliteDatabase, text: string): number | string |
 
 function create(db: SqliteDatabase, file: string): void {
   if (db.prepare("SELECT 1 FROM sqlite_schema").get()) {
-    throw new BackendCorruptError(file, "offset 40", "there are tables, but the schema was never changed");
+    throw new BackendCorruptError(file, "offset 40", "the file has tables, but its schema cookie is 0");
   }
   db.exec("BEGIN IMMEDIATE");
   for (const statement of schema) db.exec(statement);
@@ -182,12 +186,12 @@ export function verify(db: SqliteDatabase, file: string): void {
   const id = pragmaValue(db, "application_id");
   const version = pragmaValue(db, "user_version");
   if (id !== applicationId) {
-    throw new BackendCorruptError(file, "application_id", `the file belongs to another program (${id})`);
+    throw new BackendCorruptError(file, "application_id", `the file belongs to another application (${id})`);
   }
   if (version !== schemaVersion) {
     throw new BackendIoError(
       file,
-      `the data has format ${version}; this program reads format ${schemaVersion}`,
+      `unsupported database format ${version}; expected format ${schemaVersion}`,
       false,
     );
   }
@@ -196,7 +200,7 @@ export function verify(db: SqliteDatabase, file: string): void {
   const found = db.prepare<SchemaRow>(select).all();
   const expected = new Set(schema.map((sql) => describe(schemaRow(sql))));
   if (found.length !== expected.size || !found.every((row) => expected.has(describe(row)))) {
-    throw new BackendCorruptError(file, "sqlite_schema", "the tables are not the ones this program made");
+    throw new BackendCorruptError(file, "sqlite_schema", "the schema differs from the expected one");
   }
 }
 
@@ -228,7 +232,7 @@ function verifyLength(db: SqliteDatabase, file: string): void {
     throw new BackendCorruptError(
       file,
       `offset ${actual}`,
-      `the file is cut off: ${expected} bytes expected`,
+      `the file is truncated: expected ${expected} bytes`,
     );
   }
 }
@@ -250,6 +254,6 @@ function syncDir(dir: string): void {
 export function assertPageSize(pageSize: number): void {
   assert(
     pageSize >= 512 && pageSize <= 65536 && Number.isInteger(Math.log2(pageSize)),
-    `page size ${pageSize}`,
+    `invalid page size ${pageSize}`,
   );
 }

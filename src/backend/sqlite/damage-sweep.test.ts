@@ -75,7 +75,11 @@ describe("a corrupt byte in a store", () => {
     for (let i = 0; i < trials / 4; i++) {
       const trial = await tryByte(join(tempDir, "copy"), store, random.pick(unused), someChange(random));
       const { offset, reported, read, counted } = trial;
-      assert.deepEqual([reported, read, counted], [false, "right", "right"], `byte ${offset}, seed ${seed}`);
+      assert.deepEqual(
+        [reported, read, counted],
+        [false, "correct", "correct"],
+        `byte ${offset}, seed ${seed}`,
+      );
     }
   });
 });

@@ -29,7 +29,7 @@ const runs = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? 60);
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
 const history = { seed: 7, keys: 200, transactionsMax: 40, compactions: 0 };
 
-const tempDir = mkdtempSync(join(tmpdir(), "etclite-damage-"));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-corruption-"));
 after(() => rmSync(tempDir, { recursive: true, force: true }));
 
 /** Copies a store so that it can be corrupted. */
@@ -137,7 +137,7 @@ describe("corruption in a closed store", () => {
       const corrupted = copyOf(copy, false);
       const { problems } = await checkStore(corrupted);
       const error = await readAll(copy, () => expected).catch((wrong: Error) => wrong);
-      if (error) assert.ok(problems.length > 0, `a flip at ${offset}: ${error.message}`);
+      if (error) assert.ok(problems.length > 0, `bit flip at ${offset}: ${error.message}`);
     }
   });
 
@@ -147,7 +147,7 @@ describe("corruption in a closed store", () => {
       const copy = copyOf(dir, false);
       truncateSync(join(copy, fileName), left);
       const error = await readAll(copy, () => expected);
-      assert.ok(error, `cut to ${left}`);
+      assert.ok(error, `truncated to ${left}`);
     }
   });
 
@@ -160,10 +160,10 @@ describe("corruption in a closed store", () => {
     const foreign = copyOf(dir, false);
     // Offsets 71 and 63 are in application_id and user_version.
     flip(join(foreign, fileName), 71, 0);
-    await assert.rejects(openLocally(foreign), /belongs to another program/);
+    await assert.rejects(openLocally(foreign), /belongs to another application/);
     const newer = copyOf(dir, false);
     flip(join(newer, fileName), 63, 1);
-    await assert.rejects(openLocally(newer), /format 3; this program reads format 1/);
+    await assert.rejects(openLocally(newer), /format 3; expected format 1/);
   });
 });
 
@@ -173,7 +173,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
   const known = new Map<number, Expected>();
   const expectedAt = ({ position: { appliedIndex } }: SqliteBackend): Expected => {
     const model = new KnownHistory(history).modelAt(appliedIndex);
-    assert.ok(model, `a store between two generations: ${appliedIndex}`);
+    assert.ok(model, `applied index ${appliedIndex} is not a generation boundary`);
     const expected = known.get(appliedIndex) ?? expectedOf(model);
     known.set(appliedIndex, expected);
     return expected;
@@ -220,7 +220,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
         throw new Error(`seed ${seed}, run ${run}: offset ${offset} of ${length}`, { cause: error });
       }
     }
-    assert.ok(positions.size > 5, "always the same generation");
+    assert.ok(positions.size > 5, "too few distinct generations were recovered");
   });
 });
 

@@ -14,7 +14,7 @@ export function toBackendError(error: unknown, file: string): Error {
   if (!(error instanceof Error)) return new Error(String(error));
   switch (sqliteCodeOf(error)) {
     case SqliteCode.corrupt:
-      return new BackendCorruptError(file, error.message, "the database is damaged", error);
+      return new BackendCorruptError(file, error.message, "the database is corrupt", error);
     // The backend inserts only rows that an intact database does not have.
     case SqliteCode.constraint:
       return new BackendCorruptError(file, error.message, "a table has an unexpected row", error);
@@ -37,11 +37,11 @@ export function toBackendError(error: unknown, file: string): Error {
       return new BackendIoError(file, error.message, false, error);
     default:
       if (unsupported.test(error.message)) {
-        return new BackendCorruptError(file, error.message, "the database is damaged", error);
+        return new BackendCorruptError(file, error.message, "the database is corrupt", error);
       }
       // node:sqlite throws on integers outside the safe range, and the backend never stores one.
       if ((error as { code?: unknown }).code === "ERR_OUT_OF_RANGE") {
-        return new BackendCorruptError(file, error.message, "the database is damaged", error);
+        return new BackendCorruptError(file, error.message, "the database is corrupt", error);
       }
       return error;
   }

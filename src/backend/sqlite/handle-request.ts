@@ -21,7 +21,7 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
       if (request.memory) writer.beginKeys(request.memory);
       ({ scanned, done } = writer.collectKeys(request.budgetMs));
       break;
-    case "touch": {
+    case "prefetch": {
       const touched = writer.touch(request.seq, request.withValues);
       return { ok: true, status: statusOf(writer), removed, scanned, done, touched };
     }

@@ -12,7 +12,7 @@ const constants: readonly (readonly [offset: number, length: number, value: numb
   [44, 4, 4, "the schema format"],
   [48, 4, 0, "the default cache size"],
   [56, 4, 1, "the text encoding"],
-  [64, 4, 1, "the mode of vacuums"],
+  [64, 4, 1, "the incremental vacuum mode"],
 ];
 /** Reserved bytes, which must be zero. */
 const reserved = { from: 72, to: 92 } as const;
@@ -46,15 +46,18 @@ export function headerProblems(file: string): string[] {
     if (found !== value) report(offset, `${name} is ${found} instead of ${value}`);
   }
   for (let at = reserved.from; at < reserved.to; at++) {
-    if (bytes[at] !== 0) report(at, "a byte that is not in use is not zero");
+    if (bytes[at] !== 0) report(at, "a reserved byte is not zero");
   }
   const [writeVersion, readVersion] = [bytes[writeVersionAt], bytes[readVersionAt]];
   if (writeVersion !== readVersion) {
-    report(writeVersionAt, `the file is written as version ${writeVersion} and read as ${readVersion}`);
+    report(writeVersionAt, `the write version ${writeVersion} differs from the read version ${readVersion}`);
   }
   const [changes, validFor] = [bytes.readUInt32BE(changeCounterAt), bytes.readUInt32BE(validForAt)];
   if (changes !== validFor)
-    report(changeCounterAt, `change ${changes}, but the page count is of ${validFor}`);
-  if (bytes.readUInt32BE(schemaCookieAt) === 0) report(schemaCookieAt, "the schema was never changed");
+    report(
+      changeCounterAt,
+      `the change counter ${changes} differs from the version-valid-for number ${validFor}`,
+    );
+  if (bytes.readUInt32BE(schemaCookieAt) === 0) report(schemaCookieAt, "the schema cookie is 0");
   return problems;
 }

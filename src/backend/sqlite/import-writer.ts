@@ -87,7 +87,7 @@ export class ImportWriter {
     let link: Link;
     if (slot === undefined) {
       slot = this.#slots.size;
-      assert(slot < this.#keysMax, "sqlite: an import has too many heads to keep");
+      assert(slot < this.#keysMax, "sqlite: the import buffer is full");
       link = this.#known === undefined ? noLink : this.#stored(this.#known, generation.key(row), slot);
       this.#slots.set(key, slot);
       this.#keyBytes += key.length;
@@ -166,7 +166,11 @@ export class ImportWriter {
     this.#putCur.run(version, main, sub, create_rev, lease, seq, chain, check, key);
     const replaced = this.#replaced.get(slot);
     if (replaced !== undefined && Number(this.#deleteLeased.run(replaced, key).changes) !== 1) {
-      throw new BackendCorruptError(this.#file, `key ${keyName(key)}`, "its entry in leased is missing");
+      throw new BackendCorruptError(
+        this.#file,
+        `key ${keyName(key)}`,
+        "the key has no row in the leased table",
+      );
     }
     if (lease !== null) this.#insertLeased.run(lease, key, leasedCheck(lease, key));
   }

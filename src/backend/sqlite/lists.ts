@@ -116,7 +116,7 @@ export class ListReader {
       const { seq, main, lease, keyBytes, valueBytes } = row;
       // Checksums are not verified here, but the order is, so that a paginating caller terminates.
       if (!(main > revision || (main === revision && row.sub > sub))) {
-        throw new BackendCorruptError(this.#file, `row ${seq} of log`, "it does not follow the one before");
+        throw new BackendCorruptError(this.#file, `row ${seq} of log`, "the row is out of order");
       }
       if (main > this.#horizon.writtenRevision) break;
       revision = main;

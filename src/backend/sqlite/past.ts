@@ -102,9 +102,11 @@ export class PastReader {
       if (!row) return this.#missing(seq, key, at);
       verifyLogHead(row, this.#file);
       this.#verifyKey(row, key);
-      if (row.main <= at) throw this.#corrupt(`row ${seq} of log`, `not where revision ${at} was looked for`);
+      if (row.main <= at)
+        throw this.#corrupt(`row ${seq} of log`, `the row is inconsistent with a lookup at revision ${at}`);
       if (row.chain === 0) return undefined;
-      if (row.prev >= row.seq) throw this.#corrupt(`row ${seq} of log`, "a link to the past leads ahead");
+      if (row.prev >= row.seq)
+        throw this.#corrupt(`row ${seq} of log`, "the link to the previous version points to a later row");
       successor = row;
       seq = row.prev;
     } while (seq > targetSeq);
@@ -115,7 +117,8 @@ export class PastReader {
     }
     verifyLogRow(row, this.#file);
     this.#verifyKey(row, key);
-    if (row.main > at) throw this.#corrupt(`row ${seq} of log`, `not where revision ${at} was looked for`);
+    if (row.main > at)
+      throw this.#corrupt(`row ${seq} of log`, `the row is inconsistent with a lookup at revision ${at}`);
     return row;
   }
 
@@ -127,7 +130,7 @@ export class PastReader {
 
   #verifyKey(row: LogHeadRow, key: Uint8Array): void {
     if (Buffer.compare(row.key, key) === 0) return;
-    throw this.#corrupt(`row ${row.seq} of log`, `a link of key ${keyName(key)} leads to another key`);
+    throw this.#corrupt(`row ${row.seq} of log`, `a link of key ${keyName(key)} points to another key`);
   }
 
   #corrupt(location: string, what: string): BackendCorruptError {

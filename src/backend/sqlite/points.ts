@@ -36,7 +36,7 @@ export function verifyJoined(row: LogRow, file: string): void {
     throw new BackendCorruptError(
       file,
       location,
-      `a key's newest version is not in the log (row ${row.seq})`,
+      `the key's latest version is missing from the log table (row ${row.seq})`,
     );
   }
   verifyLogRow(row, file);
@@ -82,7 +82,7 @@ export class PointReader {
       throw new BackendCorruptError(
         this.#file,
         location,
-        `a key's newest version is beyond the log (row ${row.seq})`,
+        `the key's latest version is beyond the end of the log table (row ${row.seq})`,
       );
     }
     return headFrom(row, key);

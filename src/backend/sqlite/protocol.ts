@@ -20,7 +20,7 @@ export type Request =
   /** Passing `memory` starts a new scan. */
   | { readonly kind: "keys"; readonly memory: SharedArrayBuffer | undefined; readonly budgetMs: number }
   /** Prefetches the rows of `log` after `seq`. */
-  | { readonly kind: "touch"; readonly seq: number; readonly withValues: boolean }
+  | { readonly kind: "prefetch"; readonly seq: number; readonly withValues: boolean }
   | { readonly kind: "vacuum"; readonly budgetMs: number }
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }

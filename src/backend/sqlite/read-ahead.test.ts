@@ -33,7 +33,10 @@ describe("history prefetch", () => {
         const reading = ahead.before(at(position));
         if (reading) waits++;
         await reading;
-        assert.ok(position + batchRows <= read, `read from ${position}, but the log is read up to ${read}`);
+        assert.ok(
+          position + batchRows <= read,
+          `read from ${position}, but the log is prefetched only up to ${read}`,
+        );
         // The reader is sometimes slower than the disk.
         if (random.chance(0.7)) await new Promise(setImmediate);
       }
@@ -75,7 +78,7 @@ describe("history prefetch", () => {
         touched = toucher.touch(seq, withValues);
       }
       // 90 MB of values are read 8 MiB at a time.
-      if (withValues) assert.ok(windows >= 8, `${windows} stretches`);
+      if (withValues) assert.ok(windows >= 8, `${windows} windows`);
     }
     db.close();
   });

@@ -121,7 +121,7 @@ export function sealProblems(db: SqliteDatabase, file: string, state: State): st
   }
   const { metaSum, removedRows } = countTotals(db, state);
   const problems: string[] = [];
-  if (metaSum !== seal.metaSum) problems.push("meta: its rows are not those of the last transaction");
+  if (metaSum !== seal.metaSum) problems.push("meta: the rows do not match the last transaction");
   if (removedRows !== seal.removedRows) {
     problems.push(`log: ${removedRows} rows are absent, but compaction has removed ${seal.removedRows}`);
   }

@@ -170,7 +170,7 @@ describe("a range of mostly deleted keys", () => {
     await store.sync();
     await store.close();
     for (const [i, { key, sql, at }] of corruptions.entries()) {
-      const copy = join(tempDir, `damaged-${i}`);
+      const copy = join(tempDir, `corrupt-${i}`);
       mkdirSync(copy);
       copyFileSync(join(dir, fileName), join(copy, fileName));
       const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: false });

@@ -99,7 +99,7 @@ for (const driver of drivers) {
   importSuite(subject);
   importSuite({
     ...subject,
-    name: `sqlite on ${driver}, filled without a journal`,
+    name: `sqlite on ${driver}, bulk-loaded without a journal`,
     open: () =>
       openSqliteBackend({ ...options(mkdtempSync(join(tempDir, "filled-"))), sync: true, isBulkLoad: true }),
   });
@@ -125,7 +125,10 @@ it("fails a write that the read connection cannot see", async () => {
   // An open transaction keeps its old snapshot.
   reader!.exec("BEGIN");
   assert.equal(store.versionAt("a", 2 as Revision)?.version, 1);
-  await assert.rejects(store.write(maker.delete("a").generation()), /revision 3 was written, and 2 is read/);
+  await assert.rejects(
+    store.write(maker.delete("a").generation()),
+    /revision 3 was written, but the read connection sees revision 2/,
+  );
   reader!.exec("COMMIT");
   await store.write(maker.put("b").generation());
   await store.close();

@@ -190,7 +190,7 @@ export class SqliteBackend implements Backend {
 
   prefetchHistory(withValues: boolean): HistoryPrefetcher {
     return new LogPrefetcher(async (seq) => {
-      return (await this.#client.request({ kind: "touch", seq, withValues })).touched;
+      return (await this.#client.request({ kind: "prefetch", seq, withValues })).touched;
     });
   }
 
@@ -237,7 +237,10 @@ export class SqliteBackend implements Backend {
     const row = this.#read(() => this.#readState.get());
     const { revision = 0, applied_index = 0 } = row ?? {};
     const isVisible = revision >= state.revision && applied_index >= state.applied_index;
-    assert(isVisible, `${this.file}: revision ${state.revision} was written, and ${revision} is read`);
+    assert(
+      isVisible,
+      `${this.file}: revision ${state.revision} was written, but the read connection sees revision ${revision}`,
+    );
   }
 
   async sync(): Promise<void> {
@@ -264,7 +267,7 @@ export class SqliteBackend implements Backend {
         if (slice.done) break;
         remaining -= slice.removed;
         if (remaining > 0) continue;
-        await pace?.rest();
+        await pace?.pause();
         remaining = batchRows;
       }
       return { removed };

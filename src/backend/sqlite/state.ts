@@ -44,9 +44,9 @@ export function values(state: State): number[] {
 
 export function readState(db: SqliteDatabase, file: string): State {
   const row = db.prepare<StateRow>("SELECT * FROM state WHERE id = 0").get();
-  if (!row) throw new BackendCorruptError(file, "state", "the row with the position is missing");
+  if (!row) throw new BackendCorruptError(file, "state", "the state row is missing");
   if (stateCheck(row) !== row.row_check) {
-    throw new BackendCorruptError(file, "state", "the row with the position fails its checksum");
+    throw new BackendCorruptError(file, "state", "the state row fails its checksum");
   }
   return row;
 }

@@ -11,7 +11,7 @@ export function keyName(key: SqliteValue): string {
 }
 
 export function outOfOrder(file: string, table: string, key: SqliteValue): BackendCorruptError {
-  return new BackendCorruptError(file, `row of ${table}, key ${keyName(key)}`, "keys do not follow in order");
+  return new BackendCorruptError(file, `row of ${table}, key ${keyName(key)}`, "keys are out of order");
 }
 
 export function verifyCur(row: CurRow, key: Uint8Array, file: string): void {

@@ -78,7 +78,7 @@ export function compareWith(backend: Backend, expected: Expected): void {
       const actual = version && version.version > 0 ? line(version) : undefined;
       if (actual !== live.get(key)) assert.fail(`${key} at ${at}: ${actual} instead of ${live.get(key)}`);
       const none = backend.versionAt(`${key} not there`, at);
-      if (none && none.version > 0) assert.fail(`a key that was never there: ${none.key}`);
+      if (none && none.version > 0) assert.fail(`found a key that was never written: ${none.key}`);
     }
   }
   for (const { key, modRevision } of expected.heads) {

@@ -32,7 +32,7 @@ export function readContract(subject: ContractSubject): void {
 }
 
 function emptyStore(subject: ContractSubject): void {
-  it("is empty at first", () =>
+  it("starts empty", () =>
     withStore(subject, async (backend) => {
       const position = {
         revision: 1,
@@ -103,7 +103,7 @@ function fields(subject: ContractSubject): void {
       assert.equal(backend.position.appliedTerm, 1);
     }));
 
-  it("keeps numbers far beyond 32 bits", () =>
+  it("preserves numbers far beyond 32 bits", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       const model = new NaiveModel();
@@ -219,7 +219,7 @@ function scans(subject: ContractSubject): void {
                 assert.ok(size < (bounds.bytes ?? Number.POSITIVE_INFINITY));
                 rows.push(...part.rows);
                 rest = part.rest;
-                assert.ok(++parts < 1000, "a scan that does not end");
+                assert.ok(++parts < 1000, "the scan does not terminate");
               }
               const expected = model.scan(span, at);
               sameRows(rows, descending ? expected.toReversed() : expected);

@@ -58,7 +58,7 @@ export function countAll(backend: Backend, span: KeySpan, at: number, limit: num
     assert.ok(part.count <= limit);
     total += part.count;
     from = part.next;
-    assert.ok(++calls < 10_000, "a count that does not end");
+    assert.ok(++calls < 10_000, "the count does not terminate");
   }
   return total;
 }

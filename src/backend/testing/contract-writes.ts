@@ -25,7 +25,7 @@ export function writeContract(subject: ContractSubject): void {
 }
 
 function compaction(subject: ContractSubject): void {
-  it("removes what is superseded, and nothing else", () =>
+  it("removes only superseded versions", () =>
     withStore(subject, async (backend) => {
       const { model, maker } = await fill(backend);
       for (const part of [0.3, 0.3, 0.7, 1]) {
@@ -81,9 +81,9 @@ function compaction(subject: ContractSubject): void {
         rests++;
       };
       const batchRows = 50;
-      await backend.compact(rev(maker.revision), undefined, { batchRows, rest });
+      await backend.compact(rev(maker.revision), undefined, { batchRows, pause: rest });
       // A backend may scan a few extra rows per batch, but must pause at least once.
-      assert.ok(rests > 0 && rests <= length / batchRows, `${rests} rests for ${length} rows`);
+      assert.ok(rests > 0 && rests <= length / batchRows, `${rests} pauses for ${length} rows`);
       model.compact(maker.revision);
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 10_000, allBytes), model.versions);
     }));

@@ -17,7 +17,7 @@ const history = new KnownHistory({ ...crashHistory, seed });
 const { appliedIndex } = store.position;
 while (history.appliedIndex < appliedIndex) history.next();
 if (history.appliedIndex !== appliedIndex)
-  throw new Error(`a store between two generations: ${appliedIndex}`);
+  throw new Error(`applied index ${appliedIndex} is not a generation boundary`);
 report("open", appliedIndex);
 
 const random = new Prng(seed, appliedIndex);

@@ -102,9 +102,9 @@ export interface Trial {
   /** Whether `checkStore` reported a problem. */
   readonly reported: boolean;
   /** The outcome of reading everything: correct data, an error that names the file, or wrong data. */
-  readonly read: "right" | "refused" | { readonly wrong: string };
+  readonly read: "correct" | "rejected" | { readonly wrong: string };
   /** The outcome of the counts, which run only if the reads were correct. */
-  readonly counted: "right" | "refused" | { readonly wrong: string } | undefined;
+  readonly counted: "correct" | "rejected" | { readonly wrong: string } | undefined;
 }
 
 /** XORs the byte at `offset` with `change` in a copy of the store, then checks and reads the copy. */
@@ -124,13 +124,13 @@ export async function tryByte(
   put();
   const reported = (await checkStore(dir)).problems.length > 0;
   put();
-  let read: Trial["read"] = "right";
+  let read: Trial["read"] = "correct";
   let counted: Trial["counted"];
   let backend: SqliteBackend | undefined;
   try {
     backend = await openLocally(dir, { pageSize });
     read = outcomeOf(dir, () => compareWith(backend!, store.expected));
-    if (read === "right") counted = outcomeOf(dir, () => compareCounts(backend!, store.expected));
+    if (read === "correct") counted = outcomeOf(dir, () => compareCounts(backend!, store.expected));
   } catch (error) {
     read = outcomeOf(dir, () => {
       throw error;
@@ -153,8 +153,8 @@ export function violationIn(trial: Trial): string | undefined {
   const wrong = [read, counted].find((outcome) => typeof outcome === "object");
   const name = `byte ${offset}, changed by ${change}`;
   if (wrong !== undefined && !isStructure) return `${name}: ${JSON.stringify(wrong)}`;
-  if (read === "refused" && !reported) return `${name}: a reader notices, and the checker does not`;
-  if (used && !reported) return `${name}: is used, and the checker does not notice`;
+  if (read === "rejected" && !reported) return `${name}: detected by a read but not by checkStore`;
+  if (used && !reported) return `${name}: in use, but not detected by checkStore`;
   return undefined;
 }
 
@@ -166,10 +166,10 @@ export function someChange(random: Prng): number {
 function outcomeOf(dir: string, read: () => void): Trial["read"] {
   try {
     read();
-    return "right";
+    return "correct";
   } catch (error) {
     const isNamed = (error as Error).message.includes(join(dir, fileName));
     const isExpected = error instanceof BackendCorruptError || error instanceof BackendIoError;
-    return isNamed && isExpected ? "refused" : { wrong: String(error) };
+    return isNamed && isExpected ? "rejected" : { wrong: String(error) };
   }
 }

@@ -38,7 +38,7 @@ class FileWalk {
     const size = file.readUInt16BE(16);
     this.#pageSize = size === 1 ? 65536 : size;
     this.#usable = this.#pageSize - file[20]!;
-    assert(file.length % this.#pageSize === 0, "a database of whole pages");
+    assert(file.length % this.#pageSize === 0, "the file size is not a multiple of the page size");
   }
 
   walk(): Uint8Array {

@@ -195,7 +195,7 @@ export class CompactionRunner {
   #pace(): CompactionPace | undefined {
     const { pace } = this.#options;
     if (pace === undefined) return undefined;
-    return { batchRows: pace.batchRows, rest: () => this.#sleep(pace.sleepMs) };
+    return { batchRows: pace.batchRows, pause: () => this.#sleep(pace.sleepMs) };
   }
 
   #sleep(sleepMs: number): Promise<void> {
