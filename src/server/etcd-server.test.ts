@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Generation } from "../backend/backend.ts";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
-import { HistoryMaker } from "../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../backend/testing/history-builder.ts";
 import type { RequestOp } from "../codec/kv.ts";
 import { emptyPutRequest } from "../codec/put.ts";
 import { errors } from "../errors/table.ts";
@@ -54,7 +54,7 @@ describe("single-member server", () => {
 
   it("does not bootstrap if the store has data but the WAL is missing", async () => {
     const backend = new MemoryBackend();
-    await backend.write(new HistoryMaker().put("a", "1").generation());
+    await backend.write(new HistoryBuilder().put("a", "1").generation());
     await assert.rejects(startTestServer({ backend }), /its WAL is missing: .*--wal-dir/);
   });
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { openBackend } from "../backend/open.ts";
-import { HistoryMaker } from "../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../backend/testing/history-builder.ts";
 import { encodeLeaseRow, leaseRowKey } from "../codec/lease-row.ts";
 import type { LeaseId, RaftIndex } from "../lib/ids.ts";
 import { finish } from "../lib/steps.ts";
@@ -40,7 +40,7 @@ const lastLine = (text: string) => text.trimEnd().split("\n").at(-1);
 /** Returns another cluster's backend with two keys, one of them leased, and a deleted key. */
 async function sourceStore(): Promise<MemoryBackend> {
   const backend = new MemoryBackend();
-  const maker = new HistoryMaker()
+  const maker = new HistoryBuilder()
     .put("a", "1")
     .put("b", "2", 7n)
     .put("gone", "3")

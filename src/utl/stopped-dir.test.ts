@@ -15,7 +15,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { openBackend } from "../backend/open.ts";
-import { HistoryMaker } from "../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../backend/testing/history-builder.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { type Entry, EntryType, emptyConfState } from "../lib/raft-entry.ts";
 import { lockDir } from "../runtime/dir-lock.ts";
@@ -54,7 +54,7 @@ interface Shape {
   readonly confState?: string;
 }
 
-function fillHistory(maker: HistoryMaker): HistoryMaker {
+function fillHistory(maker: HistoryBuilder): HistoryBuilder {
   maker.put("a", "1").put("b", "2").put("a", "3").delete("b");
   for (let i = 0; i < 50; i++) maker.put(`filler/${i}`, "x".repeat(3000));
   return maker;
@@ -67,7 +67,7 @@ async function stopped({ applied = 5, appliedTerm = term, confState }: Shape = {
   const member = join(dir, "member");
   mkdirSync(member, { recursive: true });
   const backend = await openBackend({ kind: "sqlite", dir: join(member, "store") });
-  const maker = fillHistory(new HistoryMaker());
+  const maker = fillHistory(new HistoryBuilder());
   maker.meta("members", "2a", '{"id":42,"peerURLs":["http://m:2380"],"name":"m"}');
   maker.meta("meta", "confState", confState ?? '{"voters":[42],"auto_leave":false}');
   await backend.write({
@@ -215,7 +215,7 @@ describe("utl defrag", () => {
     const dir = await stopped();
     const store = join(dir, "member", "store");
     const backend = await openBackend({ kind: "sqlite", dir: store });
-    const maker = new HistoryMaker();
+    const maker = new HistoryBuilder();
     // Skip the history that the backend already contains.
     fillHistory(maker).generation();
     for (let i = 0; i < 50; i++) maker.put(`filler/${i}`, "y");

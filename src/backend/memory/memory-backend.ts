@@ -77,7 +77,7 @@ export class MemoryBackend implements Backend {
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
     this.#throwIfClosed();
     const versions = this.#keys.get(key);
-    return versions && newestAt(versions, atRevision);
+    return versions && latestAt(versions, atRevision);
   }
 
   latestHead(key: BinaryKey): VersionHead | undefined {
@@ -105,7 +105,7 @@ export class MemoryBackend implements Backend {
     ) {
       const { key } = cursor;
       if (descending ? key < span.from : span.to !== undefined && key >= span.to) break;
-      const version = newestAt(cursor.value, atRevision);
+      const version = latestAt(cursor.value, atRevision);
       if (version && version.version > 0) {
         const row = keysOnly ? { ...version, value: noBytes } : version;
         rows.push(row);
@@ -125,7 +125,7 @@ export class MemoryBackend implements Backend {
     for (let more = cursor.seek(span.from); more; more = cursor.next()) {
       if (span.to !== undefined && cursor.key >= span.to) break;
       if (visited++ === limit) return { count, next: cursor.key };
-      const version = newestAt(cursor.value, atRevision);
+      const version = latestAt(cursor.value, atRevision);
       if (version && version.version > 0) count++;
     }
     return { count, next: undefined };
@@ -331,7 +331,7 @@ function countUntil(versions: readonly Version[], revision: number): number {
   return low;
 }
 
-function newestAt(versions: readonly Version[], revision: number): Version | undefined {
+function latestAt(versions: readonly Version[], revision: number): Version | undefined {
   return versions[countUntil(versions, revision) - 1];
 }
 

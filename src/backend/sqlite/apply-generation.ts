@@ -71,7 +71,7 @@ export class GenerationWriter {
   }
 
   /** Returns the new state, which the caller must store. Calls `pause` periodically during bulk writes. */
-  apply(generation: GenerationReader, state: State, rest: () => void): State {
+  apply(generation: GenerationReader, state: State, pause: () => void): State {
     const { rowCount } = generation;
     checkOrder(generation, state);
     // Buffering heads during an import is only correct if the table started empty.
@@ -79,7 +79,7 @@ export class GenerationWriter {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
     }
     if (this.#import === undefined) this.#applyRows(generation, state.next_seq);
-    else this.#importRows(this.#import, generation, state.next_seq, rest);
+    else this.#importRows(this.#import, generation, state.next_seq, pause);
     for (const { bucket, key, value } of generation.changes()) {
       const check = value === undefined ? 0 : metaCheck(bucket, key, value);
       this.#seal.replaceMeta(this.#findMeta.get(bucket, key)?.row_check ?? 0, check);
@@ -112,15 +112,15 @@ export class GenerationWriter {
     }
   }
 
-  #importRows(heads: ImportWriter, generation: GenerationReader, firstSeq: number, rest: () => void): void {
+  #importRows(heads: ImportWriter, generation: GenerationReader, firstSeq: number, pause: () => void): void {
     assert(generation.isImport, "sqlite: regular write during an unfinished import");
     for (let row = 0; row < generation.rowCount; row++) {
-      if (heads.isFull) heads.flush(rest);
+      if (heads.isFull) heads.flush(pause);
       const seq = firstSeq + row;
       this.#appendLog(generation, row, seq, heads.add(generation, row, seq));
     }
     if (generation.importContinues) return;
-    heads.end(rest);
+    heads.end(pause);
     this.#import = undefined;
   }
 

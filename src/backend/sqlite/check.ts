@@ -234,8 +234,8 @@ class StoreCheck {
       this.#checkLink(row, state, firstKept ?? state.next_seq);
       before = row;
     }
-    const newest = before?.main ?? 1;
-    if (newest > state.compact_revision && (before?.seq ?? 0) + 1 !== state.next_seq) {
+    const latest = before?.main ?? 1;
+    if (latest > state.compact_revision && (before?.seq ?? 0) + 1 !== state.next_seq) {
       this.#report(`log: ends at row ${before?.seq}, but row ${state.next_seq} is next`);
     }
   }

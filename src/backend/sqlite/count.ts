@@ -55,15 +55,15 @@ export class CountReader {
   }
 
   count(span: KeySpan, at: number, limit: number): CountResult {
-    const newest = at >= this.#horizon.writtenRevision ? this.#countNewest(span, at, limit) : undefined;
-    return newest ?? this.#countPast(span, at, limit);
+    const latest = at >= this.#horizon.writtenRevision ? this.#countLatest(span, at, limit) : undefined;
+    return latest ?? this.#countPast(span, at, limit);
   }
 
   /**
    * Returns undefined if the database has a generation newer than `at`. An in-flight write may already be
    * visible.
    */
-  #countNewest(span: KeySpan, at: number, limit: number): CountResult | undefined {
+  #countLatest(span: KeySpan, at: number, limit: number): CountResult | undefined {
     const bounds = boundsOf(span);
     const statements = this.#statements(bounds);
     const shortEntries = Math.ceil(limit * shortSpanFraction);

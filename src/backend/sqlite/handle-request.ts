@@ -22,8 +22,8 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
       ({ scanned, done } = writer.collectKeys(request.budgetMs));
       break;
     case "prefetch": {
-      const touched = writer.touch(request.seq, request.withValues);
-      return { ok: true, status: statusOf(writer), removed, scanned, done, touched };
+      const prefetched = writer.prefetch(request.seq, request.withValues);
+      return { ok: true, status: statusOf(writer), removed, scanned, done, prefetched };
     }
     case "vacuum":
       done = writer.vacuum(request.budgetMs);

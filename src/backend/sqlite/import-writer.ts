@@ -25,7 +25,7 @@ const milestonesMax = 2 ** 17;
 /** Size of the Bloom filter; sufficient for 10,000,000 keys. */
 const filterBytes = 16 * 1024 * 1024;
 /** Heads written between pauses. */
-const restEvery = 16_384;
+const headsPerPause = 16_384;
 
 const columns = 6;
 const [mainAt, createAt, versionAt, subAt, seqAt, chainAt] = [0, 1, 2, 3, 4, 5] as const;
@@ -110,25 +110,25 @@ export class ImportWriter {
   }
 
   /** Writes all buffered heads to `cur`, calling `pause` periodically. */
-  flush(rest: () => void): void {
+  flush(pause: () => void): void {
     this.#known ??= new KeyFilter(new ArrayBuffer(filterBytes));
-    this.#write(rest, this.#known);
+    this.#write(pause, this.#known);
   }
 
   /** The final flush. It does not update the Bloom filter. */
-  end(rest: () => void): void {
-    this.#write(rest, undefined);
+  end(pause: () => void): void {
+    this.#write(pause, undefined);
   }
 
-  #write(rest: () => void, known: KeyFilter | undefined): void {
-    let left = restEvery;
+  #write(pause: () => void, known: KeyFilter | undefined): void {
+    let left = headsPerPause;
     for (const text of [...this.#slots.keys()].sort()) {
       const key = Buffer.from(text, "latin1");
       this.#writeHead(key, this.#slots.get(text)!);
       known?.add(key);
       if (--left > 0) continue;
-      rest();
-      left = restEvery;
+      pause();
+      left = headsPerPause;
     }
     this.#milestones.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.seq - b.seq));
     for (const { key, seq } of this.#milestones) this.#insertMilestone.run(Buffer.from(key, "latin1"), seq);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import { HistoryMaker } from "../testing/history-maker.ts";
+import { HistoryBuilder } from "../testing/history-builder.ts";
 import { KnownKeys } from "./known-keys.ts";
 import { openSqliteBackend } from "./sqlite-backend.ts";
 
@@ -18,24 +18,24 @@ it("the key filter has no false negatives", {
   const seed = Math.floor(Math.random() * 1e9);
   const random = new Prng(seed);
   const store = await openSqliteBackend({ dir: tempDir, sync: false });
-  const maker = new HistoryMaker();
+  const builder = new HistoryBuilder();
   const keys: string[] = [];
   const write = async (count: number) => {
     for (let i = 0; i < count; i++) {
       const key = `key ${random.below(1e9)}`;
       keys.push(key);
-      maker.put(key, key);
+      builder.put(key, key);
       // Delete some keys as well.
-      if (i % 7 === 0) maker.delete(keys[random.below(keys.length)]!);
+      if (i % 7 === 0) builder.delete(keys[random.below(keys.length)]!);
     }
-    await store.write(maker.generation());
+    await store.write(builder.generation());
   };
   const check = () => {
     const { revision } = store.position;
     for (const key of keys) {
-      const lives = (store.latestHead(key)?.version ?? 0) > 0;
-      assert.equal(lives, maker.isLive(key), `${key} (seed ${seed})`);
-      assert.equal(store.versionAt(key, revision)?.value.length ?? 0, lives ? key.length : 0);
+      const isLive = (store.latestHead(key)?.version ?? 0) > 0;
+      assert.equal(isLive, builder.isLive(key), `${key} (seed ${seed})`);
+      assert.equal(store.versionAt(key, revision)?.value.length ?? 0, isLive ? key.length : 0);
     }
   };
   await write(1_000);
@@ -45,7 +45,7 @@ it("the key filter has no false negatives", {
     await write(100);
     if (i % 5 === 0) check();
   }
-  await store.compact(maker.revision as Revision);
+  await store.compact(builder.revision as Revision);
   await write(10);
   check();
   await store.close();
@@ -56,21 +56,21 @@ it("no key is missed while the filter is rebuilt for a growing file", { timeout:
   const random = new Prng(seed);
   const dir = join(tempDir, "growing");
   const store = await openSqliteBackend({ dir, sync: false, missesBeforeFilter: 0 });
-  const maker = new HistoryMaker();
+  const builder = new HistoryBuilder();
   const background: Promise<unknown>[] = [];
-  let made = 0;
+  let created = 0;
   for (let round = 0; round < 120; round++) {
     // Other background work delays the filter builds, so several may be due at once.
-    if (random.below(4) === 0) background.push(store.compact(maker.revision as Revision));
-    const first = made;
-    made += 10 + random.below(10 + 4 * round);
-    for (let i = first; i < made; i++) maker.put(`key ${i}`, "value");
-    await store.write(maker.generation());
-    for (let i = first; i < made; i++) {
+    if (random.below(4) === 0) background.push(store.compact(builder.revision as Revision));
+    const first = created;
+    created += 10 + random.below(10 + 4 * round);
+    for (let i = first; i < created; i++) builder.put(`key ${i}`, "value");
+    await store.write(builder.generation());
+    for (let i = first; i < created; i++) {
       assert.equal(store.latestHead(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
     }
   }
-  for (let i = 0; i < made; i++)
+  for (let i = 0; i < created; i++)
     assert.equal(store.latestHead(`key ${i}`)?.version, 1, `key ${i} (seed ${seed})`);
   await Promise.all(background);
   await store.close();

@@ -77,8 +77,8 @@ export class PastReader {
   #beyond(main: number, sub: number): { seq: number; main: number } | undefined {
     const { writtenRevision, writtenSeq } = this.#horizon;
     if (main <= writtenRevision) return { seq: writtenSeq + 1, main: writtenRevision + 1 };
-    const newest = this.#floorOf(Number.MAX_SAFE_INTEGER);
-    return newest !== undefined && isAfter(newest, main, sub) ? newest : undefined;
+    const latest = this.#floorOf(Number.MAX_SAFE_INTEGER);
+    return latest !== undefined && isAfter(latest, main, sub) ? latest : undefined;
   }
 
   #floorOf(seq: number): LogHeadRow | undefined {

@@ -54,8 +54,8 @@ export class PointReader {
   readonly #past: PastReader;
   readonly #keys: KnownKeys;
   readonly #head: SqliteStatement<Omit<CurRow, "key">>;
-  readonly #newest: SqliteStatement<LogRow>;
-  readonly #neighbours: SqliteStatement<CurRow>;
+  readonly #latest: SqliteStatement<LogRow>;
+  readonly #neighbors: SqliteStatement<CurRow>;
 
   constructor(db: SqliteDatabase, file: string, horizon: Horizon, past: PastReader, keys: KnownKeys) {
     this.#file = file;
@@ -65,8 +65,8 @@ export class PointReader {
     this.#head = db.prepare(
       "SELECT version, main, sub, create_rev, lease, seq, chain, head_check FROM cur WHERE key = +?",
     );
-    this.#newest = db.prepare(`${joined} WHERE c.key = +?`);
-    this.#neighbours =
+    this.#latest = db.prepare(`${joined} WHERE c.key = +?`);
+    this.#neighbors =
       db.prepare(`SELECT * FROM (SELECT ${curColumns} FROM cur WHERE key < +? ORDER BY key DESC LIMIT 1)
       UNION ALL SELECT * FROM (SELECT ${curColumns} FROM cur WHERE key > +? ORDER BY key LIMIT 1)`);
   }
@@ -91,10 +91,10 @@ export class PointReader {
   versionAt(key: BinaryKey, at: number): Version | undefined {
     const bytes = fromBinaryKey(key);
     if (this.#keys.isMissing(bytes)) return undefined;
-    const newest = this.#newest.get(bytes);
-    if (!newest) return this.#notFound(bytes);
-    verifyJoined(newest, this.#file);
-    const row = newest.main <= at ? newest : this.#past.versionBefore(bytes, newest, at);
+    const latest = this.#latest.get(bytes);
+    if (!latest) return this.#notFound(bytes);
+    verifyJoined(latest, this.#file);
+    const row = latest.main <= at ? latest : this.#past.versionBefore(bytes, latest, at);
     return row && versionFrom(row, key, row.value);
   }
 
@@ -105,6 +105,6 @@ export class PointReader {
 
   /** Verifies the neighbors of `key`. A search that a corrupt key has misdirected ends next to that key. */
   verifyAround(key: Uint8Array): void {
-    for (const row of this.#neighbours.all(key, key)) verifyCur(row, row.key, this.#file);
+    for (const row of this.#neighbors.all(key, key)) verifyCur(row, row.key, this.#file);
   }
 }

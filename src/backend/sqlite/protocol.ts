@@ -42,7 +42,7 @@ export type Reply =
       /** Number of keys scanned. */
       readonly scanned: number;
       /** The rows prefetched; undefined at the end of `log`. */
-      readonly touched?: PrefetchResult | undefined;
+      readonly prefetched?: PrefetchResult | undefined;
       readonly done: boolean;
     }
   | { readonly ok: false; readonly failure: Failure };

@@ -19,7 +19,7 @@ describe("history prefetch", () => {
       const rows = 200_000;
       let read = 0;
       let reads = 0;
-      const ahead = new LogPrefetcher(async (seq) => {
+      const prefetcher = new LogPrefetcher(async (seq) => {
         assert.equal(seq, read);
         reads++;
         await new Promise(setImmediate);
@@ -30,7 +30,7 @@ describe("history prefetch", () => {
       });
       let waits = 0;
       for (let position = 0; position < rows; position += 1 + random.below(batchRows)) {
-        const reading = ahead.before(at(position));
+        const reading = prefetcher.before(at(position));
         if (reading) waits++;
         await reading;
         assert.ok(
@@ -46,10 +46,10 @@ describe("history prefetch", () => {
 
   it("does not wait at the end or after a read error", async () => {
     for (const read of [() => Promise.resolve(undefined), () => Promise.reject(new Error("no disk"))]) {
-      const ahead = new LogPrefetcher(read);
-      await ahead.before(at(0));
-      assert.equal(ahead.before(at(0)), undefined);
-      assert.equal(ahead.before(at(100)), undefined);
+      const prefetcher = new LogPrefetcher(read);
+      await prefetcher.before(at(0));
+      assert.equal(prefetcher.before(at(0)), undefined);
+      assert.equal(prefetcher.before(at(100)), undefined);
     }
   });
 
@@ -64,18 +64,18 @@ describe("history prefetch", () => {
       insert.run(seq, main, sub, Uint8Array.of(1), new Uint8Array(n > 1000 && n < 1100 ? 900_000 : 10));
       positions.set(seq, `${main}.${sub}`);
     }
-    const toucher = new LogPrefetchReader(db);
+    const reader = new LogPrefetchReader(db);
     for (const withValues of [true, false]) {
       let windows = 0;
       let seq = 0;
-      for (let touched = toucher.touch(seq, withValues); touched !== undefined; windows++) {
-        const { last, lastBatch } = touched;
+      for (let prefetched = reader.prefetch(seq, withValues); prefetched !== undefined; windows++) {
+        const { last, lastBatch } = prefetched;
         assert.ok(last.seq > (lastBatch?.seq ?? seq));
         for (const position of [last, lastBatch ?? last]) {
           assert.equal(positions.get(position.seq), `${position.main}.${position.sub}`);
         }
         seq = last.seq;
-        touched = toucher.touch(seq, withValues);
+        prefetched = reader.prefetch(seq, withValues);
       }
       // 90 MB of values are read 8 MiB at a time.
       if (withValues) assert.ok(windows >= 8, `${windows} windows`);

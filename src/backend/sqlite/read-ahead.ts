@@ -12,8 +12,8 @@ import { pragmaValue } from "./connection.ts";
  */
 const batchRowsMax = 512;
 /** Maximum bytes per prefetch, unless a single value is larger. */
-const aheadBytes = 8 * 1024 * 1024;
-const aheadMs = 10;
+const windowBytesMax = 8 * 1024 * 1024;
+const windowMs = 10;
 /**
  * Upper bound on a row's size in its page, excluding key and value. A row that does not fit has overflow
  * pages.
@@ -39,7 +39,7 @@ type Batch = LogPosition & { readonly rows: number; readonly bytes: number; read
 /** Performs the prefetch in the writer thread. */
 export class LogPrefetchReader {
   readonly #next: SqliteStatement<Batch>;
-  readonly #touchValues: SqliteStatement;
+  readonly #loadValues: SqliteStatement;
   #batchRows = batchRowsMax;
 
   constructor(db: SqliteDatabase) {
@@ -50,14 +50,14 @@ export class LogPrefetchReader {
       FROM (SELECT seq, main, sub, length(value) AS bytes, ${overflows} AS overflows
         FROM log WHERE seq > +? ORDER BY seq LIMIT +?)`);
     // Reading the last byte of a large value loads all of its overflow pages.
-    this.#touchValues = db.prepare(`SELECT count(substr(value, -1)) FROM log
+    this.#loadValues = db.prepare(`SELECT count(substr(value, -1)) FROM log
       WHERE seq > +? AND seq <= +? AND ${overflows}`);
   }
 
   /** Prefetches rows after `seq`. Returns undefined on reaching the end of `log`. */
-  touch(seq: number, withValues: boolean): PrefetchResult | undefined {
+  prefetch(seq: number, withValues: boolean): PrefetchResult | undefined {
     const startMs = performance.now();
-    const bytesMax = withValues ? aheadBytes : Number.POSITIVE_INFINITY;
+    const bytesMax = withValues ? windowBytesMax : Number.POSITIVE_INFINITY;
     let last: LogPosition | undefined;
     let lastBatch: LogPosition | undefined;
     let bytes = 0;
@@ -67,11 +67,11 @@ export class LogPrefetchReader {
       bytes += batch.bytes;
       // Defer the entire batch to the next window: a reader that resumes at its start relies on its length.
       if (last !== undefined && bytes > bytesMax) break;
-      if (withValues && batch.longValues > 0) this.#touchValues.get(from, batch.seq);
+      if (withValues && batch.longValues > 0) this.#loadValues.get(from, batch.seq);
       if (batch.rows < this.#batchRows) return undefined;
       lastBatch = last;
       last = { seq: batch.seq, main: batch.main, sub: batch.sub };
-    } while (performance.now() - startMs < aheadMs);
+    } while (performance.now() - startMs < windowMs);
     return { last, lastBatch };
   }
 
@@ -109,10 +109,10 @@ export class LogPrefetcher implements HistoryPrefetcher {
 
   async #prefetchNext(from: LogPosition): Promise<void> {
     // Errors are ignored here; the actual read reports them.
-    const touched = await this.#read(from.seq).catch(() => undefined);
+    const prefetched = await this.#read(from.seq).catch(() => undefined);
     this.#from = from;
-    this.#to = touched?.last;
-    this.#safe = touched?.lastBatch ?? from;
+    this.#to = prefetched?.last;
+    this.#safe = prefetched?.lastBatch ?? from;
     this.#reading = undefined;
   }
 }

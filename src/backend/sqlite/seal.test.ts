@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, it } from "node:test";
 import { sqliteDriver } from "../../runtime/sqlite.ts";
 import type { Backend } from "../backend.ts";
-import { HistoryMaker } from "../testing/history-maker.ts";
+import { HistoryBuilder } from "../testing/history-builder.ts";
 import { checkStore } from "./check.ts";
 import { openReader } from "./connection.ts";
 import { isCopy } from "./seal.ts";
@@ -20,12 +20,12 @@ const rejected = /copied while the server was running/;
 const keyOf = (n: number): string => `key/${String(n).padStart(4, "0")}`;
 const open = (dir: string) => openSqliteBackend({ dir, sync: false });
 
-type Change = (history: HistoryMaker, backend: Backend) => Promise<void>;
+type Change = (history: HistoryBuilder, backend: Backend) => Promise<void>;
 
 /** Returns an open database with a transaction in its -wal file, and its file as it was before `change` was checkpointed. */
 async function changed(name: string, change: Change) {
   const dir = join(root, name);
-  const history = new HistoryMaker();
+  const history = new HistoryBuilder();
   for (let n = 0; n < 400; n++) history.put(keyOf(n), "old").meta("authUsers", keyOf(n), "old".repeat(20));
   let backend = await open(dir);
   await backend.write(history.generation());

@@ -11,7 +11,7 @@ import { sqliteDriver } from "../../runtime/sqlite.ts";
 import type { KeySpan, ScanPartOptions } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { countAll, everything, rev } from "../testing/contract-subject.ts";
-import { HistoryMaker } from "../testing/history-maker.ts";
+import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { fileName } from "./schema.ts";
 import type { SqliteBackend } from "./sqlite-backend.ts";
@@ -83,20 +83,20 @@ describe("a range of mostly deleted keys", () => {
   before(async () => {
     mkdirSync(dir);
     const random = new Prng(seed);
-    const maker = new HistoryMaker();
+    const builder = new HistoryBuilder();
     const live = new Map<string, string>();
     store = await openLocally(dir, {}, (driver) => counting(driver, fetched));
     const put = (key: string, value: string, lease: bigint) => {
-      maker.put(key, value, lease);
-      live.set(key, `${key} ${maker.revision} ${value}`);
+      builder.put(key, value, lease);
+      live.set(key, `${key} ${builder.revision} ${value}`);
     };
     const remove = (key: string) => {
-      maker.delete(key);
+      builder.delete(key);
       live.delete(key);
     };
-    const note = () => states.push({ at: rev(maker.revision), live: new Map(live) });
+    const note = () => states.push({ at: rev(builder.revision), live: new Map(live) });
     const write = async () => {
-      await store.write(maker.generation());
+      await store.write(builder.generation());
       note();
     };
     for (let i = 0; i < keyCount; i++) put(name(i), `first ${i}`, i % 50 === 0 ? 3n : 0n);

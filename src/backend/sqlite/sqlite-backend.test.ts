@@ -12,7 +12,7 @@ import {
 } from "../../runtime/sqlite.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { contractSuite } from "../testing/contract-suite.ts";
-import { HistoryMaker } from "../testing/history-maker.ts";
+import { HistoryBuilder } from "../testing/history-builder.ts";
 import { importSuite } from "../testing/import-suite.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { propertySuite } from "../testing/property-suite.ts";
@@ -44,7 +44,7 @@ it("makes its files accessible only to the owner", async () => {
   if (process.platform === "win32") return; // no POSIX permissions
   const dir = join(tempDir, "private");
   const store = await openSqliteBackend({ dir });
-  await store.write(new HistoryMaker().put("secret").generation());
+  await store.write(new HistoryBuilder().put("secret").generation());
   assert.equal(statSync(dir).mode & 0o777, 0o700);
   for (const file of readdirSync(dir)) assert.equal(statSync(join(dir, file)).mode & 0o777, 0o600, file);
   assert.ok(readdirSync(dir).includes(`${fileName}-wal`));
@@ -54,12 +54,12 @@ it("makes its files accessible only to the owner", async () => {
 it("preserves error types across threads", async () => {
   const dir = mkdtempSync(join(tempDir, "full-"));
   const store = await openSqliteBackend({ dir, sync: false, fileBytesMax: 200_000 });
-  const maker = new HistoryMaker();
-  for (let i = 0; i < 400; i++) maker.put(`k${i}`, new Uint8Array(1000));
+  const builder = new HistoryBuilder();
+  for (let i = 0; i < 400; i++) builder.put(`k${i}`, new Uint8Array(1000));
   const isFull = (error: unknown) =>
     error instanceof BackendIoError && error.diskFull && error.file === store.file;
-  await assert.rejects(store.write(maker.generation()), isFull);
-  await assert.rejects(store.write(maker.put("k").generation()), isFull);
+  await assert.rejects(store.write(builder.generation()), isFull);
+  await assert.rejects(store.write(builder.put("k").generation()), isFull);
   assert.equal(store.position.revision, 1);
   await store.close();
 
@@ -120,30 +120,30 @@ it("fails a write that the read connection cannot see", async () => {
       return db;
     },
   }));
-  const maker = new HistoryMaker();
-  await store.write(maker.put("a").generation());
+  const builder = new HistoryBuilder();
+  await store.write(builder.put("a").generation());
   // An open transaction keeps its old snapshot.
   reader!.exec("BEGIN");
   assert.equal(store.versionAt("a", 2 as Revision)?.version, 1);
   await assert.rejects(
-    store.write(maker.delete("a").generation()),
+    store.write(builder.delete("a").generation()),
     /revision 3 was written, but the read connection sees revision 2/,
   );
   reader!.exec("COMMIT");
-  await store.write(maker.put("b").generation());
+  await store.write(builder.put("b").generation());
   await store.close();
 });
 
 it("becomes a regular durable store after a bulk load", async () => {
   const dir = mkdtempSync(join(tempDir, "filling-"));
   const store = await openSqliteBackend({ dir, isBulkLoad: true });
-  const maker = new HistoryMaker().put("a").put("b");
-  await store.write({ ...maker.generation(), isImport: true, importContinues: true });
-  await store.write({ ...maker.put("a").generation(), isImport: true });
+  const builder = new HistoryBuilder().put("a").put("b");
+  await store.write({ ...builder.generation(), isImport: true, importContinues: true });
+  await store.write({ ...builder.put("a").generation(), isImport: true });
   assert.ok(!readdirSync(dir).includes(`${fileName}-wal`));
   await store.sync();
   assert.deepEqual(store.durable, store.position);
-  await store.write(maker.put("c").generation());
+  await store.write(builder.put("c").generation());
   assert.ok(readdirSync(dir).includes(`${fileName}-wal`));
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
@@ -152,17 +152,20 @@ it("becomes a regular durable store after a bulk load", async () => {
 
 it("rejects a regular write during an import", async () => {
   const store = await openSqliteBackend({ dir: mkdtempSync(join(tempDir, "half-")), isBulkLoad: true });
-  const maker = new HistoryMaker().put("a");
-  await store.write({ ...maker.generation(), isImport: true, importContinues: true });
-  await assert.rejects(store.write(maker.put("b").generation()), /regular write during an unfinished import/);
+  const builder = new HistoryBuilder().put("a");
+  await store.write({ ...builder.generation(), isImport: true, importContinues: true });
+  await assert.rejects(
+    store.write(builder.put("b").generation()),
+    /regular write during an unfinished import/,
+  );
   await store.close();
 });
 
 it("throws from historySizes on an out-of-order row", async () => {
   const dir = mkdtempSync(join(tempDir, "lengths-"));
-  const maker = new HistoryMaker().put("a").put("b").put("c").put("d");
+  const builder = new HistoryBuilder().put("a").put("b").put("c").put("d");
   const store = await openSqliteBackend({ dir });
-  await store.write(maker.generation());
+  await store.write(builder.generation());
   await store.close();
   const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
   const rowOfC = "WHERE seq = 3";

@@ -190,7 +190,7 @@ export class SqliteBackend implements Backend {
 
   prefetchHistory(withValues: boolean): HistoryPrefetcher {
     return new LogPrefetcher(async (seq) => {
-      return (await this.#client.request({ kind: "prefetch", seq, withValues })).touched;
+      return (await this.#client.request({ kind: "prefetch", seq, withValues })).prefetched;
     });
   }
 

@@ -4,6 +4,7 @@ import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { GenerationWriter } from "./apply-generation.ts";
+import { BulkLoadSyncer } from "./bulk-load.ts";
 import { Compactor, type CompactRequest } from "./compactor.ts";
 import {
   type ConnectionOptions,
@@ -14,7 +15,6 @@ import {
   syncWal,
 } from "./connection.ts";
 import { isDiskFull, toBackendError } from "./failures.ts";
-import { BulkLoadSyncer } from "./filling.ts";
 import { GenerationReader } from "./generation-buffer.ts";
 import { KeyCollector } from "./known-keys.ts";
 import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
@@ -55,7 +55,7 @@ export class SqliteWriter {
   readonly #pageCount: SqliteStatement<{ page_count: number }>;
   readonly #freeCount: SqliteStatement<{ freelist_count: number }>;
   readonly #pageSize: number;
-  #filling: BulkLoadSyncer | undefined;
+  #bulkLoad: BulkLoadSyncer | undefined;
   #state: State;
   #durable: State;
   /** The generation that failed. Others are rejected until it is written, to preserve their order. */
@@ -84,7 +84,7 @@ export class SqliteWriter {
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
       this.#pageSize = Number(pragmaValue(db, "page_size"));
-      if (options.isBulkLoad) this.#filling = new BulkLoadSyncer(file, options.sync);
+      if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options.sync);
     } catch (error) {
       db?.close();
       throw toBackendError(error, file);
@@ -108,7 +108,7 @@ export class SqliteWriter {
     this.#failedWrite = undefined;
     try {
       this.#transaction(() => {
-        return this.#generations.apply(generation, this.#state, () => this.#filling?.syncAndPause());
+        return this.#generations.apply(generation, this.#state, () => this.#bulkLoad?.syncAndPause());
       });
     } catch (error) {
       this.#failedWrite = { appliedIndex, error };
@@ -144,8 +144,8 @@ export class SqliteWriter {
   }
 
   /** Prefetches a window of `log` after `seq`. Returns undefined on reaching the end. */
-  touch(seq: number, withValues: boolean): PrefetchResult | undefined {
-    return this.#prefetcher.touch(seq, withValues);
+  prefetch(seq: number, withValues: boolean): PrefetchResult | undefined {
+    return this.#prefetcher.prefetch(seq, withValues);
   }
 
   /**
@@ -195,14 +195,14 @@ export class SqliteWriter {
 
   /** Syncs recent writes to limit the amount of dirty data, unless fsync is disabled. */
   syncSome(): void {
-    if (this.#filling === undefined) this.sync();
-    else this.#guard(() => this.#filling?.syncAndPause());
+    if (this.#bulkLoad === undefined) this.sync();
+    else this.#guard(() => this.#bulkLoad?.syncAndPause());
   }
 
   /** Makes what was written durable. */
   sync(): void {
     this.#throwIfFailed();
-    this.#endFilling();
+    this.#endBulkLoad();
     if (this.#durable === this.#state) return;
     if (this.#options.sync) {
       this.#guard(() => syncWal(this.file));
@@ -230,7 +230,7 @@ export class SqliteWriter {
       this.checkpoint();
       if (!this.#seal.isClosed && this.#walBytes() === 0) this.#sealAndCheckpoint("close");
     } finally {
-      this.#filling?.close();
+      this.#bulkLoad?.close();
       this.#db.close();
     }
   }
@@ -253,17 +253,17 @@ export class SqliteWriter {
   }
 
   /** Ends bulk-load mode and enables the WAL. */
-  #endFilling(): void {
-    const filling = this.#filling;
-    if (filling === undefined) return;
+  #endBulkLoad(): void {
+    const bulkLoad = this.#bulkLoad;
+    if (bulkLoad === undefined) return;
     this.#guard(() => {
-      filling.sync();
+      bulkLoad.sync();
       enableWal(this.#db, this.file, this.#options.sync);
       // Enabling the WAL changed the header.
-      filling.sync();
-      filling.close();
+      bulkLoad.sync();
+      bulkLoad.close();
     });
-    this.#filling = undefined;
+    this.#bulkLoad = undefined;
     this.#durable = this.#state;
   }
 
@@ -322,7 +322,7 @@ export class SqliteWriter {
    * buffer cannot be rolled back.
    */
   get #canRetry(): boolean {
-    return this.#filling === undefined && !this.#generations.isImporting;
+    return this.#bulkLoad === undefined && !this.#generations.isImporting;
   }
 
   #rollBack(): void {

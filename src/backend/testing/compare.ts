@@ -35,7 +35,7 @@ export function expectedOf(model: NaiveModel): Expected {
   const revision = rev(model.revision);
   const compactRevision = rev(model.compactRevision);
   const middle = rev(Math.floor((revision + compactRevision) / 2));
-  const newest = model.scan(everything, revision);
+  const latest = model.scan(everything, revision);
   return {
     revision,
     compactRevision,
@@ -44,7 +44,7 @@ export function expectedOf(model: NaiveModel): Expected {
       const rows = model.scan(everything, at);
       return { at, lines: rows.map(line), live: new Map(rows.map((row) => [row.key, line(row)])) };
     }),
-    heads: newest.map(({ key, modRevision }) => ({ key, modRevision })),
+    heads: latest.map(({ key, modRevision }) => ({ key, modRevision })),
     history: model.history(afterCompacted(compactRevision)).map(line),
     leased: leases.map((lease) => model.keysOfLease(lease)),
     meta: model.metaRows("lease").map(metaLine),

@@ -17,7 +17,7 @@ import {
   withStore,
   write,
 } from "./contract-subject.ts";
-import { bytesOf, HistoryMaker } from "./history-maker.ts";
+import { bytesOf, HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
 
 export function readContract(subject: ContractSubject): void {
@@ -62,7 +62,7 @@ function emptyStore(subject: ContractSubject): void {
 function fields(subject: ContractSubject): void {
   it("round-trips every field", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       const model = new NaiveModel();
       const odd: BinaryKey[] = [
         "",
@@ -77,16 +77,16 @@ function fields(subject: ContractSubject): void {
         "\xff\xff",
         "k".repeat(3000),
       ];
-      for (const [i, key] of odd.entries()) maker.put(key, `value ${i}`);
-      maker.put("empty value", "");
-      maker.put("big value", new Uint8Array(2_000_000).fill(7));
+      for (const [i, key] of odd.entries()) builder.put(key, `value ${i}`);
+      builder.put("empty value", "");
+      builder.put("big value", new Uint8Array(2_000_000).fill(7));
       const everyByte = Uint8Array.from({ length: 256 }, (_, i) => i);
-      maker.put(Buffer.from(everyByte).toString("latin1"), everyByte);
+      builder.put(Buffer.from(everyByte).toString("latin1"), everyByte);
       for (const lease of [1n, -1n, 2n ** 31n, 2n ** 32n, 2n ** 53n + 1n, 2n ** 63n - 1n, -(2n ** 63n)]) {
-        maker.put(`lease ${lease}`, "", lease);
+        builder.put(`lease ${lease}`, "", lease);
       }
-      maker.delete("a");
-      await write(backend, maker, model);
+      builder.delete("a");
+      await write(backend, builder, model);
       for (const { key, modRevision } of model.versions) {
         assert.deepEqual(plain(backend.versionAt(key, modRevision)), model.versionAt(key, modRevision));
         const { value: _, ...head } = model.latestHead(key)!;
@@ -94,24 +94,24 @@ function fields(subject: ContractSubject): void {
         assert.deepEqual(actual, head);
       }
       sameRows(
-        backend.scan(everything, { atRevision: rev(maker.revision), limit: 100 }),
+        backend.scan(everything, { atRevision: rev(builder.revision), limit: 100 }),
         model.scan(everything, 1e9),
       );
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 100, allBytes), model.versions);
-      assert.equal(backend.position.revision, maker.revision);
-      assert.equal(backend.position.appliedIndex, maker.appliedIndex);
+      assert.equal(backend.position.revision, builder.revision);
+      assert.equal(backend.position.appliedIndex, builder.appliedIndex);
       assert.equal(backend.position.appliedTerm, 1);
     }));
 
   it("preserves numbers far beyond 32 bits", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       const model = new NaiveModel();
-      maker.put("before");
-      maker.revision = 2 ** 45;
-      maker.appliedIndex = 2 ** 46;
-      for (let i = 0; i < 40; i++) maker.put(i % 3 ? "often" : "seldom", `value ${i}`);
-      await write(backend, maker, model);
+      builder.put("before");
+      builder.revision = 2 ** 45;
+      builder.appliedIndex = 2 ** 46;
+      for (let i = 0; i < 40; i++) builder.put(i % 3 ? "often" : "seldom", `value ${i}`);
+      await write(backend, builder, model);
       for (const at of [2, 2 ** 33, 2 ** 45, 2 ** 45 + 7, 2 ** 45 + 40]) {
         sameRows(backend.scan(everything, { atRevision: rev(at), limit: 9 }), model.scan(everything, at));
         const position = { revision: rev(at), sub: 0 };
@@ -125,7 +125,7 @@ function fields(subject: ContractSubject): void {
   it("copies a generation's bytes", () =>
     withStore(subject, async (backend) => {
       const chunk = new Uint8Array(65536).fill(65);
-      await write(backend, new HistoryMaker().put("k", chunk.subarray(100, 104)));
+      await write(backend, new HistoryBuilder().put("k", chunk.subarray(100, 104)));
       chunk.fill(66);
       assert.deepEqual(plain(backend.versionAt("k", rev(2)))!.value, bytesOf("AAAA"));
     }));
@@ -134,27 +134,27 @@ function fields(subject: ContractSubject): void {
 function past(subject: ContractSubject): void {
   it("reads a key with a long history at every revision", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       const model = new NaiveModel();
       for (let i = 0; i < 500; i++) {
         // Interleave another key, delete at every 37th step, and vary the generation size.
-        maker.put(i % 5 === 0 ? "other" : "hot", `value ${i}`);
-        if (i % 37 === 0) maker.delete("hot");
-        if (i % 61 === 0) await write(backend, maker, model);
+        builder.put(i % 5 === 0 ? "other" : "hot", `value ${i}`);
+        if (i % 37 === 0) builder.delete("hot");
+        if (i % 61 === 0) await write(backend, builder, model);
       }
-      await write(backend, maker, model);
-      for (let at = 0; at <= maker.revision + 1; at++) {
+      await write(backend, builder, model);
+      for (let at = 0; at <= builder.revision + 1; at++) {
         assert.deepEqual(plain(backend.versionAt("hot", rev(at))), model.versionAt("hot", at), `at ${at}`);
       }
     }));
 
   it("distinguishes the versions of one transaction", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       const model = new NaiveModel();
-      maker.put("b", "old");
-      maker.transaction({ put: "c" }, { put: "a" }, { delete: "b" }, { put: "d", lease: 5n });
-      await write(backend, maker, model);
+      builder.put("b", "old");
+      builder.transaction({ put: "c" }, { put: "a" }, { delete: "b" }, { put: "d", lease: 5n });
+      await write(backend, builder, model);
       assert.equal(backend.latestHead("a")!.sub, 1);
       assert.equal(backend.latestHead("d")!.sub, 3);
       assert.equal(backend.versionAt("b", rev(3))!.version, 0);
@@ -167,18 +167,18 @@ function scans(subject: ContractSubject): void {
   describe("scans", () => {
     let backend: Backend;
     let model: NaiveModel;
-    let newest: number;
+    let latest: number;
     before(async () => {
       backend = await subject.open();
       const filled = await fill(backend);
       model = filled.model;
-      newest = filled.maker.revision;
+      latest = filled.maker.revision;
     });
     after(() => backend.close());
 
     it("returns the live rows of a span, at any revision, in both directions", () => {
       for (const span of spans) {
-        for (const at of [1, 2, 100, 500, newest - 1, newest, newest + 10]) {
+        for (const at of [1, 2, 100, 500, latest - 1, latest, latest + 10]) {
           const expected = model.scan(span, at);
           const options = { atRevision: rev(at), limit: 1000 };
           sameRows(backend.scan(span, options), expected);
@@ -196,7 +196,7 @@ function scans(subject: ContractSubject): void {
 
     it("returns the same rows in bounded parts", () => {
       for (const span of spans) {
-        for (const at of [2, 500, newest]) {
+        for (const at of [2, 500, latest]) {
           for (const bounds of [
             { visits: 1 },
             { visits: 17 },
@@ -234,9 +234,9 @@ function scans(subject: ContractSubject): void {
 function counts(subject: ContractSubject): void {
   it("counts live keys at any revision, in slices", () =>
     withStore(subject, async (backend) => {
-      const { model, maker } = await fill(backend);
+      const { model, maker: builder } = await fill(backend);
       for (const span of spans) {
-        for (const at of [1, 2, 100, 500, maker.revision - 1, maker.revision, maker.revision + 10]) {
+        for (const at of [1, 2, 100, 500, builder.revision - 1, builder.revision, builder.revision + 10]) {
           const expected = model.scan(span, at).length;
           for (const limit of [1, 10, 299, 300, 301, 10_000]) {
             const total = countAll(backend, span, at, limit);
@@ -250,8 +250,18 @@ function counts(subject: ContractSubject): void {
 function histories(subject: ContractSubject): void {
   it("returns all versions after any position, in order and in bounded parts", () =>
     withStore(subject, async (backend) => {
-      const { model, maker } = await fill(backend);
-      for (const revision of [0, 1, 2, 3, 77, 500, maker.revision - 1, maker.revision, maker.revision + 1]) {
+      const { model, maker: builder } = await fill(backend);
+      for (const revision of [
+        0,
+        1,
+        2,
+        3,
+        77,
+        500,
+        builder.revision - 1,
+        builder.revision,
+        builder.revision + 1,
+      ]) {
         for (const sub of [-1, 0, 1, 5]) {
           const position = { revision: rev(revision), sub };
           const expected = model.history(position);
@@ -261,23 +271,23 @@ function histories(subject: ContractSubject): void {
           sameRows(backend.history(position, 10_000, 1), expected.slice(0, 1));
         }
       }
-      const met: Version[] = [];
+      const visited: Version[] = [];
       let position = { revision: rev(0), sub: 0 };
       for (;;) {
         const part = backend.history(position, 100, 300);
         const last = part.at(-1);
         if (!last) break;
-        met.push(...part);
+        visited.push(...part);
         position = { revision: last.modRevision, sub: last.sub };
       }
-      sameRows(met, model.versions);
+      sameRows(visited, model.versions);
     }));
 }
 
 function leases(subject: ContractSubject): void {
   it("tracks keys as they are attached to and detached from a lease", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       const model = new NaiveModel();
       const check = () => {
         for (const lease of [7n, -8n, 9n] as LeaseId[]) {
@@ -288,14 +298,14 @@ function leases(subject: ContractSubject): void {
           if (last) assert.deepEqual(backend.keysOfLease(lease, last, 100), expected.slice(1));
         }
       };
-      for (const key of ["", "a", "b", "c", "d", "\xff"]) maker.put(key, "", 7n);
-      await write(backend, maker, model);
+      for (const key of ["", "a", "b", "c", "d", "\xff"]) builder.put(key, "", 7n);
+      await write(backend, builder, model);
       check();
-      maker.put("a", "", -8n).put("b").delete("c").put("e", "", 7n);
-      await write(backend, maker, model);
+      builder.put("a", "", -8n).put("b").delete("c").put("e", "", 7n);
+      await write(backend, builder, model);
       check();
-      maker.put("c", "", -8n).put("a", "", 9n).put("a", "", 7n).delete("d");
-      await write(backend, maker, model);
+      builder.put("c", "", -8n).put("a", "", 9n).put("a", "", 7n).delete("d");
+      await write(backend, builder, model);
       check();
     }));
 }
@@ -303,7 +313,7 @@ function leases(subject: ContractSubject): void {
 function metaRows(subject: ContractSubject): void {
   it("stores metadata rows", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       const model = new NaiveModel();
       const check = () => {
         for (const bucket of ["lease", "members", "none"]) {
@@ -314,22 +324,25 @@ function metaRows(subject: ContractSubject): void {
             assert.deepEqual(backend.meta(bucket, expected[0].key, 9).map(plain), expected.slice(1));
         }
       };
-      maker
+      builder
         .meta("lease", "\x01", "one")
         .meta("lease", "\xff", "")
         .meta("members", "\x01", "other")
         .meta("lease", "", "e");
-      await write(backend, maker, model);
+      await write(backend, builder, model);
       check();
-      maker.meta("lease", "\x01", "two").meta("lease", "\xff", undefined).meta("members", "none", undefined);
-      maker
+      builder
+        .meta("lease", "\x01", "two")
+        .meta("lease", "\xff", undefined)
+        .meta("members", "none", undefined);
+      builder
         .meta("lease", "x", "x")
         .meta("lease", "x", undefined)
         .meta("lease", "y", undefined)
         .meta("lease", "y", "y");
-      await write(backend, maker, model);
+      await write(backend, builder, model);
       check();
       assert.equal(backend.position.revision, 1);
-      assert.equal(backend.position.appliedIndex, maker.appliedIndex);
+      assert.equal(backend.position.appliedIndex, builder.appliedIndex);
     }));
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Revision } from "../../lib/ids.ts";
 import type { Backend, BinaryKey, KeySpan, Version } from "../backend.ts";
-import { HistoryMaker } from "./history-maker.ts";
+import { HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
 
 export interface ContractSubject {
@@ -29,8 +29,8 @@ export function sameRows(actual: readonly Version[], expected: readonly Version[
 }
 
 /** Writes the builder's pending changes to the backend and the model. */
-export async function write(backend: Backend, maker: HistoryMaker, model?: NaiveModel): Promise<void> {
-  const generation = maker.generation();
+export async function write(backend: Backend, builder: HistoryBuilder, model?: NaiveModel): Promise<void> {
+  const generation = builder.generation();
   model?.write(generation);
   await backend.write(generation);
 }
@@ -64,22 +64,22 @@ export function countAll(backend: Backend, span: KeySpan, at: number, limit: num
 }
 
 /** Writes 300 keys over about 1,000 revisions, with overwrites, deletes and re-creations. */
-export async function fill(backend: Backend): Promise<{ maker: HistoryMaker; model: NaiveModel }> {
-  const maker = new HistoryMaker();
+export async function fill(backend: Backend): Promise<{ maker: HistoryBuilder; model: NaiveModel }> {
+  const builder = new HistoryBuilder();
   const model = new NaiveModel();
   const key = (i: number) => `key ${String(i % 300).padStart(3, "0")}`;
   for (let i = 0; i < 900; i++) {
     const n = (i * 7919) % 1000;
-    if (n % 4 === 3) maker.delete(key(n));
+    if (n % 4 === 3) builder.delete(key(n));
     else
-      maker.transaction(
+      builder.transaction(
         { put: key(n), value: `v${i}` },
         { put: key(n + 150), value: `w${i}`, lease: BigInt(n % 3) },
       );
-    if (i % 200 === 199) await write(backend, maker, model);
+    if (i % 200 === 199) await write(backend, builder, model);
   }
-  await write(backend, maker, model);
-  return { maker, model };
+  await write(backend, builder, model);
+  return { maker: builder, model };
 }
 
 export const spans: readonly KeySpan[] = [

@@ -15,24 +15,24 @@ import {
   withStore,
   write,
 } from "./contract-subject.ts";
-import { HistoryMaker } from "./history-maker.ts";
+import { HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
 
 export function writeContract(subject: ContractSubject): void {
   compaction(subject);
   writing(subject);
-  if (subject.reopen) survival(subject, subject.reopen);
+  if (subject.reopen) persistence(subject, subject.reopen);
 }
 
 function compaction(subject: ContractSubject): void {
   it("removes only superseded versions", () =>
     withStore(subject, async (backend) => {
-      const { model, maker } = await fill(backend);
+      const { model, maker: builder } = await fill(backend);
       for (const part of [0.3, 0.3, 0.7, 1]) {
-        const revision = Math.floor(maker.revision * part);
-        if (revision > maker.compactRevision) {
-          maker.compactTo(revision);
-          await write(backend, maker, model);
+        const revision = Math.floor(builder.revision * part);
+        if (revision > builder.compactRevision) {
+          builder.compactTo(revision);
+          await write(backend, builder, model);
           assert.equal(backend.position.compactRevision, revision);
         }
         const before = model.versions.length;
@@ -41,7 +41,7 @@ function compaction(subject: ContractSubject): void {
         assert.equal(progress.removed, before - model.versions.length);
         assert.equal(backend.position.compactedRevision, revision);
         sameRows(backend.history({ revision: rev(0), sub: 0 }, 10_000, allBytes), model.versions);
-        for (const at of [revision, revision + 1, maker.revision]) {
+        for (const at of [revision, revision + 1, builder.revision]) {
           sameRows(
             backend.scan(everything, { atRevision: rev(at), limit: 1000 }),
             model.scan(everything, at),
@@ -50,50 +50,50 @@ function compaction(subject: ContractSubject): void {
         }
       }
       // Keys can be recreated after their tombstones were removed.
-      for (let i = 0; i < 300; i++) maker.put(`key ${String(i).padStart(3, "0")}`, "again");
-      await write(backend, maker, model);
-      for (const at of [maker.revision - 150, maker.revision]) {
+      for (let i = 0; i < 300; i++) builder.put(`key ${String(i).padStart(3, "0")}`, "again");
+      await write(backend, builder, model);
+      for (const at of [builder.revision - 150, builder.revision]) {
         sameRows(backend.scan(everything, { atRevision: rev(at), limit: 1000 }), model.scan(everything, at));
       }
     }));
 
   it("resumes an aborted compaction", () =>
     withStore(subject, async (backend) => {
-      const { model, maker } = await fill(backend);
-      maker.compactTo(maker.revision);
-      await write(backend, maker, model);
-      assert.equal((await backend.compact(rev(maker.revision), { aborted: true })).removed, 0);
+      const { model, maker: builder } = await fill(backend);
+      builder.compactTo(builder.revision);
+      await write(backend, builder, model);
+      assert.equal((await backend.compact(rev(builder.revision), { aborted: true })).removed, 0);
       assert.equal(backend.position.compactedRevision, 0);
-      await backend.compact(rev(maker.revision));
-      model.compact(maker.revision);
+      await backend.compact(rev(builder.revision));
+      model.compact(builder.revision);
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 10_000, allBytes), model.versions);
     }));
 
   it("pauses between compaction batches", () =>
     withStore(subject, async (backend) => {
-      const { model, maker } = await fill(backend);
-      maker.compactTo(maker.revision);
-      await write(backend, maker, model);
+      const { model, maker: builder } = await fill(backend);
+      builder.compactTo(builder.revision);
+      await write(backend, builder, model);
       const { length } = model.versions;
-      let rests = 0;
-      const rest = async () => {
+      let pauses = 0;
+      const pause = async () => {
         assert.equal(backend.position.compactedRevision, 0);
-        rests++;
+        pauses++;
       };
       const batchRows = 50;
-      await backend.compact(rev(maker.revision), undefined, { batchRows, pause: rest });
+      await backend.compact(rev(builder.revision), undefined, { batchRows, pause });
       // A backend may scan a few extra rows per batch, but must pause at least once.
-      assert.ok(rests > 0 && rests <= length / batchRows, `${rests} pauses for ${length} rows`);
-      model.compact(maker.revision);
+      assert.ok(pauses > 0 && pauses <= length / batchRows, `${pauses} pauses for ${length} rows`);
+      model.compact(builder.revision);
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 10_000, allBytes), model.versions);
     }));
 
   it("compacts without affecting concurrent reads and writes", () =>
     withStore(subject, async (backend) => {
-      const { model, maker } = await fill(backend);
-      const compactRevision = maker.revision - 50;
-      maker.compactTo(compactRevision);
-      await write(backend, maker, model);
+      const { model, maker: builder } = await fill(backend);
+      const compactRevision = builder.revision - 50;
+      builder.compactTo(compactRevision);
+      await write(backend, builder, model);
       let running = true;
       const done = backend.compact(rev(compactRevision)).then(() => backend.defragment());
       done.then(
@@ -118,8 +118,8 @@ function compaction(subject: ContractSubject): void {
           backend.history({ revision: rev(compactRevision), sub: 9 }, 10_000, allBytes),
           model.history({ revision: rev(compactRevision), sub: 9 }),
         );
-        maker.put(`key ${rounds % 300}`, "while compacting");
-        await write(backend, maker, model);
+        builder.put(`key ${rounds % 300}`, "while compacting");
+        await write(backend, builder, model);
       }
       await done;
       model.compact(compactRevision);
@@ -128,23 +128,23 @@ function compaction(subject: ContractSubject): void {
 
   it("reclaims space", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       const value = new Uint8Array(1000).fill(1);
       for (let round = 0; round < 5; round++) {
-        for (let i = 0; i < 400; i++) maker.put(`k${i}`, value);
-        await write(backend, maker);
+        for (let i = 0; i < 400; i++) builder.put(`k${i}`, value);
+        await write(backend, builder);
       }
       const full = backend.sizes();
       assert.ok(full.totalBytes >= 2_000_000);
-      maker.compactTo(maker.revision);
-      await write(backend, maker);
-      await backend.compact(rev(maker.revision));
+      builder.compactTo(builder.revision);
+      await write(backend, builder);
+      await backend.compact(rev(builder.revision));
       const compacted = backend.sizes();
       assert.ok(compacted.inUseBytes < full.inUseBytes / 2, `${compacted.inUseBytes} of ${full.inUseBytes}`);
       await backend.defragment();
       const small = backend.sizes();
       assert.ok(small.totalBytes < full.totalBytes / 2, `${small.totalBytes} of ${full.totalBytes}`);
-      const rows = backend.scan(everything, { atRevision: rev(maker.revision), limit: 1000 });
+      const rows = backend.scan(everything, { atRevision: rev(builder.revision), limit: 1000 });
       assert.equal(rows.length, 400);
     }));
 }
@@ -152,12 +152,12 @@ function compaction(subject: ContractSubject): void {
 function writing(subject: ContractSubject): void {
   it("accepts pipelined writes", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       const model = new NaiveModel();
       const written: Promise<void>[] = [];
       for (let i = 0; i < 20; i++) {
-        for (let j = 0; j <= i; j++) maker.put(`k${j}`, `${i}`);
-        const generation = maker.generation();
+        for (let j = 0; j <= i; j++) builder.put(`k${j}`, `${i}`);
+        const generation = builder.generation();
         model.write(generation);
         const { revision } = generation;
         written.push(backend.write(generation).then(() => assert.ok(backend.position.revision >= revision)));
@@ -168,10 +168,10 @@ function writing(subject: ContractSubject): void {
 
   it("hides versions from history until their write resolves", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
-      await write(backend, maker.put("a"));
-      for (let i = 0; i < 2000; i++) maker.put(`k${i}`);
-      const written = backend.write(maker.generation());
+      const builder = new HistoryBuilder();
+      await write(backend, builder.put("a"));
+      for (let i = 0; i < 2000; i++) builder.put(`k${i}`);
+      const written = backend.write(builder.generation());
       let settled = false;
       const end = written.then(() => {
         settled = true;
@@ -188,12 +188,12 @@ function writing(subject: ContractSubject): void {
 
   it("reports the durable position", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
-      await write(backend, maker.put("a"));
+      const builder = new HistoryBuilder();
+      await write(backend, builder.put("a"));
       assert.ok(backend.durable.appliedIndex <= backend.position.appliedIndex);
       await backend.sync();
       assert.deepEqual(backend.durable, backend.position);
-      await write(backend, maker.put("b"));
+      await write(backend, builder.put("b"));
       assert.ok(backend.durable.appliedIndex >= 1);
       await backend.sync();
       assert.equal(backend.durable.appliedIndex, 2);
@@ -201,36 +201,36 @@ function writing(subject: ContractSubject): void {
 
   it("rejects an out-of-order generation and all later writes", () =>
     withStore(subject, async (backend) => {
-      const maker = new HistoryMaker();
-      await write(backend, maker.put("a"));
-      await assert.rejects(backend.write(new HistoryMaker().put("b").generation()), /not newer/);
-      await assert.rejects(backend.write(maker.put("c").generation()), /not newer/);
+      const builder = new HistoryBuilder();
+      await write(backend, builder.put("a"));
+      await assert.rejects(backend.write(new HistoryBuilder().put("b").generation()), /not newer/);
+      await assert.rejects(backend.write(builder.put("c").generation()), /not newer/);
       assert.equal(backend.position.revision, 2);
       assert.equal(backend.latestHead("a")!.modRevision, 2);
     }));
 
   it("rejects all calls after close", async () => {
     const backend = await subject.open();
-    const last = backend.write(new HistoryMaker().put("a").generation());
+    const last = backend.write(new HistoryBuilder().put("a").generation());
     await backend.close();
     await last;
     await backend.close();
     assert.throws(() => backend.latestHead("a"), /closed/);
     assert.throws(() => backend.scan(everything, { atRevision: rev(1), limit: 1 }), /closed/);
-    await assert.rejects(backend.write(new HistoryMaker().put("b").generation()), /closed/);
+    await assert.rejects(backend.write(new HistoryBuilder().put("b").generation()), /closed/);
     await assert.rejects(backend.compact(rev(1)), /closed/);
     await assert.rejects(backend.defragment(), /closed/);
     await assert.rejects(backend.sync(), /closed/);
   });
 }
 
-function survival(subject: ContractSubject, reopen: (backend: Backend) => Promise<Backend>): void {
+function persistence(subject: ContractSubject, reopen: (backend: Backend) => Promise<Backend>): void {
   it("retains all data after reopening", async () => {
     let backend = await subject.open();
     try {
-      const { maker, model } = await fill(backend);
-      maker.meta("alarm", "x", "y");
-      await write(backend, maker, model);
+      const { maker: builder, model } = await fill(backend);
+      builder.meta("alarm", "x", "y");
+      await write(backend, builder, model);
       const { position } = backend;
       backend = await reopen(backend);
       assert.deepEqual(backend.position, position);
@@ -238,8 +238,8 @@ function survival(subject: ContractSubject, reopen: (backend: Backend) => Promis
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 10_000, allBytes), model.versions);
       assert.deepEqual(backend.meta("alarm", undefined, 9).map(plain), model.metaRows("alarm"));
       assert.deepEqual(backend.keysOfLease(2n as LeaseId, undefined, 999), model.keysOfLease(2n as LeaseId));
-      maker.put("after", "all").compactTo(500);
-      await write(backend, maker, model);
+      builder.put("after", "all").compactTo(500);
+      await write(backend, builder, model);
       await backend.compact(rev(500));
       model.compact(500);
       backend = await reopen(backend);

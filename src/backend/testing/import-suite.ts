@@ -5,7 +5,7 @@ import type { LeaseId, RaftIndex } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import type { Backend, Generation } from "../backend.ts";
 import { type ContractSubject, countAll, everything, plain, rev } from "./contract-subject.ts";
-import { HistoryMaker } from "./history-maker.ts";
+import { HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
 
 const seeds = [1, 2, 3, 4, 5];
@@ -13,22 +13,23 @@ const rowsMax = 10_000;
 const bytesMax = Number.POSITIVE_INFINITY;
 
 /** Builds a random history that is compacted at a random revision. */
-function compactedHistory(random: Prng): { maker: HistoryMaker; model: NaiveModel } {
-  const maker = new HistoryMaker();
+function compactedHistory(random: Prng): { maker: HistoryBuilder; model: NaiveModel } {
+  const builder = new HistoryBuilder();
   const model = new NaiveModel();
-  change(maker, random, 400);
-  maker.compactTo(2 + random.below(maker.revision - 1));
-  model.write(maker.generation());
-  model.compact(maker.compactRevision);
-  return { maker, model };
+  change(builder, random, 400);
+  builder.compactTo(2 + random.below(builder.revision - 1));
+  model.write(builder.generation());
+  model.compact(builder.compactRevision);
+  return { maker: builder, model };
 }
 
-function change(maker: HistoryMaker, random: Prng, times: number): void {
+function change(builder: HistoryBuilder, random: Prng, times: number): void {
   for (let i = 0; i < times; i++) {
     const key = `key ${random.below(40)}`;
-    if (random.chance(0.2)) maker.delete(key);
-    else if (random.chance(0.3)) maker.transaction({ put: key, value: "x" }, { put: `${key}b`, value: "y" });
-    else maker.put(key, `value ${i}`, random.chance(0.3) ? BigInt(1 + random.below(3)) : 0n);
+    if (random.chance(0.2)) builder.delete(key);
+    else if (random.chance(0.3))
+      builder.transaction({ put: key, value: "x" }, { put: `${key}b`, value: "y" });
+    else builder.put(key, `value ${i}`, random.chance(0.3) ? BigInt(1 + random.below(3)) : 0n);
   }
 }
 
@@ -36,7 +37,7 @@ function change(maker: HistoryMaker, random: Prng, times: number): void {
 async function importAll(
   backend: Backend,
   model: NaiveModel,
-  maker: HistoryMaker,
+  builder: HistoryBuilder,
   random: Prng,
 ): Promise<void> {
   const { versions } = model;
@@ -52,8 +53,8 @@ async function importAll(
       meta: [],
       appliedIndex: 1 as RaftIndex,
       appliedTerm: 1 as never,
-      revision: isLast ? rev(maker.revision) : part.at(-1)!.modRevision,
-      compactRevision: rev(isLast ? maker.compactRevision : 0),
+      revision: isLast ? rev(builder.revision) : part.at(-1)!.modRevision,
+      compactRevision: rev(isLast ? builder.compactRevision : 0),
       isImport: true,
       importContinues: !isLast,
     };
@@ -62,16 +63,16 @@ async function importAll(
   await backend.sync();
 }
 
-function compare(backend: Backend, model: NaiveModel, maker: HistoryMaker, what: string): void {
+function compare(backend: Backend, model: NaiveModel, builder: HistoryBuilder, what: string): void {
   const history = backend.history({ revision: rev(0), sub: 0 }, rowsMax, bytesMax);
   assert.deepEqual(history.map(plain), model.versions, what);
-  for (let at = maker.compactRevision; at <= maker.revision; at += 7) {
+  for (let at = builder.compactRevision; at <= builder.revision; at += 7) {
     const rows = backend.scan(everything, { atRevision: rev(at), limit: rowsMax });
     assert.deepEqual(rows.map(plain), model.scan(everything, at), `${what}, at revision ${at}`);
     assert.equal(countAll(backend, everything, at, 50), rows.length, `${what}, count at revision ${at}`);
     for (const row of rows) assert.deepEqual(plain(backend.versionAt(row.key, rev(at))), plain(row), what);
   }
-  const live = model.scan(everything, maker.revision);
+  const live = model.scan(everything, builder.revision);
   for (const lease of [1n, 2n, 3n]) {
     const keys = live.filter((row) => row.lease === lease).map(({ key }) => key);
     assert.deepEqual(backend.keysOfLease(lease as LeaseId, undefined, rowsMax), keys, what);
@@ -83,26 +84,26 @@ export function importSuite(subject: ContractSubject): void {
     for (const seed of seeds) {
       it(`accepts writes and compaction after an import (seed ${seed})`, async () => {
         const random = new Prng(seed);
-        const { maker, model } = compactedHistory(random);
+        const { maker: builder, model } = compactedHistory(random);
         const backend = await subject.open();
         try {
-          await importAll(backend, model, maker, random);
-          compare(backend, model, maker, `seed ${seed}: imported`);
+          await importAll(backend, model, builder, random);
+          compare(backend, model, builder, `seed ${seed}: imported`);
 
-          change(maker, random, 100);
-          maker.appliedIndex = Math.max(maker.appliedIndex, 2);
-          const next = maker.generation();
+          change(builder, random, 100);
+          builder.appliedIndex = Math.max(builder.appliedIndex, 2);
+          const next = builder.generation();
           model.write(next);
           await backend.write(next);
-          compare(backend, model, maker, `seed ${seed}: written to`);
+          compare(backend, model, builder, `seed ${seed}: written to`);
 
-          maker.compactTo(maker.revision - random.below(50));
-          const compacted = maker.generation();
+          builder.compactTo(builder.revision - random.below(50));
+          const compacted = builder.generation();
           model.write(compacted);
           await backend.write(compacted);
-          model.compact(maker.compactRevision);
-          await backend.compact(rev(maker.compactRevision));
-          compare(backend, model, maker, `seed ${seed}: compacted`);
+          model.compact(builder.compactRevision);
+          await backend.compact(rev(builder.compactRevision));
+          compare(backend, model, builder, `seed ${seed}: compacted`);
         } finally {
           await backend.close();
         }
@@ -111,12 +112,12 @@ export function importSuite(subject: ContractSubject): void {
     }
 
     it("rejects a version without a predecessor outside an import", async () => {
-      const { maker, model } = compactedHistory(new Prng(1));
+      const { maker: builder, model } = compactedHistory(new Prng(1));
       const orphan = model.versions.find(({ version }) => version > 1)!;
       const backend = await subject.open();
       if (subject.reopen === undefined) return; // the memory backend does not check this
       const position = { appliedIndex: 1 as RaftIndex, appliedTerm: 1 as never, compactRevision: rev(0) };
-      const generation = { versions: [orphan], meta: [], revision: rev(maker.revision), ...position };
+      const generation = { versions: [orphan], meta: [], revision: rev(builder.revision), ...position };
       await assert.rejects(backend.write(generation));
       await backend.close();
     });

@@ -4,7 +4,7 @@
  */
 import { Prng } from "../../lib/prng.ts";
 import type { Generation } from "../backend.ts";
-import { type Change, HistoryMaker } from "./history-maker.ts";
+import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
 
 export interface KnownHistoryOptions {
@@ -19,7 +19,7 @@ export interface KnownHistoryOptions {
 export class KnownHistory {
   readonly #random: Prng;
   readonly #options: KnownHistoryOptions;
-  readonly #maker = new HistoryMaker();
+  readonly #builder = new HistoryBuilder();
 
   constructor(options: KnownHistoryOptions) {
     this.#options = options;
@@ -27,12 +27,12 @@ export class KnownHistory {
   }
 
   get appliedIndex(): number {
-    return this.#maker.appliedIndex;
+    return this.#builder.appliedIndex;
   }
 
   next(): Generation {
     const { keys, transactionsMax, compactions } = this.#options;
-    const maker = this.#maker;
+    const builder = this.#builder;
     const random = this.#random;
     for (let i = 1 + random.below(transactionsMax); i > 0; i--) {
       const changes = new Map<string, Change>();
@@ -42,20 +42,21 @@ export class KnownHistory {
         const value = "value ".repeat(random.below(random.chance(0.02) ? 1000 : 20));
         changes.set(key, random.chance(0.15) ? { delete: key } : { put: key, value, lease });
       }
-      maker.transaction(...changes.values());
+      builder.transaction(...changes.values());
     }
-    if (random.chance(0.3)) maker.meta("lease", `lease ${random.below(9)}`, `granted at ${maker.revision}`);
+    if (random.chance(0.3))
+      builder.meta("lease", `lease ${random.below(9)}`, `granted at ${builder.revision}`);
     if (random.chance(compactions)) {
-      const { compactRevision, revision } = maker;
-      maker.compactTo(compactRevision + random.below(revision - compactRevision + 1));
+      const { compactRevision, revision } = builder;
+      builder.compactTo(compactRevision + random.below(revision - compactRevision + 1));
     }
-    return maker.generation();
+    return builder.generation();
   }
 
   /** Replays the history up to `appliedIndex`. Returns undefined if that is not a generation boundary. */
   modelAt(appliedIndex: number): NaiveModel | undefined {
     const model = new NaiveModel();
-    while (this.#maker.appliedIndex < appliedIndex) model.write(this.next());
-    return this.#maker.appliedIndex === appliedIndex ? model : undefined;
+    while (this.#builder.appliedIndex < appliedIndex) model.write(this.next());
+    return this.#builder.appliedIndex === appliedIndex ? model : undefined;
   }
 }

@@ -8,7 +8,7 @@ import type { LeaseId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import type { Backend, BinaryKey, KeySpan, Version } from "../backend.ts";
 import { type ContractSubject, countAll, plain, rev } from "./contract-subject.ts";
-import { type Change, HistoryMaker } from "./history-maker.ts";
+import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { NaiveModel } from "./naive-model.ts";
 
 const seeds = process.env["ETCLITE_TEST_SEED"]
@@ -40,7 +40,7 @@ export function propertySuite(subject: ContractSubject): void {
 class Run {
   readonly #subject: ContractSubject;
   readonly #random: Prng;
-  readonly #maker = new HistoryMaker();
+  readonly #builder = new HistoryBuilder();
   readonly #model = new NaiveModel();
   readonly #keys: BinaryKey[];
   #backend: Backend | undefined;
@@ -77,14 +77,14 @@ class Run {
     const choice = this.#random.below(100);
     if (choice < 45) await this.#write();
     else if (choice < 50) this.#startCompaction();
-    else if (choice < 53) await this.#settle().then(() => this.#backend!.defragment());
+    else if (choice < 53) await this.#awaitPending().then(() => this.#backend!.defragment());
     else if (choice < 56) await this.#reopen();
     else if (choice < 58) await this.#backend!.sync();
     else this.#compareAtRandom();
   }
 
   async finish(): Promise<void> {
-    await this.#settle();
+    await this.#awaitPending();
     const { compactRevision } = this.#model;
     await this.#backend!.compact(rev(compactRevision));
     this.#model.compact(compactRevision);
@@ -93,7 +93,7 @@ class Run {
     for (let i = 0; i < 20; i++) this.#compareAtRandom();
   }
 
-  async #settle(): Promise<void> {
+  async #awaitPending(): Promise<void> {
     await Promise.all(this.#unwritten);
     this.#unwritten = [];
     await this.#compacting;
@@ -105,13 +105,13 @@ class Run {
       const keys = new Set(
         Array.from({ length: 1 + this.#random.below(4) }, () => this.#random.pick(this.#keys)),
       );
-      this.#maker.transaction(...[...keys].map((key) => this.#change(key)));
+      this.#builder.transaction(...[...keys].map((key) => this.#change(key)));
     }
     if (this.#random.chance(0.3)) {
       const value = this.#random.chance(0.6) ? String(this.#random.below(1000)) : undefined;
-      this.#maker.meta(this.#random.pick(["lease", "auth"]), this.#randomKey(), value);
+      this.#builder.meta(this.#random.pick(["lease", "auth"]), this.#randomKey(), value);
     }
-    const generation = this.#maker.generation();
+    const generation = this.#builder.generation();
     this.#model.write(generation);
     this.#unwritten.push(this.#backend!.write(generation));
     if (this.#random.chance(0.7)) {
@@ -129,8 +129,8 @@ class Run {
   #startCompaction(): void {
     const from = this.#model.compactRevision;
     const revision = from + this.#random.below(this.#model.revision - from + 1);
-    this.#maker.compactTo(revision);
-    const generation = this.#maker.generation();
+    this.#builder.compactTo(revision);
+    const generation = this.#builder.generation();
     this.#model.write(generation);
     const written = this.#backend!.write(generation);
     this.#unwritten.push(written);
@@ -143,7 +143,7 @@ class Run {
 
   async #reopen(): Promise<void> {
     if (!this.#subject.reopen) return;
-    await this.#settle();
+    await this.#awaitPending();
     this.#backend = await this.#subject.reopen(this.#backend!);
     assert.equal(this.#backend.position.revision, this.#model.revision);
   }
@@ -177,11 +177,11 @@ class Run {
     const after = { revision: at, sub: this.#random.below(3) };
     const history = model.history(after).filter((version) => version.modRevision <= written);
     assert.deepEqual(backend.history(after, 1e6, Number.POSITIVE_INFINITY).map(plain), history);
-    if (this.#unwritten.length === 0) this.#compareNewest(backend, model);
+    if (this.#unwritten.length === 0) this.#compareLatest(backend, model);
   }
 
   /** Reads without a revision are only deterministic while no write is pending. */
-  #compareNewest(backend: Backend, model: NaiveModel): void {
+  #compareLatest(backend: Backend, model: NaiveModel): void {
     const key = this.#random.pick(this.#keys);
     assert.equal(liveRevision(backend.latestHead(key)), liveRevision(model.latestHead(key)));
     for (const lease of [-1n, 0n, 1n] as LeaseId[]) {

@@ -45,7 +45,7 @@ class FileWalk {
     this.#mark(0, headerBytes);
     this.#pointerMap();
     this.#freePages(this.#file.readUInt32BE(32));
-    this.#tree(1, (payload) => this.#noteRoot(payload));
+    this.#tree(1, (payload) => this.#recordRoot(payload));
     for (const root of this.#roots) this.#tree(root);
     return this.#used;
   }
@@ -149,7 +149,7 @@ class FileWalk {
   }
 
   /** A row of sqlite_schema: type, name, table, root page, SQL. */
-  #noteRoot(payload: Buffer): void {
+  #recordRoot(payload: Buffer): void {
     const header = varintAt(payload, 0);
     let at = header.end;
     let body = header.value;

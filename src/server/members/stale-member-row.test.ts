@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import { HistoryMaker } from "../../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { EntryType, emptyConfState } from "../../lib/raft-entry.ts";
@@ -18,7 +18,7 @@ const row = (isLearner: boolean) =>
 
 /** Starts a single member that was promoted, with the stale row that etcd 3.5.16 leaves. */
 async function startPromoted(clusterVersion: string) {
-  const maker = new HistoryMaker().put("a", "1");
+  const maker = new HistoryBuilder().put("a", "1");
   maker.meta("members", "a", row(true));
   maker.meta("cluster", "clusterVersion", clusterVersion);
   maker.meta("meta", "confState", '{"voters":[10],"auto_leave":false}');

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import { HistoryMaker } from "../../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
 import { Cluster } from "../../membership/cluster.ts";
@@ -13,7 +13,7 @@ describe("Raft snapshot data", () => {
   it("contains the same members as the database", async () => {
     const backend = new MemoryBackend();
     const row = '{"id":42,"peerURLs":["http://a"],"name":"one","clientURLs":["http://b"]}';
-    const rows = new HistoryMaker()
+    const rows = new HistoryBuilder()
       .meta("members", "2a", row)
       .meta("members_removed", "1f", "removed")
       .meta("cluster", "clusterVersion", "3.6.0");

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import type { Backend } from "../../backend/backend.ts";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { plain, rev } from "../../backend/testing/contract-suite.ts";
-import { HistoryMaker } from "../../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
 import { checkFile } from "../../bbolt/check-file.ts";
 import { BboltCorruptError } from "../../bbolt/corrupt-error.ts";
 import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
@@ -22,10 +22,10 @@ const latin1 = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
 /**
  * Builds a store with random keys, leases and other rows. It may be compacted, logically or also physically.
  */
-async function randomStore(seed: number): Promise<{ backend: Backend; maker: HistoryMaker }> {
+async function randomStore(seed: number): Promise<{ backend: Backend; maker: HistoryBuilder }> {
   const random = new Prng(seed);
   const backend = new MemoryBackend();
-  const maker = new HistoryMaker();
+  const maker = new HistoryBuilder();
   const keys = random.pick([1, 10, 300]);
   for (let i = 0; i < random.pick([0, 5, 700]); i++) {
     const key = `key ${random.below(keys)}`;
@@ -102,7 +102,7 @@ describe("a store as a database file", () => {
   it("resets leases to their full TTL unless it is sent between members", async () => {
     const source = new MemoryBackend();
     const row = { id: 7n as LeaseId, ttlSeconds: 60, remainingTtlSeconds: 5 };
-    const maker = new HistoryMaker().meta("lease", leaseRowKey(row.id), latin1(encodeLeaseRow(row)));
+    const maker = new HistoryBuilder().meta("lease", leaseRowKey(row.id), latin1(encodeLeaseRow(row)));
     await source.write(maker.generation());
     const remainingAfter = async (saved: LeaseTimesOption, restored: LeaseTimesOption) => {
       const restoredBackend = new MemoryBackend();
@@ -119,7 +119,7 @@ describe("a store as a database file", () => {
 
   it("records its position as etcd does", async () => {
     const backend = new MemoryBackend();
-    const maker = new HistoryMaker().put("a", "1").put("a", "2").put("a", "3").compactTo(3);
+    const maker = new HistoryBuilder().put("a", "1").put("a", "2").put("a", "3").compactTo(3);
     await backend.write(maker.generation());
     await backend.compact(rev(2));
     assert.deepEqual(
@@ -136,7 +136,7 @@ describe("a store as a database file", () => {
 
   it("lists the members of the Raft configuration, regardless of the stored rows", async () => {
     const backend = new MemoryBackend();
-    const maker = new HistoryMaker();
+    const maker = new HistoryBuilder();
     // A voter, a promoted learner and a removed member.
     maker.meta("members", "a", '{"peerURLs":["http://a:2380"],"id":10}');
     maker.meta("members", "b", '{"id":11,"peerURLs":["http://b:2380"],"isLearner":true}');
@@ -159,7 +159,7 @@ describe("a store as a database file", () => {
       ["3.5.0", undefined],
     ] as const) {
       const backend = new MemoryBackend();
-      await backend.write(new HistoryMaker().meta("cluster", "clusterVersion", cluster).generation());
+      await backend.write(new HistoryBuilder().meta("cluster", "clusterVersion", cluster).generation());
       assert.equal((await rowsIn(snapshotOf(backend), "meta")).get("storageVersion"), storage);
     }
   });
@@ -200,7 +200,7 @@ describe("importing", () => {
 
   it("bumps the revision and marks all earlier revisions compacted", async () => {
     const source = new MemoryBackend();
-    await source.write(new HistoryMaker().put("a").put("b").generation());
+    await source.write(new HistoryBuilder().put("a").put("b").generation());
     const { backend, imported } = await importInto(snapshotOf(source), { bumpRevision: 1000 });
     assert.equal(imported.revision, 1003);
     assert.equal(backend.position.compactRevision, 1003);
@@ -211,7 +211,7 @@ describe("importing", () => {
 
   it("preserves the revision bump row across export and import", async () => {
     const source = new MemoryBackend();
-    await source.write(new HistoryMaker().put("a").put("b").generation());
+    await source.write(new HistoryBuilder().put("a").put("b").generation());
     const { backend: bumped } = await importInto(snapshotOf(source), { bumpRevision: 1000 });
     const bytes = snapshotOf(bumped);
     const root = (await readBuckets(await openBytes(bytes))).get("key")!;
@@ -235,7 +235,7 @@ describe("importing", () => {
   it("inserts the auth revision in key order among unknown rows", async () => {
     for (const key of ["a", "authEnabled", "authRevision", "z"]) {
       const source = new MemoryBackend();
-      await source.write(new HistoryMaker().meta("auth", key, "x").generation());
+      await source.write(new HistoryBuilder().meta("auth", key, "x").generation());
       const keys = [...(await rowsIn(snapshotOf(source), "auth")).keys()];
       assert.deepEqual(keys, [...new Set([key, "authRevision"])].sort());
     }
@@ -248,7 +248,7 @@ describe("importing", () => {
 
   it("uses the compact revision if it is higher than every row", async () => {
     const source = new MemoryBackend();
-    const maker = new HistoryMaker().put("a").delete("a");
+    const maker = new HistoryBuilder().put("a").delete("a");
     // A bumped revision has no row of its own.
     maker.revision = 4;
     await source.write(maker.compactTo(4).generation());
@@ -274,7 +274,7 @@ describe("importing", () => {
 
   it("rejects a file from a newer etcd", async () => {
     const source = new MemoryBackend();
-    await source.write(new HistoryMaker().put("a").generation());
+    await source.write(new HistoryBuilder().put("a").generation());
     const bytes = snapshotOf(source);
     const at = Buffer.from(bytes).indexOf("storageVersion3.7.0") + "storageVersion3.".length;
     bytes[at] = "8".charCodeAt(0);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { openBackend } from "../../backend/open.ts";
-import { HistoryMaker } from "../../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { emptyConfState } from "../../lib/raft-entry.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
@@ -19,7 +19,7 @@ describe("an export to etcd", () => {
   it("is marked as incomplete if it fails", async () => {
     const dataDir = join(dir, "ours");
     const backend = await openBackend({ kind: "sqlite", dir: join(dataDir, "member", "store") });
-    const history = new HistoryMaker().put("a", "1").meta("meta", "confState", '{"voters":[42]}');
+    const history = new HistoryBuilder().put("a", "1").meta("meta", "confState", '{"voters":[42]}');
     await backend.write({ ...history.generation(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });
     await backend.close();
     // The missing hard state is detected only after the database has been written.

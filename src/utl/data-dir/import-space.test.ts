@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { HistoryMaker } from "../../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { createBackendFromFile } from "./create-backend.ts";
@@ -23,7 +23,7 @@ const shapes = [
 ];
 
 async function databaseOf({ count, key, value }: (typeof shapes)[number]): Promise<string> {
-  const history = new HistoryMaker();
+  const history = new HistoryBuilder();
   for (let i = 0; i < count; i++) history.put(String(i).padStart(key, "k"), "v".repeat(value));
   const dir = await createEtcdDir(join(root, `${key}-${value}`), history);
   return join(dir, "member", "snap", "db");

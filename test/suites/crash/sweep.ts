@@ -1,7 +1,12 @@
 /** Corrupts the bytes of a store one at a time. See DESIGN.md for the expected behaviour. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { someChange, storeToSweep, tryByte, violationIn } from "../../../src/backend/testing/damage-sweep.ts";
+import {
+  randomMask,
+  storeToSweep,
+  tryByte,
+  violationIn,
+} from "../../../src/backend/testing/corruption-sweep.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { printTable } from "../../support/table.ts";
 
@@ -16,7 +21,7 @@ export async function sweepStore(
   const violations: string[] = [];
   const counts = new Map<string, number>();
   for (let offset = random.below(step); offset < store.bytes.length; offset += step) {
-    const trial = await tryByte(join(dir, "copy"), store, offset, someChange(random));
+    const trial = await tryByte(join(dir, "copy"), store, offset, randomMask(random));
     const violation = violationIn(trial);
     if (violation) violations.push(violation);
     const outcome = typeof trial.read === "object" ? "wrong" : trial.read;

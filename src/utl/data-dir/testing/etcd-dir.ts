@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { openBackend } from "../../../backend/open.ts";
-import { HistoryMaker } from "../../../backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../../../backend/testing/history-builder.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import { EntryType, emptyConfState } from "../../../lib/raft-entry.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
@@ -12,7 +12,7 @@ import { exportToEtcd } from "../export-etcd.ts";
 /** The encoded `etcdserverpb.Metadata` of member 2a. */
 export const etcdMetadata = Uint8Array.of(8, 0x2a, 16, 7);
 
-const twoKeys = (): HistoryMaker => new HistoryMaker().put("a", "1").put("b", "2");
+const twoKeys = (): HistoryBuilder => new HistoryBuilder().put("a", "1").put("b", "2");
 
 /** Creates and returns `dir`, with entries up to 5 applied and one more in the WAL. */
 export async function createEtcdDir(dir: string, history = twoKeys()): Promise<string> {

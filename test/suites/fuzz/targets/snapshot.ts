@@ -1,7 +1,7 @@
 /** A snapshot that is imported into a store, by `utl snapshot restore` or when received from a leader. */
 import assert from "node:assert/strict";
 import { MemoryBackend } from "../../../../src/backend/memory/memory-backend.ts";
-import { HistoryMaker } from "../../../../src/backend/testing/history-maker.ts";
+import { HistoryBuilder } from "../../../../src/backend/testing/history-builder.ts";
 import { BboltCorruptError } from "../../../../src/bbolt/corrupt-error.ts";
 import type { RaftIndex, Revision, Term } from "../../../../src/lib/ids.ts";
 import { importDatabase } from "../../../../src/server/snapshot/import-database.ts";
@@ -11,7 +11,7 @@ import type { Target } from "../target.ts";
 
 export async function open(): Promise<Target> {
   const backend = new MemoryBackend();
-  const history = new HistoryMaker().put("a").put("b").delete("a").put("a").put("b");
+  const history = new HistoryBuilder().put("a").put("b").delete("a").put("a").put("b");
   await backend.write(history.generation());
   const early = snapshotOf(backend);
   await backend.write(history.compactTo(4).generation());

@@ -12,7 +12,7 @@ export type Change =
 
 export const bytesOf = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, "latin1"));
 
-export class HistoryMaker {
+export class HistoryBuilder {
   revision = 1;
   appliedIndex = 0;
   compactRevision = 0;

@@ -17,7 +17,7 @@ import { Prng } from "../../lib/prng.ts";
 import { type SqliteDatabase, type SqliteDriver, sqliteDriver } from "../../runtime/sqlite.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { compareCounts, compareWith, type Expected, expectedOf } from "../testing/compare.ts";
-import { HistoryMaker } from "../testing/history-maker.ts";
+import { HistoryBuilder } from "../testing/history-builder.ts";
 import { KnownHistory } from "../testing/known-history.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { checkStore } from "./check.ts";
@@ -89,14 +89,14 @@ function uncovered(bytes: Buffer): Set<number> {
 
 describe("corruption in a closed store", () => {
   const dir = join(tempDir, "closed");
-  const made = new KnownHistory(history);
+  const generator = new KnownHistory(history);
   let expected: Expected;
 
   before(async () => {
     mkdirSync(dir);
     const store = await openLocally(dir, { pageSize });
-    for (let i = 0; i < 40; i++) await store.write(made.next());
-    expected = expectedOf(new KnownHistory(history).modelAt(made.appliedIndex)!);
+    for (let i = 0; i < 40; i++) await store.write(generator.next());
+    expected = expectedOf(new KnownHistory(history).modelAt(generator.appliedIndex)!);
     compareWith(store, expected);
     compareCounts(store, expected);
     await store.close();
@@ -105,19 +105,19 @@ describe("corruption in a closed store", () => {
 
   it(`is detected for any bit flip (seed ${seed})`, async () => {
     const random = new Prng(seed);
-    const good = readFileSync(join(dir, fileName));
-    const excluded = uncovered(good);
+    const intact = readFileSync(join(dir, fileName));
+    const excluded = uncovered(intact);
     let found = 0;
     for (let run = 0; run < runs; run++) {
       const copy = copyOf(dir, false);
-      let offset = random.below(good.length);
-      while (excluded.has(offset)) offset = random.below(good.length);
+      let offset = random.below(intact.length);
+      while (excluded.has(offset)) offset = random.below(intact.length);
       const bit = random.below(8);
       flip(join(copy, fileName), offset, bit);
       try {
         if (await readAll(copy, () => expected)) found++;
       } catch (error) {
-        throw new Error(`seed ${seed}, run ${run}: bit ${bit} at ${offset} of ${good.length}`, {
+        throw new Error(`seed ${seed}, run ${run}: bit ${bit} at ${offset} of ${intact.length}`, {
           cause: error,
         });
       }
@@ -129,10 +129,10 @@ describe("corruption in a closed store", () => {
 
   it("is detected by checkStore whenever a read detects it", async () => {
     const random = new Prng(seed + 1);
-    const good = readFileSync(join(dir, fileName));
+    const intact = readFileSync(join(dir, fileName));
     for (let run = 0; run < 25; run++) {
       const copy = copyOf(dir, false);
-      const offset = random.below(good.length);
+      const offset = random.below(intact.length);
       flip(join(copy, fileName), offset, random.below(8));
       const corrupted = copyOf(copy, false);
       const { problems } = await checkStore(corrupted);
@@ -183,10 +183,10 @@ describe("corruption in the WAL of a store that was not closed", () => {
   before(async () => {
     mkdirSync(dir);
     store = await openLocally(dir, { pageSize, walBytesMax: 1e9 });
-    const made = new KnownHistory(history);
+    const generator = new KnownHistory(history);
     for (let i = 0; i < 25; i++) {
-      await store.write(made.next());
-      written.push(made.appliedIndex);
+      await store.write(generator.next());
+      written.push(generator.appliedIndex);
     }
   });
   after(() => store.close());
@@ -228,22 +228,22 @@ describe("a corrupt superseded version", () => {
   for (const column of ["head_check", "key"]) {
     it(`is removed by compaction (${column})`, async () => {
       const dir = mkdtempSync(join(tempDir, "superseded-"));
-      const maker = new HistoryMaker();
+      const builder = new HistoryBuilder();
       let store = await openLocally(dir);
       // The latest version of "a" is a milestone.
-      for (let i = 0; i <= 8; i++) maker.put("a", `${i}`);
-      maker.put("b").compactTo(maker.revision);
-      await store.write(maker.generation());
-      await store.compact(maker.revision as Revision);
+      for (let i = 0; i <= 8; i++) builder.put("a", `${i}`);
+      builder.put("b").compactTo(builder.revision);
+      await store.write(builder.generation());
+      await store.compact(builder.revision as Revision);
       await store.close();
       const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
       const change = column === "key" ? "key = x'7a'" : "head_check = head_check + 1";
       assert.equal(Number(db.prepare(`UPDATE log SET ${change} WHERE key = x'61'`).run().changes), 1);
       db.close();
       store = await openLocally(dir);
-      maker.put("a", "new").put("c").compactTo(maker.revision);
-      await store.write(maker.generation());
-      assert.deepEqual(await store.compact(maker.revision as Revision), { removed: 1 });
+      builder.put("a", "new").put("c").compactTo(builder.revision);
+      await store.write(builder.generation());
+      assert.deepEqual(await store.compact(builder.revision as Revision), { removed: 1 });
       await store.close();
       assert.deepEqual((await checkStore(dir)).problems, []);
     });
@@ -263,10 +263,10 @@ describe("a full disk", () => {
         return db;
       },
     }));
-    const made = new KnownHistory(history);
+    const generator = new KnownHistory(history);
     let failed: unknown;
     let applied = 0;
-    let generation = made.next();
+    let generation = generator.next();
     for (let i = 0; i < 100; i++) {
       failed = await store.write(generation).then(
         () => undefined,
@@ -274,7 +274,7 @@ describe("a full disk", () => {
       );
       if (failed) break;
       applied = generation.appliedIndex;
-      generation = made.next();
+      generation = generator.next();
     }
     assert.ok(failed instanceof BackendIoError && failed.diskFull, String(failed));
     assert.match(failed.message, /no space left/);
@@ -300,22 +300,22 @@ describe("a full disk", () => {
     mkdirSync(dir);
     let isFull = true;
     const store = await openLocally(dir, { pageSize }, (driver) => failingVacuums(driver, () => isFull));
-    const maker = new HistoryMaker();
-    for (let i = 0; i < 2000; i++) maker.put(`k${i % 100}`, "value ".repeat(50));
-    await store.write(maker.generation());
-    maker.compactTo(maker.revision);
-    await store.write(maker.generation());
-    await store.compact(maker.revision as Revision);
+    const builder = new HistoryBuilder();
+    for (let i = 0; i < 2000; i++) builder.put(`k${i % 100}`, "value ".repeat(50));
+    await store.write(builder.generation());
+    builder.compactTo(builder.revision);
+    await store.write(builder.generation());
+    await store.compact(builder.revision as Revision);
     const before = store.sizes();
     assert.ok(before.inUseBytes < before.totalBytes / 2);
     await assert.rejects(store.defragment(), (error) => error instanceof BackendIoError && error.diskFull);
     assert.deepEqual(store.sizes(), before);
-    await store.write(maker.put("after").generation());
+    await store.write(builder.put("after").generation());
     isFull = false;
     await store.defragment();
     const { totalBytes, inUseBytes } = store.sizes();
     assert.equal(totalBytes, inUseBytes);
-    assert.equal(store.position.revision, maker.revision);
+    assert.equal(store.position.revision, builder.revision);
     await store.close();
     assert.deepEqual((await checkStore(dir)).problems, []);
   });

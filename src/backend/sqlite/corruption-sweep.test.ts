@@ -8,7 +8,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Prng } from "../../lib/prng.ts";
-import { type SweptStore, someChange, storeToSweep, tryByte, violationIn } from "../testing/damage-sweep.ts";
+import {
+  randomMask,
+  type SweptStore,
+  storeToSweep,
+  tryByte,
+  violationIn,
+} from "../testing/corruption-sweep.ts";
 import { ByteUse } from "../testing/used-bytes.ts";
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
@@ -25,12 +31,12 @@ describe("a corrupt byte in a store", () => {
   });
 
   const sweep = async (offsets: readonly number[], changes: Prng) => {
-    const objections: string[] = [];
+    const violations: string[] = [];
     for (const offset of offsets) {
-      const objection = violationIn(await tryByte(join(tempDir, "copy"), store, offset, someChange(changes)));
-      if (objection) objections.push(objection);
+      const violation = violationIn(await tryByte(join(tempDir, "copy"), store, offset, randomMask(changes)));
+      if (violation) violations.push(violation);
     }
-    assert.deepEqual(objections, [], `seed ${seed}`);
+    assert.deepEqual(violations, [], `seed ${seed}`);
   };
 
   it(`is reported if it is used, and never served (seed ${seed})`, { timeout: 120_000 }, async () => {
@@ -53,8 +59,8 @@ describe("a corrupt byte in a store", () => {
     const names = store.bytes.indexOf("statestate");
     const toUpperCase = 32;
     for (const offset of [names, names + 9]) {
-      const objection = violationIn(await tryByte(join(tempDir, "copy"), store, offset, toUpperCase));
-      assert.equal(objection, undefined);
+      const violation = violationIn(await tryByte(join(tempDir, "copy"), store, offset, toUpperCase));
+      assert.equal(violation, undefined);
     }
   });
 
@@ -73,7 +79,7 @@ describe("a corrupt byte in a store", () => {
     const random = new Prng(seed);
     const unused = [...store.used.keys()].filter((offset) => store.used[offset] === ByteUse.none);
     for (let i = 0; i < trials / 4; i++) {
-      const trial = await tryByte(join(tempDir, "copy"), store, random.pick(unused), someChange(random));
+      const trial = await tryByte(join(tempDir, "copy"), store, random.pick(unused), randomMask(random));
       const { offset, reported, read, counted } = trial;
       assert.deepEqual(
         [reported, read, counted],

@@ -13,7 +13,7 @@ import { checkStore } from "../sqlite/check.ts";
 import { fileName } from "../sqlite/schema.ts";
 import type { SqliteBackend } from "../sqlite/sqlite-backend.ts";
 import { compareCounts, compareWith, type Expected, expectedOf } from "./compare.ts";
-import { type Change, HistoryMaker } from "./history-maker.ts";
+import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { openLocally } from "./local-client.ts";
 import { NaiveModel } from "./naive-model.ts";
 import { ByteUse, emptyTypes, usedBytes } from "./used-bytes.ts";
@@ -31,39 +31,39 @@ export interface SweptStore {
 /** Builds and closes a compacted, defragmented store with every kind of row. */
 export async function storeToSweep(dir: string, seed: number): Promise<SweptStore> {
   const random = new Prng(seed);
-  const maker = new HistoryMaker();
+  const builder = new HistoryBuilder();
   const model = new NaiveModel();
   const store = await openLocally(dir, { pageSize });
   const write = async (generation: Generation) => {
     model.write(generation);
     await store.write(generation);
   };
-  for (let i = 0; i < 120; i++) maker.put(`/events/${String(i).padStart(4, "0")}`, `event ${i}`);
+  for (let i = 0; i < 120; i++) builder.put(`/events/${String(i).padStart(4, "0")}`, `event ${i}`);
   for (let i = 0; i < 6; i++) {
-    for (let j = 0; j < 30; j++) maker.transaction(...someChanges(random));
-    maker.meta("lease", `lease ${i}`, `granted at ${maker.revision}`);
-    await write(maker.generation());
+    for (let j = 0; j < 30; j++) builder.transaction(...randomChanges(random));
+    builder.meta("lease", `lease ${i}`, `granted at ${builder.revision}`);
+    await write(builder.generation());
   }
-  const compactRevision = maker.revision as Revision;
-  for (let i = 0; i < 115; i++) maker.delete(`/events/${String(i).padStart(4, "0")}`);
+  const compactRevision = builder.revision as Revision;
+  for (let i = 0; i < 115; i++) builder.delete(`/events/${String(i).padStart(4, "0")}`);
   for (let i = 0; i < 4; i++) {
-    for (let j = 0; j < 30; j++) maker.transaction(...someChanges(random));
-    maker.meta("alarm", `alarm ${i}`, "x".repeat(400 * i));
-    maker.meta("lease", `lease ${i}`, undefined);
-    await write(maker.generation());
+    for (let j = 0; j < 30; j++) builder.transaction(...randomChanges(random));
+    builder.meta("alarm", `alarm ${i}`, "x".repeat(400 * i));
+    builder.meta("lease", `lease ${i}`, undefined);
+    await write(builder.generation());
   }
-  maker.compactTo(compactRevision);
-  await write(maker.generation());
+  builder.compactTo(compactRevision);
+  await write(builder.generation());
   await store.compact(compactRevision);
   await store.defragment();
   // Leave some free pages in the file.
-  await write(maker.put("/things/long", "long ".repeat(3000)).put("/things/long", "short").generation());
-  maker.compactTo(maker.revision);
-  await write(maker.generation());
-  await store.compact(maker.compactRevision as Revision);
-  for (let j = 0; j < 20; j++) maker.transaction(...someChanges(random));
-  await write(maker.generation());
-  model.compact(maker.compactRevision);
+  await write(builder.put("/things/long", "long ".repeat(3000)).put("/things/long", "short").generation());
+  builder.compactTo(builder.revision);
+  await write(builder.generation());
+  await store.compact(builder.compactRevision as Revision);
+  for (let j = 0; j < 20; j++) builder.transaction(...randomChanges(random));
+  await write(builder.generation());
+  model.compact(builder.compactRevision);
   const expected = expectedOf(model);
   compareWith(store, expected);
   compareCounts(store, expected);
@@ -73,7 +73,7 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
   return { bytes, used: usedBytes(bytes), expected };
 }
 
-function someChanges(random: Prng): Change[] {
+function randomChanges(random: Prng): Change[] {
   const changes = new Map<string, Change>();
   for (let j = 1 + random.below(3); j > 0; j--) {
     const hot = random.chance(0.3);
@@ -159,7 +159,7 @@ export function violationIn(trial: Trial): string | undefined {
 }
 
 /** Returns a random XOR mask: a single bit half of the time. */
-export function someChange(random: Prng): number {
+export function randomMask(random: Prng): number {
   return random.chance(0.5) ? 1 << random.below(8) : 1 + random.below(255);
 }
 
