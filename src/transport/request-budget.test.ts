@@ -1,4 +1,4 @@
-/** Clients that send more than the server may buffer: they wait, and only they. */
+/** Clients that send more than the server may buffer must wait, without delaying other clients. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../lib/testing/fake-clock.ts";

@@ -20,7 +20,7 @@ it("lets those wait who connect before it serves", async () => {
   client.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
   let isOpen = false;
   const answered = new Promise<boolean>((resolve) => client.once("data", () => resolve(isOpen)));
-  // Another port of the server answers meanwhile.
+  // Another port of the same server responds in the meantime.
   const other = await RawClient.open(test.port);
   await other.sync();
   isOpen = true;
@@ -46,7 +46,7 @@ describe("shutdown", () => {
     const ping = await client.until("a ping", () =>
       client.frames.find(({ type, flags }) => type === 6 && flags === 0),
     );
-    // The client had not read the GOAWAY yet.
+    // Simulate a request sent before the client read the GOAWAY.
     client.unary(3, unaryPath, Buffer.from("late"));
     assert.deepEqual(grpcMessages((await client.answer(3)).body), [Buffer.from("late")]);
     client.frame(6, 1, 0, ping.payload);
@@ -90,7 +90,7 @@ describe("shutdown", () => {
     const isClosed = once(busy, "close");
     finish!();
     await stopped;
-    // The server's socket is done before the client has read what is on its way.
+    // The server's socket closes before the client has read the response.
     await isClosed;
     assert.match(seen, /^HTTP\/1\.1 200.*connection: close\r\n.*finished/is);
   });
@@ -161,7 +161,7 @@ describe("listening", () => {
       const stale = await server.server.listen(`unix://${path}`);
       assert.equal(stale.port, undefined);
       assert.ok(existsSync(path));
-      // A second server takes the path over, as after a crash.
+      // A second server takes over the path, as it would after a crash.
       const second = await TestServer.start();
       await second.server.listen(`unix://${path}`);
       await second.stop();

@@ -26,29 +26,37 @@ import type { TlsGate } from "./listen/tls-gate.ts";
 import { RequestAccount, RequestBudget } from "./request-budget.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
-/** Requests that all connections together may keep while they are incomplete or unread. */
+/** Default memory budget for incomplete or unread requests, across all connections. */
 export const defaultRequestMemoryBytes = 256 * 1024 * 1024;
-/** How long the answers may take to leave that end because the server stops. */
+/** How long shutdown waits for the error responses of aborted requests to be sent. */
 const lastWordMs = 250;
-/** HTTP/1.1 knows no GOAWAY: a question may be on its way when the server stops, and whoever closes then leaves its client in
- * doubt whether it was heard. For so long idle connections stay open. */
+/**
+ * How long idle HTTP/1.1 connections stay open after shutdown starts. HTTP/1.1 has no GOAWAY, so closing
+ * while a request is in flight would leave the client unsure whether it was processed.
+ */
 const questionMs = 100;
 
-/** Who wants to know what goes on. All are optional; none may throw. */
+/** Callbacks for transport events. They must not throw. */
 export interface TransportObserver {
-  /** Something is wrong with us: a handler threw what is no EtcdError, or a handler floods a slow client. */
+  /**
+   * Reports a server bug: a handler threw something other than an EtcdError, or ignored backpressure from a
+   * slow client.
+   */
   onFault?(cause: unknown): void;
-  /** We ended a connection: the peer broke the protocol or a limit. */
+  /** The server closed a connection because the peer violated the protocol or a limit. */
   onConnectionError?(cause: ConnectionError, peer: Peer): void;
   /** A TLS handshake failed. */
   onTlsError?(cause: Error, remoteAddress: string): void;
-  /** A connection was closed because of what it began with: TLS where there is none. */
+  /** A connection was closed because it started a TLS handshake on a plaintext port. */
   onWrongStart?(reason: string, remoteAddress: string): void;
-  /** The fields of a request's head or trailers: name, value, name, value ... Costs time when it is there. */
+  /**
+   * Receives the headers or trailers of each request, as alternating names and values. Setting it slows the
+   * server down.
+   */
   onFields?(fields: readonly string[]): void;
 }
 
-/** Numbers for metrics; they only grow, except the two that begin with `open`. */
+/** Values for metrics. The two `open…` fields are gauges; the rest are monotonic counters. */
 export interface TransportCounters {
   openHttp2Connections: number;
   openHttp1Connections: number;
@@ -57,14 +65,14 @@ export interface TransportCounters {
   streamsOpened: number;
   streamsRefused: number;
   streamsReset: number;
-  /** Octets of gRPC messages (etcd_network_client_grpc_received_bytes_total and ..._sent_bytes_total). */
+  /** Bytes of gRPC messages (etcd_network_client_grpc_received_bytes_total and ..._sent_bytes_total). */
   grpcReceivedBytes: number;
   grpcSentBytes: number;
 }
 
 export interface RpcServerOptions {
   readonly routes: GrpcRoutes;
-  /** Everything on the port that is not gRPC. */
+  /** Handles all non-gRPC requests on the port. */
   readonly fetch: FetchHandler;
   readonly limits: GrpcLimits;
   readonly observer?: TransportObserver;
@@ -72,32 +80,32 @@ export interface RpcServerOptions {
   readonly fetchLimits?: Partial<FetchLimits>;
   readonly requestMemoryBytes?: number;
   readonly answerLimits?: Partial<SendLimits>;
-  /** What is counted of calls; the routes' own if not given. */
+  /** Call metrics. Created from `routes` if omitted. */
   readonly records?: CallRecords | undefined;
-  /** Shared with other servers of the process; without, there may be any number of connections. */
+  /** Connection limit shared with the process's other servers. If omitted, connections are unlimited. */
   readonly admission?: Admission | undefined;
-  /** Time, if it is not the machine's. */
+  /** Overrides for the system timers and clock. */
   readonly timers?: CoarseTimers | undefined;
   readonly clock?: YieldClock | undefined;
 }
 
 export interface ListenSettings {
-  /** For the URLs that want it. */
+  /** TLS configuration for the secure URLs. */
   readonly tls?: TlsOptions | TlsGate | undefined;
   readonly reusePort?: boolean | undefined;
-  /** Connections that come before it resolves wait for it. */
+  /** Accepted connections are not served until this promise resolves. */
   readonly servesFrom?: Promise<void> | undefined;
 }
 
-/** Serves gRPC, and any other HTTP, on as many sockets as wanted. DESIGN.md beside this file says how. */
+/** Serves gRPC and other HTTP requests on any number of sockets. See DESIGN.md in this directory. */
 export class RpcServer implements AdmittingServer {
   readonly #grpc: GrpcService;
   readonly #fetchService: FetchService;
   readonly #environment: Http2Environment;
-  /** For connections with TLS. */
+  /** The environment of TLS connections. */
   readonly #secureEnvironment: Http2Environment;
   readonly #http1: Http1Server;
-  /** What the answers of all connections take up. */
+  /** Memory budget for the unsent responses of all connections. */
   readonly answers: ServerSendBudget;
   readonly #requests: RequestBudget;
   readonly #observer: TransportObserver;
@@ -160,12 +168,12 @@ export class RpcServer implements AdmittingServer {
     this.#admission?.join(this);
   }
 
-  /** What each method has done, by path. */
+  /** Per-method counters, by path. */
   get methods(): ReadonlyMap<string, { readonly counters: MethodCounters }> {
     return this.#grpc.routes;
   }
 
-  /** Bytes of requests that are kept because they are incomplete or nobody reads them. */
+  /** Bytes held for incomplete or unread requests. */
   get heldRequestBytes(): number {
     return this.#requests.usedBytes;
   }
@@ -181,14 +189,16 @@ export class RpcServer implements AdmittingServer {
     };
   }
 
-  /** Listens on one of etcd's URLs. Rejects if the URL is none, or with the system's error. */
+  /** Listens on an etcd listen URL. Rejects if the URL is invalid or the address cannot be bound. */
   async listen(url: string, tls?: TlsOptions | TlsGate): Promise<Listener> {
     const [listener] = await this.listenAll([url], { tls });
     return listener!;
   }
 
-  /** Listens on several URLs; an `http` and an `https` one with the same address share a socket, as in etcd. If one
-   * cannot be had, none is. */
+  /**
+   * Listens on several URLs. As in etcd, `http` and `https` URLs with the same address share a socket. If any
+   * address cannot be bound, the others are closed again.
+   */
   async listenAll(
     urls: readonly string[],
     { tls, reusePort, servesFrom }: ListenSettings = {},
@@ -218,11 +228,12 @@ export class RpcServer implements AdmittingServer {
   }
 
   /**
-   * Takes no more connections, asks clients to go elsewhere (GOAWAY), lets running calls end for at most `graceMs`
-   * milliseconds, and then closes what is left. Resolves when all connections are closed.
+   * Stops accepting connections, sends GOAWAY, waits up to `graceMs` for calls in progress, and then closes
+   * the remaining connections. Resolves when all are closed.
    *
-   * gRPC clients know what it means when a connection ends. For others we are the client, so they have it from us: a call
-   * that is not over then fails, and its answer has a moment to get out.
+   * gRPC clients turn a closed connection into an error themselves. For other protocols the gRPC call is made
+   * in this process, so unfinished calls are failed explicitly and their error responses get a short time to
+   * be sent.
    */
   async shutdown(graceMs: number): Promise<void> {
     this.#isStopping = true;
@@ -263,7 +274,7 @@ export class RpcServer implements AdmittingServer {
   endIdle(leastMs: number): boolean {
     if (this.#http1.idle.endLongest(leastMs)) return true;
     const { timers } = this.#environment;
-    // The longest idle connection is looked for when it is needed, because streams come and go all the time.
+    // Search on demand: streams open and close too often to maintain an ordered list of idle connections.
     let longest: Http2Connection | undefined;
     for (const connection of this.#connections) {
       if (connection.streams.size > 0) continue;
@@ -336,13 +347,15 @@ export class RpcServer implements AdmittingServer {
   }
 }
 
-/** Whether somebody is served there who does not speak gRPC. */
+/** Whether the connection has an open non-gRPC request. */
 function hasFetches({ streams }: Http2Connection): boolean {
   for (const stream of streams.values()) if (stream instanceof Http2Exchange) return true;
   return false;
 }
 
-/** The largest message fits into a body as JSON, where base64 and names take room. */
+/**
+ * Sizes the body limit so that the largest message fits as JSON, which adds base64 encoding and field names.
+ */
 function makeFetchLimits({ limits, fetchLimits }: RpcServerOptions): FetchLimits {
   const maxBodyBytes = Math.max(defaultFetchLimits.maxBodyBytes, 2 * limits.maxReceiveBytes);
   return { ...defaultFetchLimits, maxBodyBytes, ...fetchLimits };
@@ -352,7 +365,7 @@ function makeConnectionLimits(options: RpcServerOptions): ConnectionLimits {
   const merged = { ...defaultConnectionLimits, ...options.connectionLimits };
   return {
     ...merged,
-    // etcd's default is "no limit"; ours is a number, because every open stream costs memory.
+    // etcd's default is unlimited. etclite caps it because every open stream uses memory.
     maxConcurrentStreams: Math.min(merged.maxConcurrentStreams, options.limits.maxConcurrentStreams),
   };
 }

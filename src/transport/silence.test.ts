@@ -1,4 +1,7 @@
-/** Silence alone ends no connection, on whatever it speaks: clients sleep, stand at a breakpoint, or keep one for later. */
+/**
+ * Inactivity alone never closes a connection, on any protocol: clients suspend, stop at breakpoints, or keep
+ * connections for later use.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -27,13 +30,13 @@ async function answered(socket: Socket): Promise<void> {
 }
 
 describe("a silent client", () => {
-  /** A server on whose clock `sleep` lets a day pass. */
+  /** Starts a server with a fake clock, which `sleep` advances by one day. */
   async function start(options: Partial<RpcServerOptions> = {}) {
     const host = new FakeTimerHost();
     const server = await TestServer.start({ timers: new CoarseTimers(host), ...options });
     const sleep = async () => {
       host.advanceTo(host.nowMs + dayMs);
-      // Whoever was closed now hears of it first.
+      // Make a round trip, so that any connection closed by the timers sees the close first.
       const other = await RawClient.open(server.port);
       await other.sync();
       other.destroy();
@@ -77,7 +80,7 @@ describe("a silent client", () => {
     const client = await RawClient.secure(port!);
     const socket = tlsConnect({ port: port!, host: "127.0.0.1", rejectUnauthorized: false });
     await new Promise((resolve) => socket.once("secureConnect", resolve));
-    // By the next time the server, too, has the end of the handshake.
+    // Let the server complete its side of the handshake.
     await sleep();
     for (const streamId of [1, 3]) {
       await sleep();
@@ -100,7 +103,7 @@ describe("a silent client", () => {
     await sleep();
     client.socket.resume();
     assert.equal((await client.answer(1)).body.length, 50_000_005);
-    // No runtime tells when a small rest has left the socket. The server counts again when it next writes.
+    // Runtimes do not report when a small remainder leaves the socket. The server recounts on its next write.
     await client.sync();
     await waitFor("nothing to wait", () => server.server.answers.usedBytes === 0);
     client.destroy();
@@ -113,13 +116,13 @@ describe("clients that do not read", () => {
   const patienceMs = 10_000;
   const fetch = () => new Response(Buffer.alloc(bodyBytes, "x"));
 
-  /** `host` is the time of the server, which keeps little for its clients. */
+  /** Starts a server with a fake clock and a send budget of `serverBytes`. */
   async function start(serverBytes: number) {
     const host = new FakeTimerHost();
     const answerLimits = { serverBytes, stallTimeoutMs: patienceMs };
     const server = await TestServer.start({ timers: new CoarseTimers(host), answerLimits, fetch });
     const { answers } = server.server;
-    /** Lets time pass until `isSo`. */
+    /** Advances the clock until `condition` holds. */
     const pass = (what: string, isSo: () => boolean) =>
       waitFor(what, () => {
         host.advanceTo(host.nowMs + patienceMs);
@@ -205,7 +208,7 @@ describe("admission", () => {
     await silent.closed();
     newcomer.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
     await newcomer.sync();
-    // Its client calls again on another connection, because it was told that nothing of its calls was lost.
+    // The GOAWAY tells the idle client that no call was lost, so it can reconnect.
     const another = await RawClient.open(second.port);
     assert.deepEqual(await idle.goaway(), { lastStreamId: 1, code: 0, text: "too many connections" });
     await idle.closed();
@@ -228,7 +231,7 @@ describe("admission", () => {
     for (const client of idle) await client.sync();
     const gone = Promise.all([...idle.map((client) => client.closed()), once(http1, "close")]);
     host.advanceTo(host.nowMs + 10_000);
-    // All are on their way before any of them says what it speaks.
+    // All three connect before any of them sends data.
     const newcomers: RawClient[] = [];
     for (let count = 0; count < 3; count++) newcomers.push(await RawClient.plain(server.port));
     await gone;

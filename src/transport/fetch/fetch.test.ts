@@ -20,7 +20,7 @@ interface Asked {
   readonly body?: string | Buffer | undefined;
 }
 
-/** One request over HTTP/1.1. */
+/** Sends one request over HTTP/1.1. */
 function http1(port: number, asked: Asked = {}): Promise<Got> {
   return new Promise((resolve, reject) => {
     const { method = "GET", path = "/", headers = {}, body } = asked;
@@ -39,7 +39,7 @@ function http1(port: number, asked: Asked = {}): Promise<Got> {
   });
 }
 
-/** One request over HTTP/2. */
+/** Sends one request over HTTP/2. */
 async function http2(port: number, asked: Asked = {}): Promise<Got> {
   const { method = "GET", path = "/", headers = {}, body } = asked;
   const client = await RawClient.open(port);

@@ -53,7 +53,7 @@ describe("the address of a request", () => {
   });
 });
 
-/** Says the address and the host of what was asked. */
+/** Responds with the request's URL and Host header. */
 const mirror: FetchHandler = ({ url, headers }) => new Response(`${url} ${headers.get("host")}`);
 
 describe("what a client calls the server", () => {

@@ -34,7 +34,7 @@ describe("an answer that cannot be begun", () => {
 });
 
 describe("an answer", () => {
-  /** What a sink is told, in order, and the means to wait for a word of it. */
+  /** Records the calls to a sink in order, and can wait for a specific one. */
   class Told implements ResponseSink {
     readonly isGone = false;
     readonly words: string[] = [];
@@ -131,7 +131,7 @@ describe("an answer", () => {
       controller.enqueue(Buffer.from("all"));
       controller.close();
     };
-    // It is made when it is asked for, and not before.
+    // A high-water mark of 0 delays producing the chunk until it is read.
     const body = new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 0 });
     await send(sink, new Response(body));
     assert.deepEqual(sink.words, ["begin 200", "end all"]);
@@ -143,7 +143,7 @@ describe("an answer", () => {
     let made = 0;
     const body = new ReadableStream<Uint8Array>({
       pull(controller) {
-        // Work of a quarter of a millisecond.
+        // Simulate 0.25 ms of work.
         const endMs = performance.now() + 0.25;
         while (performance.now() < endMs);
         controller.enqueue(Buffer.from("x"));

@@ -27,7 +27,7 @@ describe("cancellation", () => {
         client.data(3, grpcMessage(Buffer.alloc(0)), true);
         await waitFor("the call", () => calls.length === 2);
         calls[1]!.onCancel(() => cancelled.push("deadline"));
-        // On a busy machine nothing may be left of it by now.
+        // On a busy host the timeout may already have elapsed.
         assert.ok(calls[1]!.timeoutMs! <= 30);
         const { trailers } = await client.answer(3);
         assert.equal(trailers["grpc-status"], "4");
@@ -58,7 +58,7 @@ describe("cancellation", () => {
         client.call(1, "/test.Echo/CatchStream");
         await waitFor("the call", () => calls.length === 1);
         calls[0]!.onCancel(() => cancelled++);
-        // Compressed, which this client did not announce.
+        // Set the compressed flag without declaring an encoding.
         const message = grpcMessage(Buffer.from("x"));
         message[0] = 1;
         client.data(1, message, true);
@@ -74,7 +74,7 @@ describe("cancellation", () => {
     withClient({}, async (client) => {
       client.call(1, "/test.Echo/Blob", [["grpc-timeout", "50m"]]);
       client.data(1, grpcMessage(Buffer.from("1000000")), true);
-      // The answer is complete for the handler, so the deadline no longer matters.
+      // The handler has completed the response, so the deadline no longer applies.
       client.windowUpdate(0, 10_000_000);
       client.windowUpdate(1, 10_000_000);
       assert.equal((await client.answer(1)).body.length, 1_000_005);
@@ -109,7 +109,7 @@ describe("cancellation", () => {
         await waitFor("the call", () => calls.length === 1);
         calls[0]!.respond(Buffer.from("in time"));
         await client.answer(1);
-        // A call with a later deadline: when that one has fired, the first one's would have, too.
+        // Once this later deadline has fired, the first one would have fired too.
         client.call(3, hangPath, [["grpc-timeout", "60m"]]);
         client.data(3, grpcMessage(Buffer.alloc(0)), true);
         assert.equal((await client.answer(3)).trailers["grpc-status"], "4");

@@ -5,7 +5,7 @@ import { grpcMessage, grpcMessages } from "../testing/raw-client.ts";
 import { TestServer, testLimits } from "../testing/test-server.ts";
 import { waitFor } from "../testing/wait-for.ts";
 
-/** Opens a call with an implementation of HTTP/2 that is not ours. */
+/** Opens a call using an independent HTTP/2 implementation. */
 function open(session: ClientHttp2Session, path: string): ClientHttp2Stream {
   return session.request({
     ":method": "POST",

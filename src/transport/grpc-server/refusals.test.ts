@@ -5,7 +5,7 @@ import { assertServes, unaryPath, withClient } from "../testing/with-client.ts";
 
 const streamPath = "/test.Echo/Stream";
 
-/** Opens call 1, sends what it is told, and returns how it ended. */
+/** Sends `body` on stream 1 and returns the HTTP status, gRPC status and message. */
 async function outcome(
   client: RawClient,
   path: string,

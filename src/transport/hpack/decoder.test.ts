@@ -13,7 +13,7 @@ function decode(decoder: HpackDecoder, hex: string): string[] {
   return decoder.decode(block, 0, block.length).fields;
 }
 
-/** The newest first: "name: value". */
+/** Returns the dynamic table as "name: value" strings, most recent first. */
 function tableOf(decoder: HpackDecoder): string[] {
   const { table } = decoder;
   return Array.from({ length: table.count }, (_, age) => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decodeHuffman, huffmanCodes } from "./huffman.ts";
 
-/** Encodes by the table, bit by bit: slow, and another way than the decoder's. */
+/** Encodes bit by bit from the table. Slow, but independent of the decoder's algorithm. */
 function encode(bytes: Uint8Array): Buffer {
   const byByte = new Map(huffmanCodes().map((code) => [code.symbol, code]));
   let bits = "";
@@ -17,7 +17,7 @@ function encode(bytes: Uint8Array): Buffer {
 describe("Huffman code", () => {
   it("has the codes of RFC 7541, appendix B", () => {
     const byByte = new Map(huffmanCodes().map(({ symbol, bits, length }) => [symbol, [bits, length]]));
-    // A few of each length, read off the appendix.
+    // Samples of various lengths, taken from the appendix.
     assert.deepEqual(byByte.get(0x30), [0x0, 5]);
     assert.deepEqual(byByte.get(0x74), [0x9, 5]);
     assert.deepEqual(byByte.get(0x20), [0x14, 6]);

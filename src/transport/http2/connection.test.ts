@@ -207,7 +207,7 @@ describe("HTTP/2 connection", () => {
     it(
       "repeat cheaply without being mixed up",
       withClient({}, async (client) => {
-        // The same octets mean another path after the table has changed.
+        // The same bytes decode to a different path after the table has changed.
         const path = (text: string) => Buffer.concat([Buffer.of(0x44, text.length), Buffer.from(text)]);
         const { encodeFields } = await import("../hpack/encoder.ts");
         const rest = encodeFields(grpcFields("/").filter(([name]) => name !== ":path"));
@@ -242,7 +242,7 @@ describe("HTTP/2 connection", () => {
       sentBytesPerControlFrame: 1024 * 1024,
     };
     const frames = 400;
-    /** The last frames between two looks at the clock may pass. */
+    /** Up to 64 frames can pass between two clock checks. */
     const leastMs = ((frames - 20 - 64) / perSecond) * 1000;
     const nothing = Buffer.alloc(0);
     const hang = (client: RawClient, index: number) =>
@@ -325,7 +325,7 @@ describe("HTTP/2 connection", () => {
           client.settings([[4, 0]]);
           client.unary(1, blobPath, Buffer.from("100000"));
           for (let index = 0; index < 1000; index++) client.windowUpdate(1, 1);
-          // Others are served all the same.
+          // Other connections are still served.
           const other = await RawClient.open(server.port);
           for (let id = 1; id < 21; id += 2) await assertServes(other, id);
           other.destroy();
@@ -349,7 +349,7 @@ describe("HTTP/2 connection", () => {
     it(
       "of pings whose answers are not read",
       withClient({ maxPendingAcks: 50 }, async (client, server) => {
-        // One call's answer fills the sockets, so that answers to pings have to wait.
+        // Fill the socket buffers with responses, so that acknowledgements have to queue.
         client.windowUpdate(0, 2 ** 30);
         client.settings([[4, 2 ** 30]]);
         client.socket.pause();

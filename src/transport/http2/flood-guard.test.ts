@@ -66,7 +66,7 @@ describe("FloodGuard", () => {
       times(3, () => guard.onControlFrame());
       assert.equal(guard.waitMs(0, 300 * sent), 0);
     }
-    // Frames of an octet.
+    // Simulate one-byte frames.
     times(10, () => guard.onControlFrame());
     assert.equal(guard.waitMs(0, 300 * 99 + 100), 3000);
   });

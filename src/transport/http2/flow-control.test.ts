@@ -17,7 +17,7 @@ import { ErrorCode } from "./protocol.ts";
 const blobPath = "/test.Echo/Blob";
 const MiB = 1024 * 1024;
 
-/** Routes with one more: a stream whose calls are paused from the start. */
+/** Returns the test routes plus a streaming method whose calls start paused. */
 function pausedRoutes(calls: GrpcCall[], messages: Uint8Array[]): ReadonlyMap<string, GrpcHandler> {
   const paused: GrpcHandler = {
     kind: "stream",
@@ -218,7 +218,7 @@ describe("sending", () => {
       await client.until("30 octets", () => client.bodyOf(1).length === 30 || undefined);
       await client.sync();
       assert.equal(client.bodyOf(1).length, 30);
-      // A larger initial window is one for streams that are open, too.
+      // A larger initial window also applies to open streams.
       client.settings([[4, 30]]);
       await client.until("50 octets", () => client.bodyOf(1).length === 50 || undefined);
       client.settings([[4, 0]]);
@@ -243,7 +243,7 @@ describe("sending", () => {
       );
       await client.sync();
       assert.equal(client.bodyOf(1).length + client.bodyOf(3).length, 65_535);
-      // Answers without a body of their own still get through.
+      // Responses without a body are still sent.
       client.call(5, "/test.Echo/None");
       assert.equal((await client.answer(5)).trailers["grpc-status"], "12");
       client.windowUpdate(0, 100_000);
@@ -313,7 +313,7 @@ describe("sending", () => {
 });
 
 describe("a turn", () => {
-  // On this clock every turn is over at the second look.
+  // With this clock, the time budget is always used up by the second check.
   let nowMs = 0;
   const busy = { nextTurn: systemClock.nextTurn, monotonicMs: () => (nowMs += 10) };
   const clock = { ...busy, turnBudget: new TurnBudget(busy) };

@@ -14,7 +14,7 @@ interface Seen {
 
 class Recorder {
   readonly seen: Seen[] = [];
-  /** Yields before each frame while above zero. */
+  /** Number of times that `shouldYield` will return true. */
   yields = 0;
 
   onFrame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): void {

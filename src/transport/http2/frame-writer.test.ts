@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { FrameWriter } from "./frame-writer.ts";
 import { BufferPool, Output } from "./output.ts";
 
-/** Writes DATA and returns the frames that came out of it. */
+/** Runs `write` and returns the resulting DATA frames. */
 function framesOf(
   write: (data: (streamId: number, text: string, isEnd?: boolean) => void, output: Output) => void,
 ) {

@@ -21,7 +21,7 @@ function randomBytes(prng: Prng, length: number): Buffer {
   return Buffer.from(Array.from({ length }, () => prng.below(256)));
 }
 
-/** A frame that could be one of a client's, or almost. */
+/** Returns a valid or nearly valid client frame. */
 function randomFrame(prng: Prng): Buffer {
   const streamId = prng.chance(0.9) ? 1 + 2 * prng.below(12) : prng.below(30);
   const flags = prng.chance(0.8) ? prng.pick([0, 1, 4, 5]) : prng.below(256);
@@ -98,7 +98,7 @@ describe("random frames", () => {
     const client = await RawClient.open(server.port);
     await assertServes(client, 1);
     client.destroy();
-    // Whatever was kept for requests was let go.
+    // All request memory has been released.
     assert.equal(server.server.heldRequestBytes, 0, `seed ${seed}`);
     await server.stop();
   });

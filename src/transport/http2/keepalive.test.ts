@@ -99,7 +99,7 @@ describe("our pings", () => {
         () => client.frames.filter(({ type, flags }) => type === 6 && flags === 0)[seen],
       );
       client.frame(6, 1, 0, ping.payload);
-      // The answer is on its way when both the timeout and this pause are over.
+      // Block past the timeout while the acknowledgement is in flight.
       const end = performance.now() + 120;
       while (performance.now() < end);
     }

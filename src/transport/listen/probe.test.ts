@@ -13,7 +13,7 @@ it("refuses a port that is taken, in Go's words, and leaves a free one free", as
     code: "EADDRINUSE",
   });
   await new Promise((resolve) => taken.close(resolve));
-  // Both schemes of one port are one socket.
+  // Both schemes on one port share a socket.
   await probeListen([url, `https://127.0.0.1:${port}`], false);
   await probeListen([url], false);
 });

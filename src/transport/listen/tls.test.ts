@@ -10,7 +10,7 @@ import { TestServer, testRoutes } from "../testing/test-server.ts";
 import { waitFor } from "../testing/wait-for.ts";
 import { unaryPath } from "../testing/with-client.ts";
 
-/** One unary call with node:http2 over TLS. */
+/** Makes one unary call with node:http2 over TLS. */
 function callOver(port: number, tls: object, message = "over tls"): Promise<string> {
   return new Promise((resolve, reject) => {
     const session = http2Connect(`https://127.0.0.1:${port}`, { servername: "localhost", ...tls });
@@ -54,7 +54,7 @@ function getOver(port: number, tls: object): Promise<string> {
   });
 }
 
-/** The subject of the certificate that a server shows. */
+/** Returns the organization in the subject of the server's certificate. */
 function shownName(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const options = {

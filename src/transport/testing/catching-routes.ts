@@ -1,7 +1,10 @@
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { testRoutes } from "./test-server.ts";
 
-/** Routes with two more, `Catch` and `CatchStream`, whose calls go to `calls` and wait there. */
+/**
+ * Returns the test routes plus `Catch` and `CatchStream`, which append their calls to `calls` without
+ * responding.
+ */
 export function catchingRoutes(calls: GrpcCall[]): ReadonlyMap<string, GrpcHandler> {
   return new Map<string, GrpcHandler>([
     ...testRoutes,

@@ -1,6 +1,6 @@
 /**
- * Certificates for tests, good for a hundred years, of an authority whose key is thrown away. `server1` and `server2`
- * are for localhost and 127.0.0.1 and differ in their organization; `client` has the common name root.
+ * Test certificates, valid for 100 years and issued by a CA whose key was discarded. `server1` and `server2`
+ * are valid for localhost and 127.0.0.1 and differ in their organization. `client` has the common name root.
  */
 export const testCertificates = {
   authority: `-----BEGIN CERTIFICATE-----

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { TimerHost } from "../timers/coarse-timers.ts";
 
-/** A clock that moves when told to. */
+/** A manually advanced clock. */
 export class FakeTimerHost implements TimerHost {
   nowMs = 1000;
   #wakeAtMs: number | undefined = undefined;

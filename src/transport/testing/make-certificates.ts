@@ -1,4 +1,4 @@
-/** Makes authorities, certificates and revocation lists for tests, each with a key of its own. */
+/** Generates CAs, certificates and revocation lists for tests. Each certificate gets its own key. */
 import { webcrypto } from "node:crypto";
 import type { ExtendedKeyUsageExtension, Extension, KeyUsagesExtension } from "@peculiar/x509";
 import { loadX509 } from "../tls/load-x509.ts";
@@ -23,35 +23,35 @@ type KeyType = "P-256" | "P-384" | "P-521" | "Ed25519" | "RSA";
 export interface CertificateSpec {
   readonly commonName?: string;
   readonly organization?: string;
-  /** DNS names and addresses it is for. */
+  /** Subject alternative names. */
   readonly dns?: readonly string[];
   readonly ips?: readonly string[];
-  /** What it may be used for; both if not said. */
+  /** Extended key usage. Defaults to "both". */
   readonly usage?: Usage;
-  /** What its key may do; the certificate does not say if this does not. */
+  /** If omitted, the certificate has no key usage extension. */
   readonly keyUsage?: readonly KeyUse[];
-  /** Days from now; -1 and 365 if not said. */
+  /** Validity period in days from now. Defaults to -1 and 365. */
   readonly fromDays?: number;
   readonly untilDays?: number;
-  /** P-256 if not said. */
+  /** Defaults to P-256. */
   readonly keyType?: KeyType;
-  /** Hexadecimal digits; one of its own if not said. */
+  /** In hex. Defaults to a unique value. */
   readonly serialNumber?: string;
 }
 
 export interface AuthoritySpec extends Pick<CertificateSpec, "fromDays" | "untilDays"> {
-  /** Who signs it, and not itself. */
+  /** The issuing CA. If omitted, the certificate is self-signed. */
   readonly signer?: TestAuthority;
-  /** Has the key of another one. */
+  /** Reuses the key pair of another CA. */
   readonly keysOf?: TestAuthority;
-  /** False: it calls itself none. */
+  /** The CA flag of the basic constraints. Defaults to true. */
   readonly isAuthority?: boolean;
   readonly pathLength?: number;
-  /** What those that it signs may be used for. */
+  /** Extended key usage, which restricts the certificates that this CA issues. */
   readonly usage?: Usage;
-  /** What its key may do; sign certificates and lists if not said. */
+  /** Defaults to signing certificates and CRLs. */
   readonly keyUsage?: readonly KeyUse[];
-  /** DNS names that it may sign for. */
+  /** Name constraints: the DNS names that this CA may issue certificates for. */
   readonly permitted?: readonly string[];
 }
 
@@ -100,7 +100,10 @@ function keyAlgorithm(type: KeyType) {
   return { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256", modulusLength: 2048, publicExponent };
 }
 
-/** DER, because the library does not make them: permitted subtrees, each a DNS name, all shorter than 128 octets. */
+/**
+ * Encodes a name constraints extension by hand, because the library cannot. Supports only permitted DNS
+ * subtrees, in elements shorter than 128 bytes.
+ */
 function nameConstraints(permitted: readonly string[]): Extension {
   const element = (tag: number, ...parts: Uint8Array[]) => {
     const body = Buffer.concat(parts);
@@ -114,7 +117,7 @@ async function pemOfKey(key: webcrypto.CryptoKey): Promise<string> {
   return x509.PemConverter.encode(await webcrypto.subtle.exportKey("pkcs8", key), "PRIVATE KEY");
 }
 
-/** Who signs. */
+/** A CA for tests. */
 export class TestAuthority {
   readonly cert: string;
   readonly #name: string;
@@ -185,7 +188,7 @@ export class TestAuthority {
     return { cert: certificate.toString("pem"), key: await pemOfKey(keys.privateKey), serialNumber };
   }
 
-  /** A list of revoked certificates, in DER. */
+  /** Returns a DER-encoded CRL. */
   async revoke(serialNumbers: readonly string[]): Promise<Uint8Array> {
     const crl = await x509.X509CrlGenerator.create({
       issuer: this.#name,

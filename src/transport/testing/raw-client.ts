@@ -1,5 +1,6 @@
 /**
- * A client for tests that says exactly what it is told to, right or wrong, and shows every frame that comes back.
+ * An HTTP/2 test client that sends exactly the frames it is given, valid or not, and records every frame it
+ * receives.
  */
 import { connect, type Socket } from "node:net";
 import { connect as tlsConnect } from "node:tls";
@@ -14,17 +15,17 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-/** An answer as a test likes to look at it. */
+/** A decoded response. */
 export interface Answer {
   readonly status: string | undefined;
   readonly headers: Record<string, string>;
   readonly trailers: Record<string, string>;
   readonly body: Buffer;
-  /** The code of the RST_STREAM that ended it. */
+  /** Error code of the RST_STREAM that ended the stream, if any. */
   readonly resetCode: number | undefined;
 }
 
-/** How long a test waits for what it expects. */
+/** Timeout for each wait. */
 const patienceMs = 60_000;
 
 export class RawClient {
@@ -47,7 +48,7 @@ export class RawClient {
     });
   }
 
-  /** Connects without a word. */
+  /** Connects without sending anything. */
   static async plain(port: number): Promise<RawClient> {
     const socket = connect({ port, host: "127.0.0.1", noDelay: true });
     const client = new RawClient(socket);
@@ -58,14 +59,14 @@ export class RawClient {
     return client;
   }
 
-  /** Connects, and sends the preface and these settings. */
+  /** Connects, then sends the preface and `settings`. */
   static async open(port: number, settings: readonly (readonly [number, number])[] = []): Promise<RawClient> {
     const client = await RawClient.plain(port);
     client.begin(settings);
     return client;
   }
 
-  /** As `open`, over TLS, to whoever it is. */
+  /** Like `open`, over TLS, without verifying the server. */
   static async secure(port: number): Promise<RawClient> {
     const options = { port, host: "127.0.0.1", rejectUnauthorized: false, ALPNProtocols: ["h2"] };
     const socket = tlsConnect(options);
@@ -78,13 +79,13 @@ export class RawClient {
     return client;
   }
 
-  /** Sends the preface and these settings. */
+  /** Sends the preface and `settings`. */
   begin(settings: readonly (readonly [number, number])[]): void {
     this.send(clientPreface);
     this.settings(settings);
   }
 
-  // ---- out ----
+  // ---- sending ----
 
   send(bytes: Uint8Array | string): void {
     this.socket.write(bytes);
@@ -129,7 +130,7 @@ export class RawClient {
     this.headers(streamId, [...grpcFields(path), ...more], false);
   }
 
-  /** A whole unary call. */
+  /** Sends a complete unary request. */
   unary(streamId: number, path: string, message: Uint8Array): void {
     this.call(streamId, path);
     this.data(streamId, grpcMessage(message), true);
@@ -141,7 +142,7 @@ export class RawClient {
    */
   async upload(bodies: ReadonlyMap<number, Buffer>, isEnd: boolean): Promise<void> {
     const rest = new Map(bodies);
-    // Updates minus bytes sent, by stream; 0 is the connection.
+    // Window updates minus bytes sent, by stream ID. ID 0 is the connection.
     const credit = new Map<number, number>([[0, 65_535]]);
     const add = (id: number, bytes: number) => credit.set(id, (credit.get(id) ?? 0) + bytes);
     let initialBytes = 65_535;
@@ -173,7 +174,7 @@ export class RawClient {
     this.socket.destroy();
   }
 
-  // ---- in ----
+  // ---- receiving ----
 
   #receive(chunk: Buffer): void {
     this.#buffered = Buffer.concat([this.#buffered, chunk]);
@@ -201,7 +202,10 @@ export class RawClient {
     for (const waiter of waiters) waiter();
   }
 
-  /** Waits until `find` finds something. Rejects after a while, or once the connection is closed. */
+  /**
+   * Waits until `find` returns something other than undefined or false. Rejects on timeout or when the
+   * connection closes.
+   */
   async until<T>(what: string, find: () => T | undefined): Promise<T> {
     const endMs = performance.now() + patienceMs;
     for (;;) {
@@ -238,7 +242,7 @@ export class RawClient {
     }
   }
 
-  /** The first frame of a type (and stream). */
+  /** Waits for the first frame of `type`, optionally on a specific stream. */
   frameOf(type: number, streamId?: number): Promise<Frame> {
     return this.until(`frame of type ${type}`, () =>
       this.frames.find(
@@ -247,19 +251,22 @@ export class RawClient {
     );
   }
 
-  /** Waits for GOAWAY: its error code and text. */
+  /** Waits for GOAWAY and returns its fields. */
   async goaway(): Promise<{ lastStreamId: number; code: number; text: string }> {
     const { payload } = await this.frameOf(7);
     const text = payload.toString("latin1", 8);
     return { lastStreamId: payload.readUInt32BE(0), code: payload.readUInt32BE(4), text };
   }
 
-  /** Waits for RST_STREAM of a stream: its code. */
+  /** Waits for RST_STREAM on a stream and returns its error code. */
   async resetCode(streamId: number): Promise<number> {
     return (await this.frameOf(3, streamId)).payload.readUInt32BE(0);
   }
 
-  /** A round trip (by SETTINGS: pings are counted): all that was sent before has been handled. */
+  /**
+   * Waits until the server has processed everything sent so far. Uses SETTINGS because pings are
+   * rate-limited.
+   */
   async sync(): Promise<void> {
     this.settings([]);
     const expected = this.#settingsSent;
@@ -276,13 +283,13 @@ export class RawClient {
     return fields;
   }
 
-  /** Body octets that came on a stream so far. */
+  /** Returns the body bytes received on a stream so far. */
   bodyOf(streamId: number): Buffer {
     const pieces = this.frames.filter(({ type, streamId: id }) => type === 0 && id === streamId);
     return Buffer.concat(pieces.map(({ payload }) => payload));
   }
 
-  /** Waits for the end of a stream. */
+  /** Waits for a stream to end and returns its response. */
   async answer(streamId: number): Promise<Answer> {
     const last = await this.until(`end of stream ${streamId}`, () =>
       this.frames.find(
@@ -313,12 +320,12 @@ export function uint32(value: number): Buffer {
   return bytes;
 }
 
-/** A message with its gRPC prefix. */
+/** Adds the gRPC length prefix to a message. */
 export function grpcMessage(message: Uint8Array, flag = 0): Buffer {
   return Buffer.concat([Buffer.of(flag), uint32(message.length), message]);
 }
 
-/** The messages in a body. */
+/** Splits a body into gRPC messages. */
 export function grpcMessages(body: Buffer): Buffer[] {
   const messages: Buffer[] = [];
   for (let at = 0; at < body.length; ) {

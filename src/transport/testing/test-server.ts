@@ -4,7 +4,7 @@ import type { ConnectionError } from "../http2/protocol.ts";
 import type { Listener } from "../listen/listener.ts";
 import { RpcServer, type RpcServerOptions } from "../rpc-server.ts";
 
-/** etcd's own defaults, with a small message limit. */
+/** Limits based on etcd's defaults, with a small maximum message size. */
 export const testLimits: GrpcLimits = {
   maxReceiveBytes: 64 * 1024,
   maxConcurrentStreams: 100,
@@ -13,7 +13,7 @@ export const testLimits: GrpcLimits = {
   keepaliveTimeoutMs: 0,
 };
 
-/** A server in this process, with what it reported. */
+/** An in-process server that records the errors it reports. */
 export class TestServer {
   readonly server: RpcServer;
   readonly listener: Listener;
@@ -50,7 +50,7 @@ export class TestServer {
   }
 
   async stop(): Promise<void> {
-    // The server's timers do not hold the event loop, and Deno ends a test whose loop has nothing else to wait for.
+    // The server's timers do not keep the event loop alive, and Deno ends a test whose event loop is empty.
     const hold = setInterval(() => {}, 1_000);
     try {
       await this.server.shutdown(0);
@@ -60,28 +60,28 @@ export class TestServer {
   }
 }
 
-/** Answers with the request. */
+/** Echoes the request. */
 const echo: GrpcHandler = { kind: "single", onRequest: (call, message) => call.respond(message) };
 
-/** Answers each message with the same one, and ends after the last. */
+/** Echoes each message, and ends when the client half-closes. */
 const echoStream: GrpcHandler = {
   kind: "stream",
   open: (call) => ({ onMessage: (message) => call.write(message), onHalfClose: () => call.end() }),
 };
 
-/** A number in digits; 0 for anything else. */
+/** Parses a decimal size; returns 0 for anything else. */
 function sizeIn(message: Uint8Array): number {
   const text = Buffer.from(message).toString();
   return /^\d{1,8}$/.test(text) ? Number(text) : 0;
 }
 
-/** The request says how many bytes to answer with. */
+/** Responds with the requested number of bytes. */
 const blob: GrpcHandler = {
   kind: "single",
   onRequest: (call, message) => call.respond(Buffer.alloc(sizeIn(message), 0x62)),
 };
 
-/** The request says how many bytes to answer with: in parts of at most 1000 bytes. */
+/** Responds with the requested number of bytes, in parts of at most 1000 bytes. */
 const parts: GrpcHandler = {
   kind: "single",
   onRequest(call, message) {
@@ -92,10 +92,10 @@ const parts: GrpcHandler = {
   },
 };
 
-/** Never answers. */
+/** Never responds. */
 const hang: GrpcHandler = { kind: "single", onRequest() {} };
 
-/** Fails in the way the request names. */
+/** Fails in the way that the request specifies. */
 const fail: GrpcHandler = {
   kind: "single",
   onRequest(call: GrpcCall, message) {

@@ -1,7 +1,7 @@
-/** How long a test waits for a condition, also on a machine that does other things. */
+/** Generous enough for a heavily loaded host. */
 const patienceMs = 60_000;
 
-/** Waits, a turn of the event loop at a time, until `condition` holds. Rejects when it takes too long. */
+/** Polls until `condition` holds. Rejects on timeout. */
 export async function waitFor(what: string, condition: () => boolean): Promise<void> {
   const endMs = performance.now() + patienceMs;
   while (!condition()) {

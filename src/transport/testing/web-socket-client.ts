@@ -1,7 +1,10 @@
-/** A WebSocket client for tests that sends what it is told to, right or wrong, and shows every frame that comes back. */
+/**
+ * A WebSocket test client that sends exactly the frames it is given, valid or not, and exposes every frame it
+ * receives.
+ */
 import { connect, type Socket } from "node:net";
 
-/** How long a test waits for what it expects. */
+/** Timeout for each wait. */
 const patienceMs = 20_000;
 
 export interface ServerFrame {
@@ -10,7 +13,7 @@ export interface ServerFrame {
   readonly payload: Buffer;
 }
 
-/** A frame from a client. */
+/** Encodes a client frame. */
 export function clientFrame(
   opcode: number,
   payload: string | Uint8Array,
@@ -48,7 +51,7 @@ export class WebSocketClient {
     });
   }
 
-  /** Connects and asks; resolves to the client and to the head of the answer. */
+  /** Connects and sends an upgrade request. Resolves to the client and the response head. */
   static async ask(
     port: number,
     path: string,
@@ -72,7 +75,7 @@ export class WebSocketClient {
     return { client, head: head?.toString() ?? "" };
   }
 
-  /** As `ask`, and throws unless the answer is yes. */
+  /** Like `upgrade`, but throws unless the upgrade is accepted. */
   static async open(port: number, path: string): Promise<WebSocketClient> {
     const { client, head } = await WebSocketClient.ask(port, path);
     if (!head.startsWith("HTTP/1.1 101 ")) throw new Error(head);
@@ -83,7 +86,7 @@ export class WebSocketClient {
     this.socket.write(Buffer.concat(frames));
   }
 
-  /** The next frame, undefined when the server has closed the connection. */
+  /** Resolves to the next frame, or undefined once the server has closed the connection. */
   async next(): Promise<ServerFrame | undefined> {
     const bytes = await this.#taken(() => {
       const all = this.#received;
@@ -99,7 +102,7 @@ export class WebSocketClient {
     return { opcode: bytes[0]! & 15, isLast: bytes[0]! >= 0x80, payload: bytes.subarray(head) };
   }
 
-  /** What the server's last word was: its code and its reason. Frames before it are passed over. */
+  /** Skips to the server's close frame and returns its code and reason. */
   async closeReason(): Promise<string> {
     for (;;) {
       const frame = await this.next();

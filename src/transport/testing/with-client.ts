@@ -6,7 +6,10 @@ import { TestServer } from "./test-server.ts";
 
 export const unaryPath = "/test.Echo/Unary";
 
-/** Runs a test with a server of these limits and a client connected to it; no handler may have failed. */
+/**
+ * Returns a test that runs against a server with `limits` and a connected client. It fails if the server
+ * reports an internal error.
+ */
 export function withClient(
   limits: Partial<ConnectionLimits>,
   run: (client: RawClient, server: TestServer) => Promise<void>,
@@ -25,7 +28,7 @@ export function withClient(
   };
 }
 
-/** The connection still serves. */
+/** Asserts that the connection still serves calls. */
 export async function assertServes(client: RawClient, streamId: number): Promise<void> {
   client.unary(streamId, unaryPath, Buffer.from("alive"));
   const { trailers, body } = await client.answer(streamId);

@@ -1,29 +1,31 @@
 /**
- * Timers for things that come by the hundred thousand and almost never fire: call deadlines, keepalives.
+ * Timers for events that number in the hundreds of thousands and almost never fire, such as call deadlines
+ * and keepalives.
  *
- * Expiries are rounded up to a grain that grows with the delay, and all entries of one rounded instant share a
- * bucket; one timer of the runtime is armed for the earliest bucket. So arming and cancelling are constant time, and
- * when nothing is armed nothing ticks. An entry fires at most one grain late, never early.
+ * Expiry times are rounded up to a resolution that grows with the delay, and entries with the same rounded
+ * time share a bucket. One runtime timer is armed for the earliest bucket. Arming and cancelling take
+ * constant time, and nothing runs while no entry is armed. An entry fires at most one resolution step late,
+ * and never early.
  */
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 
-/** Delays below the limit (ms) are rounded up to the grain (ms). */
+/** Delays below each limit are rounded up to the corresponding resolution. */
 const grains: readonly (readonly [delayBelowMs: number, grainMs: number])[] = [
   [1_000, 8],
   [60_000, 128],
   [3_600_000, 1_024],
 ];
 const coarsestGrainMs = 16_384;
-/** Runtimes fire at once when a delay does not fit 31 bits; longer waits are made of several. */
+/** Runtime timers fire immediately if the delay exceeds 31 bits, so longer waits are split. */
 const longestSleepMs = 2 ** 31 - 1;
-/** Entries handled before the event loop gets a turn. */
+/** Entries fired before yielding to the event loop. */
 const maxFiredPerTurn = 1_000;
 
-/** The runtime's own clock and timer, replaced in tests. */
+/** The runtime's clock and timer, replaceable in tests. */
 export interface TimerHost {
-  /** Milliseconds on a clock that never goes back. */
+  /** Monotonic time in milliseconds. */
   now(): number;
-  /** Arms a timer that does not keep the process alive; returns how to disarm it. */
+  /** Arms a timer that does not keep the process alive. Returns a function that cancels it. */
   sleep(delayMs: number, wake: () => void): () => void;
 }
 
@@ -47,7 +49,7 @@ class Bucket {
   }
 }
 
-/** An armed timer. `cancel` may be called at any time, also after it fired. */
+/** An armed timer. `cancel` is safe to call at any time, even after the timer has fired. */
 export class TimerEntry {
   readonly #owner: CoarseTimers;
   readonly target: TimerTarget;
@@ -83,7 +85,7 @@ export class TimerEntry {
 export class CoarseTimers {
   readonly #host: TimerHost;
   readonly #buckets = new Map<number, Bucket>();
-  /** The instants of `buckets`, as a binary heap with the earliest first. */
+  /** Min-heap of the expiry times in `#buckets`. */
   readonly #heap: number[] = [];
   #armed = 0;
   #disarm: (() => void) | undefined = undefined;
@@ -97,12 +99,12 @@ export class CoarseTimers {
     return this.#host.now();
   }
 
-  /** Entries that are armed now. */
+  /** Number of armed entries. */
   get size(): number {
     return this.#armed;
   }
 
-  /** Calls `target.onTimer()` once, `delayMs` from now or a little later. */
+  /** Calls `target.onTimer()` once, after `delayMs` or slightly later. */
   arm(delayMs: number, target: TimerTarget): TimerEntry {
     const grain = grains.find(([below]) => delayMs < below)?.[1] ?? coarsestGrainMs;
     const atMs = Math.ceil((this.#host.now() + delayMs) / grain) * grain;
@@ -117,10 +119,10 @@ export class CoarseTimers {
     return new TimerEntry(this, target, bucket);
   }
 
-  /** For TimerEntry.cancel only. */
+  /** Called only by `TimerEntry.cancel`. */
   entryGone(): void {
     this.#armed--;
-    // The runtime's timer stays until it fires: arming and disarming it for every lone call would cost more.
+    // Leave the runtime timer armed. Cancelling and re-arming it for every isolated call would cost more.
   }
 
   #sleepUntil(atMs: number): void {
@@ -136,7 +138,7 @@ export class CoarseTimers {
     try {
       this.#fireDue();
     } finally {
-      // Buckets whose entries were all cancelled need no waking.
+      // Do not wake up for buckets whose entries were all cancelled.
       while (this.#heap.length > 0 && this.#buckets.get(this.#heap[0]!)!.first === undefined)
         this.#dropEarliest();
       if (this.#heap.length > 0 && this.#heap[0]! < this.#wakeAtMs) this.#sleepUntil(this.#heap[0]!);

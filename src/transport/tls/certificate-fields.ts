@@ -1,10 +1,10 @@
 /**
- * What a certificate says that `X509Certificate` does not tell on every runtime, read from its DER (RFC 5280). Runtimes look at
- * what encloses an extension, and not all of them at what is in it: so what is no DER is refused here.
+ * Parses from DER (RFC 5280) the certificate fields that `X509Certificate` does not expose on every runtime.
+ * Some runtimes validate only the envelope of an extension, so invalid DER inside one is rejected here.
  */
 import type { X509Certificate } from "node:crypto";
 
-/** DER of what follows the tag and the length of an object identifier, as hexadecimal digits. */
+/** Object identifiers as hex-encoded DER contents, without tag and length. */
 export const oid = {
   subjectKeyIdentifier: "551d0e",
   keyUsage: "551d0f",
@@ -22,39 +22,39 @@ export const oid = {
   clientAuth: "2b06010505070302",
 } as const;
 
-/** Bits of the key usage, as they stand in its first octet. */
+/** Key usage bits, as they appear in the first byte of the bit string. */
 export const keyUsageBit = { digitalSignature: 0x80, certSign: 0x04 } as const;
 
 export interface CertificateFields {
-  /** All of the certificate: equal certificates are equal octets. */
+  /** The entire certificate. Certificates are compared by these bytes. */
   readonly der: Buffer;
-  /** 3 in all that have extensions. */
+  /** X.509 version. Always 3 for a certificate with extensions. */
   readonly version: number;
-  /** Names in DER: equal names are equal octets, as in Go. */
+  /** DER-encoded names. As in Go, they are compared byte for byte. */
   readonly issuer: Buffer;
   readonly subject: Buffer;
-  /** The object identifier of the algorithm that it was signed with. */
+  /** Object identifier of the signature algorithm. */
   readonly signedWith: string;
-  /** The contents of that algorithm's parameters, as hexadecimal digits; empty if there are none. */
+  /** Hex-encoded contents of the signature algorithm's parameters; empty if there are none. */
   readonly signatureParameters: string;
-  /** Object identifiers of all extensions; true: critical. */
+  /** Maps the object identifier of each extension to whether it is critical. */
   readonly extensions: ReadonlyMap<string, boolean>;
-  /** An authority's. */
+  /** The CA flag of the basic constraints. */
   readonly isAuthority: boolean;
-  /** How many authorities may stand between this one and a leaf; undefined: any number. */
+  /** Maximum number of intermediate CAs between this certificate and a leaf; undefined means unlimited. */
   readonly pathLength: number | undefined;
-  /** Undefined: the certificate does not say what its key is for. */
+  /** Undefined if the certificate has no key usage extension. */
   readonly keyUsage: number | undefined;
-  /** Object identifiers; none: for everything. */
+  /** Object identifiers of the extended key usages; empty means unrestricted. */
   readonly extendedUsages: readonly string[];
   readonly alternativeNames: readonly AlternativeName[];
-  /** What its key is called, and the key that signed it, as hexadecimal digits; empty if it does not say. */
+  /** Hex-encoded subject and authority key identifiers; empty if absent. */
   readonly keyId: string;
   readonly signerKeyId: string;
 }
 
 export interface AlternativeName {
-  /** One of `nameKind`, or of another kind. */
+  /** The `GeneralName` tag, which may be one that `nameKind` does not list. */
   readonly kind: number;
   readonly octets: Buffer;
 }
@@ -67,11 +67,14 @@ const tag = { boolean: 0x01, integer: 0x02, keyId: 0x80, version: 0xa0, extensio
 interface Element {
   readonly tag: number;
   readonly body: Buffer;
-  /** With tag and length. */
+  /** The element including its tag and length. */
   readonly whole: Buffer;
 }
 
-/** Throws an `Error` if it is no certificate, or has an extension twice: nobody can tell which one counts. */
+/**
+ * Parses a certificate.
+ * @throws Error if it is malformed, or contains an extension twice, which would be ambiguous.
+ */
 export function fieldsOf({ raw }: Pick<X509Certificate, "raw">): CertificateFields {
   const der = Buffer.from(raw);
   const [signed, algorithm] = elementsOf(onlyIn(der).body);
@@ -89,7 +92,7 @@ export function fieldsOf({ raw }: Pick<X509Certificate, "raw">): CertificateFiel
     extensions.set(name, rest[0]?.tag === tag.boolean && isTrue(rest[0]));
     values.set(name, rest.at(-1)?.body ?? Buffer.alloc(0));
   }
-  // Only where it is asked for: an extension that nobody here knows may hold anything.
+  // Parse values on demand, because an unknown extension may contain anything.
   const valueIn = (name: string) => (values.has(name) ? onlyIn(values.get(name)!) : undefined);
   const inside = (name: string) => elementsOf(valueIn(name)?.body);
   const constraints = inside(oid.basicConstraints);
@@ -105,7 +108,7 @@ export function fieldsOf({ raw }: Pick<X509Certificate, "raw">): CertificateFiel
     extensions,
     isAuthority: constraints[0]?.tag === tag.boolean && isTrue(constraints[0]),
     pathLength: pathLength && numberIn(pathLength),
-    // The first octet of a bit string counts the bits that are not used.
+    // The first byte of a bit string is the number of unused bits.
     keyUsage: usage && (usage.body[1] ?? 0),
     extendedUsages: inside(oid.extendedKeyUsage).map(hexOf),
     alternativeNames: inside(oid.subjectAltName).map(({ tag: kind, body }) => ({ kind, octets: body })),
@@ -123,7 +126,7 @@ function isTrue({ body }: Element): boolean {
   return body[0] !== 0;
 }
 
-/** Of one that cannot be negative. */
+/** Decodes a non-negative INTEGER. */
 function numberIn(integer: Element): number {
   if (!(integer.body[0]! < 0x80)) throw malformed();
   return Number.parseInt(hexOf(integer), 16);
@@ -135,14 +138,14 @@ function onlyIn(der: Buffer): Element {
   return only;
 }
 
-/** Those side by side, and not what is in them: so how deep they lie in each other does not matter. */
+/** Splits `der` into sibling elements. It does not recurse, so deep nesting is harmless. */
 function elementsOf(der: Buffer | undefined): Element[] {
   const found: Element[] = [];
   for (let at = 0; der !== undefined && at < der.length; ) {
     const first = der[at + 1] ?? 0x80;
     const lengthBytes = first < 0x80 ? 0 : first - 0x80;
     const start = at + 2 + lengthBytes;
-    // 0x80 alone would be a length that is told at the end, which DER does not have.
+    // 0x80 is the indefinite length form, which DER forbids.
     if (first === 0x80 || lengthBytes > 4 || start > der.length) throw malformed();
     const length = lengthBytes === 0 ? first : der.readUIntBE(at + 2, lengthBytes);
     const end = start + length;

@@ -1,20 +1,20 @@
-/** What a certificate says of whose it is. */
+/** Reading and matching the names in a certificate. */
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { fieldsOf, nameKind } from "./certificate-fields.ts";
 
-/** The certificate that the other end showed, if it showed one. */
+/** Returns the peer's certificate, if it presented one. */
 export function shownCertificate(socket: TLSSocket): X509Certificate | undefined {
   const { raw } = (socket.getPeerCertificate() ?? {}) as { raw?: Buffer };
   return raw === undefined || raw.length === 0 ? undefined : new X509Certificate(raw);
 }
 
-/** What the other end showed, and those who signed it as far as they are known, from the leaf on. */
+/** Returns the peer's certificate followed by its known issuers. */
 export function chainOf(socket: TLSSocket): DetailedPeerCertificate[] {
   const chain = new Set<DetailedPeerCertificate>();
   let certificate: DetailedPeerCertificate | undefined = socket.getPeerCertificate(true);
-  // The last one is its own issuer.
+  // The last certificate is its own issuer.
   while (certificate?.raw !== undefined && !chain.has(certificate)) {
     chain.add(certificate);
     certificate = certificate.issuerCertificate;
@@ -23,12 +23,15 @@ export function chainOf(socket: TLSSocket): DetailedPeerCertificate[] {
 }
 
 /**
- * A name as the runtime tells it, in one line. Many certificates have alternative names and no subject: some runtimes give no
- * text at all then.
+ * Formats a distinguished name on one line. Some runtimes return undefined for a certificate that has
+ * alternative names but no subject.
  */
 export const nameInLine = (name: string | undefined): string => (name ?? "").replaceAll("\n", ",");
 
-/** Go's `CommonName`: the last one, if there are several; empty if there is none. */
+/**
+ * Returns the peer's common name like Go's `CommonName`: the last one if there are several, or empty if there
+ * is none.
+ */
 export function commonNameOf(socket: TLSSocket): string {
   const subject = socket.getPeerCertificate()?.subject;
   const name = subject?.CN as string | string[] | undefined;
@@ -40,7 +43,10 @@ export interface AlternativeNames {
   readonly ips: readonly string[];
 }
 
-/** From the DER, because the text that runtimes make of it can be misread: a URI may hold "DNS:" and more. */
+/**
+ * Reads the subject alternative names from the DER. The runtimes' text form is ambiguous, because a URI may
+ * contain "DNS:".
+ */
 export function alternativeNamesOf(certificate: X509Certificate): AlternativeNames {
   const names = fieldsOf(certificate).alternativeNames;
   const bytesOf = (wanted: number) =>
@@ -55,19 +61,19 @@ function addressIn(bytes: Buffer): string {
   if (bytes.length === 4) return bytes.join(".");
   if (bytes.length !== 16) throw new Error(`x509: cannot parse IP address of length ${bytes.length}`);
   const groups = bytes.toString("hex").match(/.{4}/g)!;
-  // A URL has the short form, which Go writes, too.
+  // `URL` produces the compressed IPv6 form, which Go also uses.
   return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
 }
 
-/** Whether the certificate is for this host name or address; its common name does not count, as in Go. */
+/** Whether the certificate is valid for a host name or IP address. As in Go, the common name is ignored. */
 export function isFor(certificate: X509Certificate, host: string): boolean {
   const plain = host.replace(/^\[(.*)\]$/, "$1");
   if (isIP(plain) !== 0) return certificate.checkIP(plain) !== undefined;
-  // Not by `checkHost`: not every runtime can be told to leave the common name alone.
+  // Avoid `checkHost`, because not every runtime can be made to ignore the common name.
   return alternativeNamesOf(certificate).dns.some((pattern) => matches(pattern, plain));
 }
 
-/** Undefined: the certificate is for this host name or address; else for whom it is, in Go's words. */
+/** Returns Go's error message if the certificate is not valid for `host`, otherwise undefined. */
 export function whyNotFor(certificate: X509Certificate, host: string): string | undefined {
   if (isFor(certificate, host)) return undefined;
   const { dns, ips } = alternativeNamesOf(certificate);
@@ -82,7 +88,7 @@ export function whyNotFor(certificate: X509Certificate, host: string): string | 
     : `x509: certificate is not valid for any names, but wanted to match ${host}`;
 }
 
-/** "*" stands for the whole first label, and for one label only. */
+/** "*" matches exactly one label, and only as the entire first label. */
 function matches(pattern: string, host: string): boolean {
   if (host !== "" && host !== "." && pattern.toLowerCase() === host.toLowerCase()) return true;
   const want = labels(pattern);

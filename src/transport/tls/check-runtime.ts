@@ -1,10 +1,16 @@
-/** What this runtime cannot do with TLS is refused at the start and not left out. */
+/**
+ * Detects TLS settings that the runtime does not support, so that they are rejected at startup instead of
+ * being ignored.
+ */
 import type { X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import { fieldsOf, keyUsageBit } from "./certificate-fields.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
-/** Answers with the cipher suites that there are not. Throws an `Error`. */
+/**
+ * Returns the configured cipher suites that this runtime does not support.
+ * @throws Error if it supports none of them, or cannot select cipher suites at all (Deno).
+ */
 export function checkRuntime({ cipherSuites }: TlsSettings): string[] {
   if (cipherSuites.length === 0) return [];
   if ("deno" in process.versions) {
@@ -17,7 +23,10 @@ export function checkRuntime({ cipherSuites }: TlsSettings): string[] {
   return unknown;
 }
 
-/** Whether those who run on this runtime refuse the certificate because of what its key is for: BoringSSL's doing. */
+/**
+ * Whether this runtime rejects the certificate because its key usage lacks "digital signature". Only Bun
+ * (BoringSSL) does.
+ */
 export function mayNotSign(certificate: X509Certificate): boolean {
   if (!("bun" in process.versions)) return false;
   const { keyUsage = keyUsageBit.digitalSignature } = fieldsOf(certificate);

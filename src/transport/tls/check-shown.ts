@@ -1,11 +1,14 @@
-/** What is asked of a certificate besides a good signature. */
+/** Checks a verified peer certificate against the allowed names and the revocation list. */
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { fieldsOf } from "./certificate-fields.ts";
 import { chainOf, commonNameOf, isFor, shownCertificate } from "./certificate-names.ts";
 import { plainSerial, type RevocationList } from "./read-crl.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
-/** Undefined: nothing is against whom this connection leads to; else what is, in etcd's words. */
+/**
+ * Returns etcd's error message if the peer's name is not allowed or its certificate is revoked, otherwise
+ * undefined.
+ */
 export function whyNotAllowed(
   socket: TLSSocket,
   settings: TlsSettings,
@@ -17,9 +20,9 @@ export function whyNotAllowed(
 }
 
 /**
- * The serial number of a certificate that is on the list. Whose list it is does not matter for the first one, as in etcd. It does
- * for authorities: many have the serial number of the first certificate that they signed, and a runtime also names those that
- * stand in the file of authorities and were not sent.
+ * Returns the serial number of a revoked certificate in the chain, if any. As in etcd, the list's issuer is
+ * ignored for the leaf. For CAs it must match, because many CAs share a serial number with the first
+ * certificate they signed, and the runtime's chain also includes CAs that came from the CA file.
  */
 function revokedIn(
   chain: readonly DetailedPeerCertificate[],

@@ -1,8 +1,8 @@
-/** What a handshake that failed is called: in Go's words, whichever runtime tells. */
+/** Maps each runtime's handshake errors to Go's error messages. */
 
 const unknownAuthority = "tls: failed to verify certificate: x509: certificate signed by unknown authority";
 
-/** What to do about it, too, because etcd takes these certificates. */
+/** Includes the remedy, because etcd accepts these certificates. */
 export const keyUsageFault =
   'the key usage of the certificate lacks "digital signature", without which Bun takes none: issue it again with ' +
   "keyUsage = digitalSignature, keyEncipherment";
@@ -11,10 +11,10 @@ const byCode: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: "tls: failed to verify certificate: x509: certificate has expired or is not yet valid",
   CERT_NOT_YET_VALID: "tls: failed to verify certificate: x509: certificate has expired or is not yet valid",
   INVALID_PURPOSE: "tls: failed to verify certificate: x509: certificate specifies an incompatible key usage",
-  // BoringSSL alone says so, in the middle of the handshake.
+  // Only BoringSSL reports this, during the handshake.
   ERR_SSL_KEY_USAGE_BIT_INCORRECT: `tls: failed to verify certificate: x509: ${keyUsageFault}`,
   CERT_REVOKED: "tls: failed to verify certificate: x509: certificate is revoked",
-  // Without its authority a certificate cannot be followed further, whatever else is wrong with it.
+  // Without a trusted issuer the chain cannot be verified further, regardless of any other problem.
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: unknownAuthority,
   UNABLE_TO_GET_ISSUER_CERT: unknownAuthority,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: unknownAuthority,
@@ -33,16 +33,21 @@ const byCode: Readonly<Record<string, string>> = {
   ERR_TLS_HANDSHAKE_TIMEOUT: "tls: handshake timeout",
 };
 
-/** A client that goes away in the middle of a handshake, or never finishes one: worth no warning. */
+/** The client disconnected during the handshake or never completed it. This does not merit a warning. */
 const hangUp = "EOF";
 
 export interface HandshakeError {
   readonly text: string;
-  /** Nobody's fault: scanners and health checks of load balancers do nothing else. */
+  /**
+   * Whether the client simply disconnected, as port scanners and load balancer health checks routinely do.
+   */
   readonly isHangUp: boolean;
 }
 
-/** `authorizationError`: what the runtime has against the client's certificate, if it got that far. */
+/**
+ * Describes a failed handshake. `authorizationError` is the runtime's verification error for the client
+ * certificate, if the handshake got that far.
+ */
 export function handshakeErrorOf(cause: Error, authorizationError: unknown): HandshakeError {
   const reason = codeOf(authorizationError);
   const code = reason ?? (cause as { code?: string }).code ?? "";
@@ -50,13 +55,16 @@ export function handshakeErrorOf(cause: Error, authorizationError: unknown): Han
   return { text, isHangUp: text === hangUp };
 }
 
-/** What a runtime has against a certificate, in Go's words where they are known here. */
+/** Translates a runtime's certificate verification error to Go's message, if one is known. */
 export function verificationErrorOf(authorizationError: unknown): string {
   const code = codeOf(authorizationError) ?? "no reason given";
   return byCode[code] ?? `tls: failed to verify certificate: ${code}`;
 }
 
-/** The same of a handshake that the runtime ended by itself; undefined: not because of the certificate. */
+/**
+ * Like `verificationErrorOf`, for a handshake that the runtime aborted. Returns undefined if the certificate
+ * was not the cause.
+ */
 export function certificateFaultOf(cause: Error): string | undefined {
   const text = byCode[codeOf(cause) ?? ""];
   return text?.includes("x509") ? text : undefined;
@@ -68,13 +76,16 @@ function codeOf(error: unknown): string | undefined {
 }
 
 /**
- * A client that does not like our certificate says so, in TLS 1.3, before it has begun to encrypt: Go and BoringSSL cannot
- * read that, and neither says why. (OpenSSL can.)
+ * In TLS 1.3, a client that rejects the server's certificate sends its alert before it starts encrypting.
+ * OpenSSL can read that alert, but Go and BoringSSL cannot and report an unrelated error.
  */
 const inGoWords = (text: string): string =>
   text === "tls: bad packet length" ? "local error: tls: bad record MAC" : text;
 
-/** OpenSSL tells where in its sources something went wrong: `1A2B:error:0A000102:SSL routines:f:reason:file:line:`. */
+/**
+ * Extracts the reason from an OpenSSL error, dropping the source location: `1A2B:error:0A000102:SSL
+ * routines:f:reason:file:line:`.
+ */
 function withoutPlaces(message: string): string {
   const match = /error:[0-9a-fA-F]+:[^:]*:[^:]*:([^:\n]+)/.exec(message);
   return `tls: ${match === null ? message.trim() : match[1]!.toLowerCase().replaceAll("_", " ")}`;

@@ -1,19 +1,19 @@
-/** Connections to servers whose certificates are judged as etcd judges them. */
+/** Outgoing TLS connections that verify the server's certificate as etcd does. */
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { hostForRequest } from "../../lib/request-host.ts";
 import { shownCertificate, whyNotFor } from "./certificate-names.ts";
 import { whyNotVerified } from "./verify-shown.ts";
 
-/** What the socket of `connectVerified` emits in place of "secureConnect". */
+/** The event that a `connectVerified` socket emits when ready. Use it instead of "secureConnect". */
 export const verified = "verified";
 
 /**
- * As `connect` of node:tls, but the socket is ready with the event `verified`. If the server's certificate is not good, or not
- * for the host (`servername`, or else `host`), an "error" in Go's words comes instead. With `rejectUnauthorized: false`
- * all certificates are good.
+ * Like `connect` from node:tls, but the socket is ready only once it emits `verified`. If the server's
+ * certificate is invalid or does not match the host (`servername`, or else `host`), the socket emits an
+ * "error" with Go's message instead. `rejectUnauthorized: false` disables verification.
  */
 export function connectVerified(options: ConnectionOptions): TLSSocket {
-  // The runtime would end the connection before anybody can look closer.
+  // Otherwise the runtime would close the connection before the certificate could be verified here.
   const socket = connect({ ...options, rejectUnauthorized: false });
   socket.once("secureConnect", () => {
     const fault = options.rejectUnauthorized === false ? undefined : faultOf(socket, options);
@@ -28,7 +28,7 @@ function faultOf(socket: TLSSocket, options: ConnectionOptions): Error | undefin
     const reason = whyNotServer(socket, options);
     return reason === undefined ? undefined : new Error(reason);
   } catch (cause) {
-    // A certificate that the runtime took and its own parser does not.
+    // The runtime accepted the certificate in the handshake but cannot parse it.
     return cause as Error;
   }
 }
@@ -36,7 +36,7 @@ function faultOf(socket: TLSSocket, options: ConnectionOptions): Error | undefin
 function whyNotServer(socket: TLSSocket, options: ConnectionOptions): string | undefined {
   const certificate = shownCertificate(socket);
   if (certificate === undefined) return "tls: received empty certificates message";
-  // Whatever the runtime says: some take a common name for a host's.
+  // Always check the host name, because some runtimes fall back to the common name.
   const misnamed = whyNotFor(certificate, hostForRequest(options.servername ?? options.host ?? "localhost"));
   if (misnamed !== undefined) return `tls: failed to verify certificate: ${misnamed}`;
   return whyNotVerified(socket, options.ca, "serverAuth");

@@ -1,4 +1,4 @@
-/** Certificates that etcd takes and not every runtime, and that nothing else comes in with them. */
+/** Certificates that etcd accepts but some runtimes reject must work, without admitting invalid ones. */
 import assert from "node:assert/strict";
 import type { X509Certificate } from "node:crypto";
 import { after, before, describe, it } from "node:test";
@@ -31,7 +31,7 @@ const withChain = (leaf: Issued, ...signers: readonly { readonly cert: string }[
 });
 
 describe("a port that asks for certificates", () => {
-  /** What it says to those who show these certificates, in TLS 1.2 and 1.3. */
+  /** Returns the server's response to each presented certificate, over TLS 1.2 and 1.3. */
   async function answers(
     authorities: readonly { readonly cert: string }[],
     shown: readonly Issued[],
@@ -81,7 +81,7 @@ describe("a port that asks for certificates", () => {
     const bad = [revoked, await issue(expired), await stranger.issue({ usage: "any" }), below];
     assert.deepEqual(await answers([short], [await issue({})]), twice("secure any"));
     assert.deepEqual(await answers([short], bad, { crlFile }), Array(8).fill(undefined));
-    // Whoever is turned away is in nobody's way.
+    // A rejected client does not affect later ones.
     assert.deepEqual(
       await answers([short], [plain, await issue({})], { crlFile }),
       twice(undefined, "secure any"),
@@ -93,7 +93,7 @@ describe("a port that asks for certificates", () => {
     const crlFile = await dir.put("crl", await root.revoke([serialNumber.toLowerCase()]));
     const any = withChain(await middle.issue({ usage: "any" }), middle);
     assert.deepEqual(await answers([root], [any], { crlFile }), twice(undefined));
-    // Node 24 forgets what a client has sent beside a certificate that it takes itself (nodejs/node#65579).
+    // Node 24 discards a client's intermediates when it accepts the chain itself (nodejs/node#65579).
     if (!("bun" in process.versions || "deno" in process.versions)) return;
     assert.deepEqual(
       await answers([root], [withChain(await middle.issue({}), middle)], { crlFile }),
@@ -129,7 +129,7 @@ describe("a port that asks for certificates", () => {
       const first = await port.attempt({ ...options, cert: alice.cert, key: alice.key });
       assert.equal(first.answer, "secure alice");
       const session = first.session && { session: first.session };
-      // It would still be alice's.
+      // A resumed session would still identify the client as alice.
       const next = await port.attempt({ ...options, cert: bob.cert, key: bob.key, ...session });
       assert.equal(next.answer, "secure bob");
     }
@@ -148,7 +148,7 @@ describe("a port that asks for certificates", () => {
 });
 
 describe("a connection to a server", () => {
-  /** Undefined: it stands; else why not. */
+  /** Returns the connection error, or undefined if the connection succeeds. */
   async function whyNot(shown: Issued, options: ConnectionOptions): Promise<string | undefined> {
     await dir.putPair("shown", shown);
     const files = { certFile: dir.path("shown.crt"), keyFile: dir.path("shown.key") };

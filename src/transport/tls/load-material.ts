@@ -1,4 +1,4 @@
-/** Reads certificates, keys, authorities and revocation lists, and checks that they can be used. */
+/** Loads and validates certificates, keys, CAs and revocation lists. */
 import { constants, createPrivateKey, type X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { type ConnectionOptions, createSecureContext, type TlsOptions } from "node:tls";
@@ -8,11 +8,11 @@ import { type RevocationList, readRevocationList } from "./read-crl.ts";
 import { certificatesIn } from "./read-pem.ts";
 import { asksForCertificates, type TlsSettings } from "./tls-settings.ts";
 
-/** What was in the files at one moment. */
+/** The contents of the TLS files at one point in time. */
 export interface TlsMaterial {
-  /** For a port. */
+  /** Options for listeners. */
   readonly server: TlsOptions;
-  /** For calls to others. */
+  /** Options for outgoing connections. */
   readonly client: ConnectionOptions;
   readonly revoked: RevocationList | undefined;
 }
@@ -23,7 +23,9 @@ const goReasons: Readonly<Record<string, string>> = {
   EISDIR: "is a directory",
 };
 
-/** Rejects with what is wrong, in Go's words where Go has some. */
+/**
+ * Loads the files named in `settings`. Rejects if they are unusable, with Go's message where there is one.
+ */
 export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> {
   const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, crlFile } = settings;
   if (certFile === "" || keyFile === "") {
@@ -39,7 +41,7 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
   const shown = clientCertFile === "" ? own : await readPair(clientCertFile, clientKeyFile);
   const ca = trustedCaFile === "" ? undefined : await readAuthorities(trustedCaFile);
   const revoked = crlFile === "" ? undefined : await readRevocationList(await read(crlFile));
-  // As in etcd, each certificate in the file is to be trusted by itself, and not only one that signed itself.
+  // As in etcd, every certificate in the file is a trust anchor, even if it is not self-signed.
   const common = {
     ...versionsAndCiphers(settings),
     ...(ca !== undefined && { ca, allowPartialTrustChain: true }),
@@ -49,7 +51,7 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
     ...own,
     requestCert: asksForCertificates(settings),
     rejectUnauthorized: asksForCertificates(settings),
-    // A session that goes on keeps the verdict of its beginning, also when a certificate has expired since.
+    // Disable session resumption, which would skip verification of a certificate that has since expired.
     ...(asksForCertificates(settings) && { secureOptions: constants.SSL_OP_NO_TICKET }),
   };
   const client: ConnectionOptions = {
@@ -58,16 +60,16 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
     rejectUnauthorized: !settings.selfSigned,
     ...(settings.serverName !== "" && { servername: settings.serverName }),
   };
-  // Whatever the runtime has against it comes out here and not in a handshake.
+  // Surface any runtime errors now instead of during a handshake.
   createSecureContext(server);
   createSecureContext({ ...common, ...shown });
   return { server, client, revoked };
 }
 
-/** Without P-521 Bun cannot speak TLS 1.2 with a certificate of etcd's own making. */
+/** Bun needs P-521 to use TLS 1.2 with a certificate that etcd generated. */
 const curves = "bun" in process.versions ? { ecdhCurve: "X25519:P-256:P-384:P-521" } : {};
 
-/** Suites of TLS 1.3 cannot be chosen in Go: they are there in any case. */
+/** As in Go, TLS 1.3 cipher suites are not configurable and are always enabled. */
 const suitesOfTls13 = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 
 function versionsAndCiphers({ minVersion, maxVersion, cipherSuites }: TlsSettings) {
@@ -88,7 +90,7 @@ async function read(path: string): Promise<Buffer> {
   }
 }
 
-/** A certificate with those that signed it, and its key. Rejects with what is wrong, and in which file. */
+/** Reads a certificate chain and its private key. Rejects with an error that names the offending file. */
 export async function readPair(certFile: string, keyFile: string): Promise<{ cert: string; key: string }> {
   const chain = await readCertificates(certFile);
   const keyPem = pemPrivateKey.exec((await read(keyFile)).toString("utf8"));
@@ -105,15 +107,18 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
   if (!leaf.checkPrivateKey(privateKey)) {
     throw new Error(`tls: private key does not match public key (${certFile}, ${keyFile})`);
   }
-  // One with RSA can be shown: only those who run on Bun refuse it.
+  // Bun can still present such a certificate if its key is RSA. Only peers running on Bun reject it.
   if (mayNotSign(leaf) && privateKey.asymmetricKeyType === "ec") {
     throw new Error(`x509: ${keyUsageFault} (${certFile})`);
   }
-  // Only what is needed: files may hold both, and more.
+  // Return only the relevant PEM blocks, since a file may contain both, and others.
   return { cert: chain.map(String).join("\n"), key: keyPem[0] };
 }
 
-/** etcd takes a file without certificates, and then lets nobody in. */
+/**
+ * Reads a CA bundle. Rejects if it has no certificates, whereas etcd accepts such a file and then rejects
+ * every client.
+ */
 export async function readAuthorities(path: string): Promise<string[]> {
   const found = await readCertificates(path);
   if (found.length === 0) throw new Error(`no certificates of authorities in ${path}`);

@@ -1,4 +1,7 @@
-/** Makes and reads X.509 files: a large library, loaded only when something has to be made or read. */
+/**
+ * Lazily loads the large X.509 library, which is needed only to generate certificates and parse revocation
+ * lists.
+ */
 import { webcrypto } from "node:crypto";
 
 export type X509 = typeof import("@peculiar/x509");
@@ -11,7 +14,7 @@ export function loadX509(): Promise<X509> {
 }
 
 async function load(): Promise<X509> {
-  // The library that it is built on looks for this at its own start.
+  // A dependency of the library requires this at import time.
   await import("reflect-metadata");
   const x509 = await import("@peculiar/x509");
   x509.cryptoProvider.set(webcrypto as never);

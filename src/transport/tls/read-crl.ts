@@ -1,14 +1,17 @@
-/** Lists of revoked certificates. */
+/** Certificate revocation lists (CRLs). */
 import { loadX509 } from "./load-x509.ts";
 
 export interface RevocationList {
-  /** The name of the authority whose list it is, in DER. */
+  /** DER-encoded name of the CA that issued the list. */
   readonly issuer: Buffer;
-  /** Hexadecimal digits in lower case without zeros in front. */
+  /** Revoked serial numbers in lower-case hex, without leading zeros. */
   readonly serials: ReadonlySet<string>;
 }
 
-/** A list in DER or PEM. Rejects with what is wrong. Who signed it is not checked, nor how old it is: etcd does not either. */
+/**
+ * Parses a CRL in DER or PEM format, and rejects if it is malformed. As in etcd, neither its signature nor
+ * its age is checked.
+ */
 export async function readRevocationList(list: Uint8Array): Promise<RevocationList> {
   const { X509Crl } = await loadX509();
   const text = Buffer.from(list).toString("latin1");

@@ -1,4 +1,4 @@
-/** Certificates that a server makes for itself (`--auto-tls`, `--peer-auto-tls`), kept and used again. */
+/** Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. They are stored on disk and reused. */
 import { randomBytes, webcrypto } from "node:crypto";
 import { open, rename, rm } from "node:fs/promises";
 import { isIP } from "node:net";
@@ -9,9 +9,9 @@ import { exists } from "../../runtime/exists.ts";
 import { loadX509 } from "./load-x509.ts";
 
 export interface SelfSignedOptions {
-  /** Where `cert.pem` and `key.pem` are or will be. */
+  /** Directory for `cert.pem` and `key.pem`. */
   readonly dir: string;
-  /** Names and addresses it is for. */
+  /** Host names and IP addresses that the certificate is valid for. */
   readonly hosts: readonly string[];
   readonly validityYears: number;
   readonly logger: Logger;
@@ -24,15 +24,18 @@ export interface CertificateFiles {
 }
 
 /**
- * P-256, where etcd takes P-521: browsers and whatever else is built on BoringSSL do not take P-521 from a server that
- * speaks TLS 1.2, and the signature of a handshake takes 0.02 ms of the event loop (measured on Bun), not 4.4 ms.
+ * P-256 instead of etcd's P-521. Browsers and other BoringSSL clients do not accept P-521 from a TLS 1.2
+ * server, and signing a handshake blocks the event loop for 0.02 ms instead of 4.4 ms (measured on Bun).
  */
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const yearMs = 365 * 86_400_000;
-/** X.509 writes years with four digits. */
+/** X.509 years have four digits. */
 const lastMs = Date.UTC(9999, 11, 31, 23, 59, 59);
 
-/** Rejects with etcd's words, or the system's. */
+/**
+ * Returns the paths of the certificate and key, generating both if either is missing. Rejects with etcd's
+ * error if `validityYears` is 0, or with the system error.
+ */
 export async function selfSigned(options: SelfSignedOptions): Promise<CertificateFiles> {
   const { dir, hosts, validityYears, nowMs } = options;
   const logger = options.logger.at("transport/tls/self-signed.ts");
@@ -50,7 +53,8 @@ export async function selfSigned(options: SelfSignedOptions): Promise<Certificat
     "certificate-validity-bound-not-after": until.toISOString(),
   });
   const { cert, key } = await generate(hosts, new Date(nowMs), until);
-  // With both names there the files are taken for a pair at the next start, so until both are whole one is missing.
+  // The next start assumes that two existing files are a matching pair, so the certificate must be absent
+  // until both are complete.
   await rm(certFile, { force: true });
   await nodeDisk.syncDir(dir);
   await writeWhole(keyFile, key, 0o600);
@@ -61,7 +65,7 @@ export async function selfSigned(options: SelfSignedOptions): Promise<Certificat
   return { certFile, keyFile };
 }
 
-/** The file has its name when what is in it is on the disk. */
+/** Writes to a temporary file, syncs it, and renames it to `path`. */
 async function writeWhole(path: string, text: string, mode: number): Promise<void> {
   const unfinished = `${path}.new`;
   const file = await open(unfinished, "w", mode);
@@ -82,7 +86,7 @@ async function generate(hosts: readonly string[], notBefore: Date, notAfter: Dat
     .filter((host) => host !== "")
     .map((value) => ({ type: isIP(value) === 0 ? ("dns" as const) : ("ip" as const), value }));
   const serialNumber = randomBytes(16);
-  // A number, and a positive one.
+  // Make the serial number positive, with a nonzero first byte.
   serialNumber[0]! = (serialNumber[0]! & 0x7f) | 0x40;
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: serialNumber.toString("hex"),

@@ -38,7 +38,7 @@ async function withPort(settings: TlsSettings, run: (port: TlsPort) => Promise<v
   }
 }
 
-/** The one rejection there is to be. */
+/** Waits for a logged rejection and asserts that it is the only one. */
 async function rejection(port: TlsPort) {
   await waitFor("a rejection in the log", () => port.rejections.length > 0);
   assert.equal(port.rejections.length, 1);
@@ -83,7 +83,7 @@ describe("a port with TLS", () => {
         assert.match((await port.attempt(bare)).error ?? "", /CERTIFICATE_REQUIRED/);
         assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
       }
-      // The runtimes do not take this one, and etcd does: it may be turned away once, and not again.
+      // etcd accepts this certificate but the runtimes do not, so it may be rejected once, and never again.
       const any = credentials(await authority.issue({ commonName: "any", usage: "any" }));
       await port.attempt(any);
       for (let i = 0; i < 2; i++) {
@@ -196,7 +196,7 @@ describe("a port with TLS", () => {
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.2");
       assert.equal((await port.attempt({ ca: cert, minVersion: "TLSv1.3" })).answer, undefined);
     });
-    if (isDeno) return; // refused at the start there: check-runtime.ts
+    if (isDeno) return; // On Deno, check-runtime.ts rejects cipher suites at startup.
     const cipherSuites = ["ECDHE-ECDSA-CHACHA20-POLY1305"];
     await withPort(dir.settings({ cipherSuites }), async (port) => {
       const old = { ca: cert, maxVersion: "TLSv1.2" as const };
@@ -351,7 +351,7 @@ describe("a port under attack", () => {
     const garbage = await RawClient.plain(port.port);
     garbage.send(Buffer.from([0x16, 3, 1, 0, 5, 1, 2, 3, 4, 5]));
     await Promise.all([slow.closed(), silent.closed(), garbage.closed()]);
-    // On a slow machine a good handshake may take longer than that too.
+    // On a slow host, a valid handshake can also exceed the timeout.
     while ((await port.attempt({ ca: authority.cert })).answer !== "secure nobody");
     port.close();
   });
@@ -377,7 +377,7 @@ describe("a port under attack", () => {
     const ended = inside.map(
       (socket) => new Promise<string>((resolve) => socket.once("close", () => resolve("ended"))),
     );
-    // Whoever were thrown out for this one would hear of it first.
+    // A connection evicted for this one would close before this one is established.
     const another = port.held({ ca: authority.cert }).then((socket) => {
       inside.push(socket);
       return "another came in";

@@ -1,6 +1,7 @@
 /**
- * Certificates, keys, authorities and revocation lists as they are in their files now: looked at before each handshake,
- * read again when a file has changed. A change that cannot be used is logged once, and what was there before stays.
+ * Keeps certificates, keys, CAs and revocation lists in sync with their files. The files are checked before
+ * each handshake and reloaded if they have changed. An unusable change is logged once, and the previous
+ * contents stay in use.
  */
 import { stat } from "node:fs/promises";
 import type { ConnectionOptions, TLSSocket, TlsOptions } from "node:tls";
@@ -15,13 +16,13 @@ import { type Resolver, systemResolver, whyNotFrom } from "./verify-address.ts";
 import { whyNotVerified } from "./verify-shown.ts";
 
 /**
- * Who dials and does not like the certificate that it is shown hangs up, and with most runtimes without a word: so for those
- * who look for the reason here, the word is ours.
+ * On most runtimes, a peer that rejects this server's certificate disconnects without an alert. This message
+ * gives operators the likely cause.
  */
 const hungUp =
   "EOF before a request, as from one that refuses this certificate (remote error: tls: bad certificate)";
 
-/** A member that is refused tries again all the time. */
+/** Rate limit for that warning, because the peer retries continuously. */
 const hungUpIntervalMs = 1_000;
 
 export class TlsIdentity implements TlsGate {
@@ -31,7 +32,7 @@ export class TlsIdentity implements TlsGate {
   readonly #files: readonly string[];
   readonly #onChange = new Set<(options: TlsOptions) => void>();
   #material: TlsMaterial;
-  /** Of the files as they were looked at last, whether or not they could be used. */
+  /** Fingerprint of the files at the last check, whether or not they were usable. */
   #fingerprint: string;
   #hungUpMs = Number.NEGATIVE_INFINITY;
   #running: Promise<void> | undefined;
@@ -51,7 +52,7 @@ export class TlsIdentity implements TlsGate {
     this.#fingerprint = first.fingerprint;
   }
 
-  /** Rejects if the files cannot be used. */
+  /** Loads the files. Rejects if they are unusable. */
   static async open(
     settings: TlsSettings,
     logger: Logger,
@@ -62,17 +63,17 @@ export class TlsIdentity implements TlsGate {
     return new TlsIdentity(settings, logger, resolver, { material, fingerprint });
   }
 
-  /** For a port, as of the last look. */
+  /** Options for listeners, as of the last check. */
   get serverOptions(): TlsOptions {
     return this.#material.server;
   }
 
-  /** For connections to others, as of the last look. */
+  /** Options for outgoing connections, as of the last check. */
   get shownToOthers(): ConnectionOptions {
     return this.#material.client;
   }
 
-  /** For a connection to another server, as of now. */
+  /** Checks the files for changes and returns the options for an outgoing connection. */
   async clientOptions(): Promise<ConnectionOptions> {
     await this.refresh();
     return this.#material.client;
@@ -90,7 +91,10 @@ export class TlsIdentity implements TlsGate {
     this.#onChange.add(listener);
   }
 
-  /** A look that began before the call may have missed a change, so the call waits for the next one, which all share. */
+  /**
+   * Reloads the files if they have changed. A check already in progress may have missed a change, so
+   * concurrent callers share the next one.
+   */
   refresh(): Promise<void> {
     if (this.#running === undefined) {
       this.#running = this.#look().finally(() => {
@@ -131,11 +135,14 @@ export class TlsIdentity implements TlsGate {
     };
   }
 
-  /** Undefined, or a promise of it: the client may come in. */
+  /**
+   * Returns the reason to reject the client, or undefined to admit it. The result is a promise if a DNS
+   * lookup may be needed.
+   */
   admit(socket: TLSSocket, remoteAddress: string): Promise<string | undefined> | string | undefined {
     if (!asksForCertificates(this.settings)) return undefined;
     try {
-      // A session that goes on must not be a way around what is asked of certificates.
+      // A resumed session must not bypass the certificate checks.
       const certificate = shownCertificate(socket);
       if (certificate === undefined) return "tls: client didn't provide a certificate";
       const { server, revoked } = this.#material;
@@ -145,12 +152,12 @@ export class TlsIdentity implements TlsGate {
       const host = remoteAddress.replace(/:\d*$/, "").replace(/^\[(.*)\]$/, "$1");
       return whyNotFrom(host, certificate, this.#resolver).catch(messageOf);
     } catch (cause) {
-      // A certificate that the runtime took and its own parser does not.
+      // The runtime accepted the certificate in the handshake but cannot parse it.
       return messageOf(cause);
     }
   }
 
-  /** The same for a server that was dialled. */
+  /** Returns the reason to reject a dialed server because of its name or revocation, or undefined. */
   serverIdentityError(socket: TLSSocket): string | undefined {
     return this.settings.selfSigned
       ? undefined
@@ -173,7 +180,10 @@ export class TlsIdentity implements TlsGate {
     this.#hungUp(fieldsOf(socket, remoteAddress));
   }
 
-  /** Load balancers and scanners do so on a port for clients, and it means nothing. Only members dial the other. */
+  /**
+   * Logs a disconnect before the first request. On the client port this is routine for load balancers and
+   * scanners. Only members dial the peer port, so there it is a warning.
+   */
   #hungUp(fields: LogFields): void {
     const message = `rejected connection on ${this.settings.side} endpoint`;
     const nowMs = performance.now();
@@ -206,12 +216,15 @@ function namesIn(socket: TLSSocket | undefined): LogFields {
     const { dns, ips } = alternativeNamesOf(certificate);
     return { subject: nameInLine(certificate.subject), "ip-addresses": ips, "dns-names": dns };
   } catch {
-    // A socket that is gone does not tell any more.
+    // A closed socket no longer reports its certificate.
     return {};
   }
 }
 
-/** Changes with every way to exchange a file: written over, renamed into its place, or a link turned elsewhere. */
+/**
+ * Returns a value that changes however a file is replaced: by overwriting, renaming, or retargeting a
+ * symlink.
+ */
 async function fingerprintOf(paths: readonly string[]): Promise<string> {
   const parts = paths.map(async (path) => {
     try {

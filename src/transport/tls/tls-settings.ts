@@ -1,34 +1,39 @@
-/** What a port, or a member's calls to others, is to do with TLS. */
+/** TLS configuration for a port and for a member's outgoing connections. */
 export interface TlsSettings {
-  /** "client" or "peer": whose endpoint it is, for the log. */
+  /** Which endpoint this is, for log messages. */
   readonly side: "client" | "peer";
   readonly certFile: string;
   readonly keyFile: string;
-  /** Shown when this server connects to others; empty: the two above. */
+  /** Certificate and key for outgoing connections. If empty, `certFile` and `keyFile` are used. */
   readonly clientCertFile: string;
   readonly clientKeyFile: string;
-  /** Who may have signed what others show; empty: the authorities of the runtime. */
+  /** CA bundle for verifying peer certificates. If empty, the runtime's default CAs are used. */
   readonly trustedCaFile: string;
-  /** Ask for a certificate, as a file of authorities does too; and take its common name for a user's. */
+  /**
+   * Requires a client certificate (as `trustedCaFile` also does) and uses its common name as the user name.
+   */
   readonly clientCertAuth: boolean;
-  /** Serial numbers in this list, DER or PEM, are refused; empty: none. */
+  /** Certificate revocation list in DER or PEM format; empty for none. */
   readonly crlFile: string;
-  /** One of these must be the certificate's; empty: any. Not both. */
+  /**
+   * The peer's certificate must match one of these names; empty allows any. At most one of the two lists may
+   * be set.
+   */
   readonly allowedCommonNames: readonly string[];
   readonly allowedHostnames: readonly string[];
-  /** Compare the names in a client's certificate with its address. */
+  /** Checks that a client's address matches the names in its certificate. */
   readonly verifyClientAddress: boolean;
-  /** The certificate was made by a server for itself, and so are those of others: they are not verified. */
+  /** The certificate is self-signed. So are those of the peers, which are therefore not verified. */
   readonly selfSigned: boolean;
-  /** The name to look for in other servers' certificates instead of the one that was dialled; empty: none. */
+  /** Name to expect in server certificates instead of the dialed host; empty for none. */
   readonly serverName: string;
-  /** OpenSSL's names, for TLS 1.2; empty: the runtime's choice. */
+  /** OpenSSL names of TLS 1.2 cipher suites; empty for the runtime's defaults. */
   readonly cipherSuites: readonly string[];
   readonly minVersion: "TLSv1.2" | "TLSv1.3";
   readonly maxVersion: "TLSv1.2" | "TLSv1.3" | undefined;
 }
 
-/** The settings that every flag starts from: no certificates. */
+/** Returns the default settings, with no certificates. */
 export function withoutTls(side: TlsSettings["side"]): TlsSettings {
   return {
     side,
@@ -50,11 +55,11 @@ export function withoutTls(side: TlsSettings["side"]): TlsSettings {
   };
 }
 
-/** Whether a port asks for certificates. */
+/** Whether a port requires client certificates. */
 export const asksForCertificates = ({ trustedCaFile, clientCertAuth }: TlsSettings): boolean =>
   trustedCaFile !== "" || clientCertAuth;
 
-/** The files, each once. */
+/** Returns the configured file paths, without duplicates. */
 export function filesOf(settings: TlsSettings): string[] {
   const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, crlFile } = settings;
   const named = [certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, crlFile];

@@ -1,6 +1,6 @@
 /**
- * A member that connects has to come from where its certificate says it is: from one of its addresses, or from a host
- * with one of its names. A certificate without names may come from anywhere.
+ * A connecting member's address must match its certificate: either one of its IP addresses, or a host with
+ * one of its DNS names. A certificate with neither is accepted from any address.
  */
 import type { X509Certificate } from "node:crypto";
 import { reverse } from "node:dns/promises";
@@ -9,9 +9,9 @@ import { lookupHost } from "../../runtime/lookup-host.ts";
 import { alternativeNamesOf, isFor } from "./certificate-names.ts";
 
 export interface Resolver {
-  /** Names of an address. */
+  /** Returns the host names of an address. */
   reverse(address: string): Promise<readonly string[]>;
-  /** Addresses of a name. */
+  /** Returns the addresses of a host name. */
   lookup(name: string): Promise<readonly string[]>;
 }
 
@@ -20,7 +20,10 @@ export const systemResolver: Resolver = {
   lookup: async (name) => (await lookupHost(name)).map(({ address }) => address),
 };
 
-/** Undefined: it may; else why it may not, in etcd's words. `address` is without a port. */
+/**
+ * Returns etcd's error message if `address` (without a port) does not match the certificate, otherwise
+ * undefined.
+ */
 export async function whyNotFrom(
   address: string,
   certificate: X509Certificate,
@@ -41,7 +44,10 @@ export async function whyNotFrom(
   return `tls: ${goQuote(address)} does not match any of DNSNames [${names}]${why}`;
 }
 
-/** True or false, or what went wrong last. */
+/**
+ * Returns whether `address` belongs to one of the DNS names. If there is no match and a lookup failed,
+ * returns the last lookup error instead.
+ */
 async function isOneOf(
   dns: readonly string[],
   address: string,

@@ -21,7 +21,7 @@ before(async () => {
 const allOf = (certificates: readonly Certificate[]) =>
   certificates.flatMap(({ cert }) => certificatesIn(cert));
 
-/** Undefined: good. The authorities that are trusted come first, then what the other end shows, from the leaf on. */
+/** Returns the verification error, or undefined if the chain is valid. `presented` starts with the leaf. */
 function verdict(
   authorities: readonly Certificate[],
   shown: readonly Certificate[],
@@ -57,7 +57,7 @@ describe("a chain of certificates", () => {
     assert.equal(verdict([], [leaf, middle, root]), unknown);
     assert.equal(verdict([leaf], [middle]), unknown);
     assert.equal(verdict([root], []), unknown);
-    // It has the name of the one that is trusted, and not its key.
+    // This CA has the same name as the real root, but a different key.
     assert.equal(verdict([stranger], [leaf, middle]), unknown);
     assert.equal(verdict([root], [await stranger.issue({ commonName: "leaf" })]), unknown);
     assert.equal(verdict([stranger, root], [leaf, middle]), undefined);
@@ -88,7 +88,7 @@ describe("a chain of certificates", () => {
       assert.equal(verdict([root], [leaf, between]), outOfDate);
       const pinned = await root.issue(times);
       assert.equal(verdict([pinned], [pinned]), outOfDate);
-      // Beside it there is another way.
+      // A valid alternative path exists.
       assert.equal(verdict([expired, middle], [leaf]), undefined);
     }
   });

@@ -1,31 +1,35 @@
 /**
- * Whether a certificate is good by the rules of Go's crypto/x509, which are etcd's. The runtimes' own rules are stricter in
- * places: OpenSSL and BoringSSL know no certificate "for any use", and rustls takes no leaf for its own authority. So what a
- * runtime takes is taken, and what it refuses is looked at here, from one of the authorities to the leaf: signatures, dates,
- * names, who may sign, how far, and for what.
+ * Verifies a certificate chain by the rules of Go's crypto/x509, which etcd uses. The runtimes are stricter
+ * in some cases: OpenSSL and BoringSSL do not recognize the "any" extended key usage, and rustls does not
+ * accept a leaf as its own trust anchor. Chains that the runtime accepts are trusted. Those it rejects are
+ * verified here from a trusted CA down to the leaf: signatures, validity periods, names, CA flags, path
+ * lengths and key usages.
  */
 import type { X509Certificate } from "node:crypto";
 import { type CertificateFields, fieldsOf, keyUsageBit, oid } from "./certificate-fields.ts";
 
-/** A certificate, and what it says. */
+/** A certificate with its parsed fields. */
 export interface Link {
   readonly certificate: X509Certificate;
   readonly fields: CertificateFields;
 }
 
-/** Throws an `Error` if it cannot be read. */
+/**
+ * Parses a certificate.
+ * @throws Error if it is malformed.
+ */
 export const linkOf = (certificate: X509Certificate): Link => ({
   certificate,
   fields: fieldsOf(certificate),
 });
 
 export interface ChainOptions {
-  /** Each of them is to be trusted by itself, whoever signed it. */
+  /** The trust anchors. Each is trusted regardless of who signed it. */
   readonly authorities: readonly Link[];
-  /** What the other end does with its certificate. */
+  /** The extended key usage that the peer needs. */
   readonly usage: "clientAuth" | "serverAuth";
   readonly nowMs: number;
-  /** The runtime has found nothing against names and policies. */
+  /** Whether the runtime has already verified name and policy constraints. */
   readonly areConstraintsKept?: boolean;
 }
 
@@ -33,12 +37,14 @@ export const unknownAuthority = "x509: certificate signed by unknown authority";
 const outOfDate = "x509: certificate has expired or is not yet valid";
 const otherUse = "x509: certificate specifies an incompatible key usage";
 
-/** Whoever connects chooses how many certificates come along, and 1.4 ms of the event loop go by with one that a key on P-521
- * signed (measured on Bun; P-256 takes 0.06 ms). Go allows 100. */
+/**
+ * The peer chooses how many certificates to send, and verifying one P-521 signature blocks the event loop for
+ * 1.4 ms (measured on Bun; P-256 takes 0.06 ms). Go allows 100.
+ */
 const signatureChecksMax = 6;
 const rsaBitsMin = 1024;
 
-/** RSA with SHA-256, SHA-384 and SHA-512, ECDSA with the same, Ed25519. Not SHA-1, as in Go. */
+/** RSA and ECDSA with SHA-256, SHA-384 or SHA-512, and Ed25519. As in Go, SHA-1 is rejected. */
 const signatureAlgorithms: ReadonlySet<string> = new Set([
   "2a864886f70d01010b",
   "2a864886f70d01010c",
@@ -62,7 +68,7 @@ const isSecureAlgorithm = ({ signedWith, signatureParameters }: CertificateField
   signatureAlgorithms.has(signedWith) ||
   (signedWith === rsaPss && rsaPssParameters.some((pattern) => pattern.test(signatureParameters)));
 
-/** Those that may be critical, because they are looked at, or ask for nothing. */
+/** Extensions that may be critical, because they are checked here or impose no requirement. */
 const understood: ReadonlySet<string> = new Set([
   oid.keyUsage,
   oid.subjectAltName,
@@ -72,18 +78,24 @@ const understood: ReadonlySet<string> = new Set([
   oid.extendedKeyUsage,
 ]);
 
-/** What only the runtimes can check. An authority that has one of these is left to them. */
+/**
+ * Extensions that only the runtime can check. A CA that has one is accepted only if the runtime accepted the
+ * chain.
+ */
 const leftToRuntimes = [oid.nameConstraints, oid.policyConstraints, oid.inhibitAnyPolicy];
 
-/** Undefined: the first of `shown` is good, with the help of the others; else what is wrong, in Go's words. */
+/**
+ * Verifies the first certificate of `presented`, using the rest as intermediates. Returns Go's error message,
+ * or undefined if it is valid.
+ */
 export function whyNotTrusted(shown: readonly X509Certificate[], options: ChainOptions): string | undefined {
   const [leaf, ...between] = shown.map(linkOf);
   return leaf === undefined ? unknownAuthority : new Search(options, leaf, between).whyNot();
 }
 
 /**
- * From the authorities down to the leaf, so that signatures are checked with the keys of those only who are trusted already:
- * a stranger has no say in what a check costs.
+ * Searches from the trust anchors down to the leaf, so that signatures are verified only with keys that are
+ * already trusted. An untrusted peer therefore cannot choose an expensive key.
  */
 class Search {
   readonly #options: ChainOptions;
@@ -109,7 +121,10 @@ class Search {
     return whyNone(authorities, isLikely, (authority) => this.#whyNotBelow([authority]));
   }
 
-  /** Looks for whom the last of `signers` signed, and for whom that one signed, until it is the leaf. */
+  /**
+   * Extends the path `signers` with each certificate that its last element issued, recursing until it reaches
+   * the leaf.
+   */
   #whyNotBelow(signers: readonly Link[]): string | undefined {
     const signer = signers.at(-1)!;
     const { subject, keyId } = signer.fields;
@@ -133,7 +148,7 @@ class Search {
     const fault = this.#whyNotByItself(signer);
     if (fault !== undefined) return fault;
     const { version, isAuthority, keyUsage = keyUsageBit.certSign, extensions } = signer.fields;
-    // Before version 3 a certificate could not say that it is an authority's.
+    // Certificates before version 3 have no CA flag.
     if (!(isAuthority || (isTrusted && version < 3)) || (keyUsage & keyUsageBit.certSign) === 0) {
       return "x509: certificate is not authorized to sign other certificates";
     }
@@ -152,7 +167,7 @@ class Search {
 
   #whyNotByItself({ certificate, fields }: Link): string | undefined {
     const { nowMs } = this.#options;
-    // Not the other way round: a date that cannot be read is no good either.
+    // Test for validity instead of expiry, so that an unparsable date (NaN) fails.
     const isNow = Date.parse(certificate.validFrom) <= nowMs && nowMs <= Date.parse(certificate.validTo);
     if (!isNow) return outOfDate;
     for (const [name, isCritical] of fields.extensions) {
@@ -164,7 +179,9 @@ class Search {
     return bits !== undefined && bits < rsaBitsMin ? "x509: RSA key is too small" : undefined;
   }
 
-  /** Each certificate of the chain has to be for this use, for any, or for none in particular. */
+  /**
+   * Every certificate in the chain must allow the required usage or any usage, or have no extended key usage.
+   */
   #whyNotUsed(chain: readonly Link[]): string | undefined {
     const allowed: readonly string[] = [oid.anyUsage, oid[this.#options.usage]];
     const isFor = ({ fields: { extendedUsages } }: Link) =>
@@ -176,8 +193,9 @@ class Search {
 const isSame = (one: Link, other: Link): boolean => one.fields.der.equals(other.fields.der);
 
 /**
- * Undefined if one of them is good. What is wrong with one that is known says more than that another is not. The likely ones,
- * which also name the key, come first: an authority that got another key often has its old name.
+ * Returns undefined if `verify` accepts any candidate. Otherwise returns an error, preferring a specific one
+ * to "unknown authority". Candidates with a matching key identifier are tried first, because a re-keyed CA
+ * often keeps its name.
  */
 function whyNone(
   links: readonly Link[],
@@ -193,7 +211,7 @@ function whyNone(
   return fault;
 }
 
-/** From an authority to the leaf. */
+/** Checks the path length constraints of `chain`, which runs from the trust anchor to the leaf. */
 function whyTooLong(chain: readonly Link[]): string | undefined {
   const isShort = ({ fields: { pathLength = Number.POSITIVE_INFINITY } }: Link, at: number) =>
     chain.length - at - 2 > pathLength;

@@ -1,4 +1,7 @@
-/** Whether the certificate that the other end showed is good: what the runtime says, and a second look where it says no. */
+/**
+ * Verifies a peer's certificate: uses the runtime's result, and falls back to Go's rules if the runtime
+ * rejects it.
+ */
 import { X509Certificate } from "node:crypto";
 import type { SecureContextOptions, TLSSocket } from "node:tls";
 import { chainOf, shownCertificate } from "./certificate-names.ts";
@@ -9,8 +12,9 @@ import { type ChainOptions, type Link, linkOf, whyNotTrusted } from "./verify-ch
 type Authorities = SecureContextOptions["ca"];
 
 /**
- * For a handshake with `rejectUnauthorized: false`. Undefined: the certificate is good; else why it is not, in Go's words.
- * `ca`: what the handshake was done with. Without it the authorities are the runtime's own, and so is the judgement.
+ * Verifies the peer after a handshake with `rejectUnauthorized: false`. Returns Go's error message, or
+ * undefined if the certificate is valid. `ca` must be the value used for the handshake. If it is undefined,
+ * the runtime's default CAs apply and its result is final.
  */
 export function whyNotVerified(
   socket: TLSSocket,
@@ -29,18 +33,24 @@ export function whyNotVerified(
 }
 
 /**
- * Whether the runtime takes the certificate and is to be believed. Deno follows a chain only up to the authorities in `ca`:
- * it asks nothing of those, neither whether they are still good nor how far they may sign.
+ * Whether the runtime accepted the certificate and its result is reliable. Deno follows a chain only up to
+ * the CAs in `ca`, without checking their validity periods or path length constraints.
  */
 const isTaken = (socket: TLSSocket, ca: Authorities): boolean =>
   socket.authorized && (ca === undefined || !("deno" in process.versions));
 
-/** More than a chain needs. Anybody can send 300 certificates, and Bun takes 0.1 ms to tell one with a key on P-521. */
+/**
+ * Well above the size of a normal chain. Any peer can send 300 certificates, and Bun takes 0.1 ms to return
+ * each one that has a P-521 key.
+ */
 const sessionBytesMax = 16_384;
 
-/** Of somebody who sends more, only the first: an authority may have signed that one itself. */
+/**
+ * Returns the peer's chain. If the chain is oversized, returns only the leaf, which a trusted CA may have
+ * signed directly.
+ */
 function shownBy(socket: TLSSocket): readonly X509Certificate[] {
-  // On Bun a session holds all that was sent.
+  // On Bun, the session contains every certificate that the peer sent.
   if ((socket.getSession()?.length ?? 0) <= sessionBytesMax) {
     return chainOf(socket).map(({ raw }) => new X509Certificate(raw));
   }
@@ -48,7 +58,7 @@ function shownBy(socket: TLSSocket): readonly X509Certificate[] {
   return leaf === undefined ? [] : [leaf];
 }
 
-/** Read once for each set of files. */
+/** Caches the parsed CAs for each loaded set of files. */
 const known = new WeakMap<object, readonly Link[]>();
 
 function authoritiesIn(ca: NonNullable<Authorities>): readonly Link[] {

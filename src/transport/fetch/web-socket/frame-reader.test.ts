@@ -5,7 +5,7 @@ import { ClientFrameReader, FrameError } from "./frame-reader.ts";
 import { encodeFrame, Opcode } from "./frames.ts";
 import { LineFrames } from "./line-frames.ts";
 
-/** What a reader makes of it, one line an event; messages are put together. */
+/** Returns the reader's events, one string each, with messages reassembled. */
 function events(chunks: readonly Buffer[], messageBytesMax = 1 << 20): string[] {
   const seen: string[] = [];
   let parts: Buffer[] = [];

@@ -1,4 +1,4 @@
-/** Files of certificates in a folder, and a port that uses them, for tests. */
+/** Test fixtures: a directory of certificate files and a port that uses them. */
 import { mkdtemp, rename, rm, writeFile } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
@@ -42,7 +42,7 @@ export class TlsDir {
     return join(this.dir, name);
   }
 
-  /** As certificate managers do: the old file is whole until the new one is. */
+  /** Replaces a file atomically, as certificate managers do. */
   async put(name: string, contents: string | Uint8Array): Promise<string> {
     await writeFile(this.path(`${name}.new`), contents);
     await rename(this.path(`${name}.new`), this.path(name));
@@ -68,19 +68,19 @@ export class TlsDir {
   }
 }
 
-/** What came of a connection. */
+/** The outcome of a connection attempt. */
 export interface Attempt {
-  /** What the server said: the common name it knows the client by. Undefined: it said nothing. */
+  /** The server's response, which includes the client's common name. Undefined if it sent nothing. */
   readonly answer: string | undefined;
   readonly error: string | undefined;
   /** The organization in the server's certificate. */
   readonly organization: string | undefined;
   readonly protocol: string | null | undefined;
-  /** To go on with in another connection. */
+  /** Session data for resuming on another connection. */
   readonly session: Buffer | undefined;
 }
 
-/** A port that tells whoever comes in what it knows of them, and closes. */
+/** A port that responds with the client's identity and then closes the connection. */
 export class TlsPort {
   readonly identity: TlsIdentity;
   readonly lines: LogLine[];
@@ -100,7 +100,7 @@ export class TlsPort {
       readonly resolver?: Resolver;
       readonly timeoutMs?: number;
       readonly undecidedMax?: number;
-      /** Connections are left open. */
+      /** Keeps connections open. */
       readonly hold?: boolean;
     } = {},
   ): Promise<TlsPort> {
@@ -150,7 +150,7 @@ export class TlsPort {
     });
   }
 
-  /** A connection that stays open. */
+  /** Opens a connection and leaves it open. */
   held(options: ConnectionOptions): Promise<TLSSocket> {
     return new Promise((resolve, reject) => {
       const socket = connectTls({ port: this.port, host: "127.0.0.1", ...options }, () => {
@@ -161,7 +161,7 @@ export class TlsPort {
     });
   }
 
-  /** A connection without TLS. */
+  /** Opens a plaintext connection. */
   plain(): Promise<Socket> {
     return new Promise((resolve, reject) => {
       const socket = connect(this.port, "127.0.0.1", () => resolve(socket));

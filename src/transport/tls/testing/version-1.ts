@@ -1,6 +1,6 @@
 /**
- * Certificates of X.509 version 1, which have no extensions, made with OpenSSL and good until 2126: one that signed itself, one
- * that it signed, and a leaf of version 3, for any use, below that one.
+ * Certificates generated with OpenSSL, valid until 2126: a self-signed root and an intermediate of X.509
+ * version 1, which has no extensions, and a version 3 leaf with the "any" extended key usage.
  */
 export const version1Root = `-----BEGIN CERTIFICATE-----
 MIIBFzCBvwIUTmdMm5eNV+iEq8m2kvb1jlAlEKkwCgYIKoZIzj0EAwIwDjEMMAoG
