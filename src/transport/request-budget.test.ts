@@ -57,7 +57,7 @@ describe("requests beyond the budget", () => {
   }
 
   it(
-    "delay neither other connections nor small calls on their own",
+    "delay neither other connections nor small calls on the same connection",
     withClient(
       {},
       async (client, server) => {
@@ -74,7 +74,7 @@ describe("requests beyond the budget", () => {
   );
 
   it(
-    "end the connection of a client that ignores flow control",
+    "close the connection of a client that ignores flow control",
     withClient(
       {},
       async (client) => {

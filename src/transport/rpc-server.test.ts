@@ -12,7 +12,7 @@ import { TestServer, testRoutes } from "./testing/test-server.ts";
 import { waitFor } from "./testing/wait-for.ts";
 import { unaryPath } from "./testing/with-client.ts";
 
-it("lets those wait who connect before it serves", async () => {
+it("holds early connections until servesFrom resolves", async () => {
   const test = await TestServer.start();
   const opening = Promise.withResolvers<void>();
   const [listener] = await test.server.listenAll(["http://127.0.0.1:0"], { servesFrom: opening.promise });
@@ -32,7 +32,7 @@ it("lets those wait who connect before it serves", async () => {
 });
 
 describe("shutdown", () => {
-  it("announces itself, lets calls under way end, and serves those that were too quick", async () => {
+  it("sends GOAWAY, completes calls in progress, and serves requests that were already in flight", async () => {
     const calls: GrpcCall[] = [];
     const held: GrpcHandler = { kind: "single", onRequest: (call) => void calls.push(call) };
     const server = await TestServer.start({ routes: new Map([...testRoutes, ["/test.Echo/Held", held]]) });
@@ -66,7 +66,7 @@ describe("shutdown", () => {
     await assert.rejects(RawClient.plain(server.port));
   });
 
-  it("lets an answer over HTTP/1.1 end, and closes idle connections", async () => {
+  it("completes an in-flight HTTP/1.1 response and closes idle connections", async () => {
     let finish: (() => void) | undefined;
     const server = await TestServer.start({
       fetch: async () => {
@@ -95,7 +95,7 @@ describe("shutdown", () => {
     assert.match(seen, /^HTTP\/1\.1 200.*connection: close\r\n.*finished/is);
   });
 
-  it("answers what was asked over HTTP/1.1 before the client could know", async () => {
+  it("serves an HTTP/1.1 request sent on an idle connection just after shutdown starts", async () => {
     const server = await TestServer.start();
     const client = connect(server.port, "127.0.0.1");
     const request = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -112,7 +112,7 @@ describe("shutdown", () => {
     await stopped;
   });
 
-  it("does not wait for ever", async () => {
+  it("stops waiting after the grace period", async () => {
     const server = await TestServer.start();
     const client = await RawClient.open(server.port);
     client.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
@@ -121,12 +121,12 @@ describe("shutdown", () => {
     const stopped = server.server.shutdown(50).then(() => {
       isStopped = true;
     });
-    await waitFor("the end", () => isStopped);
+    await waitFor("shutdown to complete", () => isStopped);
     await stopped;
     await client.closed();
   });
 
-  it("closes connections that have not said what they are", async () => {
+  it("closes connections whose protocol is still unknown", async () => {
     const server = await TestServer.start();
     const client = await RawClient.plain(server.port);
     client.send("P");
@@ -136,7 +136,7 @@ describe("shutdown", () => {
 });
 
 describe("listening", () => {
-  it("tells the system's error when the port is taken, and keeps none of the others", async () => {
+  it("rejects with the system error if a port is in use, and releases the other ports", async () => {
     const taken = createServer();
     await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
     const { port } = taken.address() as { port: number };
@@ -153,7 +153,7 @@ describe("listening", () => {
     await server.stop();
   });
 
-  it("serves a unix socket, over one that was left behind", async () => {
+  it("replaces a stale unix socket, but not a regular file", async () => {
     const dir = mkdtempSync(join(tmpdir(), "listen-"));
     try {
       const path = join(dir, "socket");
@@ -175,7 +175,7 @@ describe("listening", () => {
     }
   });
 
-  it("serves both families on the wildcard address", async () => {
+  it("serves IPv4 clients on the dual-stack wildcard address", async () => {
     const server = await TestServer.start();
     const listener = await server.server.listen("http://0.0.0.0:0");
     const client = await RawClient.open(listener.port!);
@@ -185,7 +185,7 @@ describe("listening", () => {
     await server.stop();
   });
 
-  it("refuses a secure URL without a certificate, and a URL that is none", async () => {
+  it("rejects a secure URL without a certificate, and an invalid URL", async () => {
     const server = await TestServer.start();
     await assert.rejects(server.server.listen("https://127.0.0.1:0"), /certificate/);
     await assert.rejects(server.server.listen("gopher://127.0.0.1:0"), /scheme/);

@@ -29,7 +29,7 @@ async function answered(socket: Socket): Promise<void> {
   assert.match(await first, /^HTTP\/1\.1 200/);
 }
 
-describe("a silent client", () => {
+describe("an idle client", () => {
   /** Starts a server with a fake clock, which `sleep` advances by one day. */
   async function start(options: Partial<RpcServerOptions> = {}) {
     const host = new FakeTimerHost();
@@ -44,7 +44,7 @@ describe("a silent client", () => {
     return { server, sleep };
   }
 
-  it("is served over HTTP/1.1, before its first request and between two", async () => {
+  it("is served over HTTP/1.1, before its first request and between requests", async () => {
     const { server, sleep } = await start();
     const socket = connect(server.port, "127.0.0.1");
     await new Promise((resolve) => socket.once("connect", resolve));
@@ -61,7 +61,7 @@ describe("a silent client", () => {
     await server.stop();
   });
 
-  it("is served over HTTP/2, before its preface and after it", async () => {
+  it("is served over HTTP/2, before and after its preface", async () => {
     const { server, sleep } = await start();
     const client = await RawClient.plain(server.port);
     await sleep();
@@ -92,20 +92,20 @@ describe("a silent client", () => {
     await server.stop();
   });
 
-  it("finds its answer when it reads on", async () => {
+  it("receives its response when it resumes reading", async () => {
     const { server, sleep } = await start();
     const client = await RawClient.open(server.port, [[4, 2 ** 30]]);
     client.windowUpdate(0, 2 ** 30);
     await client.sync();
     client.socket.pause();
     client.unary(1, "/test.Echo/Blob", Buffer.from("50000000"));
-    await waitFor("the answer to wait", () => server.server.answers.usedBytes > 0);
+    await waitFor("the response to be queued", () => server.server.answers.usedBytes > 0);
     await sleep();
     client.socket.resume();
     assert.equal((await client.answer(1)).body.length, 50_000_005);
     // Runtimes do not report when a small remainder leaves the socket. The server recounts on its next write.
     await client.sync();
-    await waitFor("nothing to wait", () => server.server.answers.usedBytes === 0);
+    await waitFor("the send budget to be released", () => server.server.answers.usedBytes === 0);
     client.destroy();
     await server.stop();
   });
@@ -131,7 +131,7 @@ describe("clients that do not read", () => {
     return { server, answers, pass };
   }
 
-  it("share one memory, and who has stood still longest loses its answer first", async () => {
+  it("share one send budget, and the longest stalled loses its response first", async () => {
     const { server, answers, pass } = await start(1_000_000);
     const clients: RawClient[] = [];
     for (let count = 0; count < 3; count++) {
@@ -141,10 +141,10 @@ describe("clients that do not read", () => {
       client.socket.pause();
       const before = answers.usedBytes;
       client.unary(1, "/test.Echo/Blob", Buffer.from(`${bodyBytes}`));
-      await waitFor("the answer to wait", () => answers.usedBytes > before + bodyBytes / 2);
+      await waitFor("the response to be queued", () => answers.usedBytes > before + bodyBytes / 2);
       clients.push(client);
     }
-    await pass("two answers to go", () => answers.usedBytes < bodyBytes + 1_000_000);
+    await pass("two responses to be dropped", () => answers.usedBytes < bodyBytes + 1_000_000);
     for (const client of clients) client.socket.resume();
     const [first, second, third] = clients as [RawClient, RawClient, RawClient];
     assert.deepEqual([await first.resetCode(1), await second.resetCode(1)], [11, 11]);
@@ -154,7 +154,7 @@ describe("clients that do not read", () => {
     await server.stop();
   });
 
-  it("share it with those of HTTP/1.1, also what is in their sockets", async () => {
+  it("are also charged over HTTP/1.1, including bytes buffered in their sockets", async () => {
     const { server, answers, pass } = await start(100_000);
     const sockets: Socket[] = [];
     const received: number[] = [];
@@ -163,10 +163,10 @@ describe("clients that do not read", () => {
       socket.on("error", () => {});
       const before = answers.usedBytes;
       socket.write(request);
-      await waitFor("the answer to wait", () => answers.usedBytes > before);
+      await waitFor("the response to be queued", () => answers.usedBytes > before);
       sockets.push(socket);
     }
-    await pass("connections to go", () => server.server.counters.openHttp1Connections === 1);
+    await pass("connections to close", () => server.server.counters.openHttp1Connections === 1);
     const ended = sockets.map((socket, at) => {
       received[at] = 0;
       socket.on("data", (piece) => {
@@ -185,7 +185,7 @@ describe("clients that do not read", () => {
 });
 
 describe("admission", () => {
-  it("is for as many as a process may open files, without what it needs itself", () => {
+  it("derives the limit from the open file limit, minus a reserve", () => {
     assert.deepEqual(
       [1024, 200, Number.NaN].map((files) => connectionsMaxFor(files)),
       [874, 100, 9850],
@@ -194,7 +194,7 @@ describe("admission", () => {
     assert.equal(connectionsMaxFor(10_000, 1024), 8890);
   });
 
-  it("is granted to whoever comes while somebody has nothing to ask", async () => {
+  it("admits a new connection as long as an idle one can be closed", async () => {
     const admission = new Admission(3);
     const first = await TestServer.start({ admission });
     const second = await TestServer.start({ admission });
@@ -203,7 +203,7 @@ describe("admission", () => {
     const idle = await RawClient.open(first.port);
     await assertServes(idle, 1);
     const silent = await RawClient.plain(second.port);
-    await waitFor("the silent one", () => second.server.openConnections === 1);
+    await waitFor("the silent connection", () => second.server.openConnections === 1);
     const newcomer = await RawClient.open(first.port);
     await silent.closed();
     newcomer.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
@@ -221,7 +221,7 @@ describe("admission", () => {
     await Promise.all([first.stop(), second.stop()]);
   });
 
-  it("does not cost a newcomer its place while others have been idle for long", async () => {
+  it("closes long-idle connections before newly accepted ones", async () => {
     const host = new FakeTimerHost();
     const timers = new CoarseTimers(host);
     const server = await TestServer.start({ admission: new Admission(3), timers });

@@ -81,7 +81,7 @@ const handler: FetchHandler = async (request, peer) => {
       return new Response(
         new ReadableStream<Uint8Array>({
           start(controller) {
-            controller.enqueue(Buffer.from("begun"));
+            controller.enqueue(Buffer.from("partial"));
           },
           async pull(controller) {
             await new Promise((resolve) => setTimeout(resolve, 10));
@@ -120,7 +120,7 @@ for (const [version, ask] of [
     }
 
     it(
-      "answers GET",
+      "responds to GET",
       withServer(async (port) => {
         const got = await ask(port);
         assert.deepEqual([got.status, got.body], [200, "hello\n"]);
@@ -128,7 +128,7 @@ for (const [version, ask] of [
     );
 
     it(
-      "answers HEAD without a body",
+      "responds to HEAD without a body",
       withServer(async (port) => {
         const got = await ask(port, { method: "HEAD" });
         assert.deepEqual([got.status, got.body], [200, ""]);
@@ -136,7 +136,7 @@ for (const [version, ask] of [
     );
 
     it(
-      "hands over method, path, query and headers",
+      "passes the method, path, query and headers to the handler",
       withServer(async (port) => {
         const got = await ask(port, {
           path: "/headers?q=1",
@@ -151,7 +151,7 @@ for (const [version, ask] of [
     );
 
     it(
-      "takes a body",
+      "receives a request body",
       withServer(async (port) => {
         const got = await ask(port, { method: "POST", path: "/echo", body: '{"key":"Zm9v"}' });
         assert.deepEqual([got.status, got.body, got.headers["x-method"]], [201, '{"key":"Zm9v"}', "POST"]);
@@ -159,7 +159,7 @@ for (const [version, ask] of [
     );
 
     it(
-      "takes a large body, and gives a large one",
+      "transfers large request and response bodies",
       withServer(async (port) => {
         const body = Buffer.alloc(900_000, "body");
         const echoed = await ask(port, { method: "PUT", path: "/echo", body });
@@ -170,7 +170,7 @@ for (const [version, ask] of [
     );
 
     it(
-      "streams an answer",
+      "streams a response",
       withServer(async (port) => {
         const expected = Array.from({ length: 20 }, (_, index) => `piece ${index}\n`).join("");
         assert.equal((await ask(port, { path: "/stream" })).body, expected);
@@ -178,7 +178,7 @@ for (const [version, ask] of [
     );
 
     it(
-      "answers 204 without a body, and keeps cookies apart",
+      "sends 204 without a body, and keeps Set-Cookie headers separate",
       withServer(async (port) => {
         const got = await ask(port, { path: "/empty" });
         assert.deepEqual([got.status, got.body], [204, ""]);
@@ -188,7 +188,7 @@ for (const [version, ask] of [
     );
 
     it(
-      "answers 500 when the handler throws",
+      "responds with 500 when the handler throws",
       withServer(async (port, server) => {
         assert.equal((await ask(port, { path: "/throw" })).status, 500);
         assert.equal(server.faults.length, 1);
@@ -197,7 +197,7 @@ for (const [version, ask] of [
     );
 
     it(
-      "refuses a body larger than allowed that says so",
+      "rejects a request whose Content-Length exceeds the limit",
       withServer(
         async (port) => {
           const headers = { "content-length": "1001" };
@@ -211,7 +211,7 @@ for (const [version, ask] of [
 }
 
 describe("fetch over HTTP/2", () => {
-  it("resets a body larger than allowed that did not say so", async () => {
+  it("resets the stream when a body without Content-Length exceeds the limit", async () => {
     const server = await TestServer.start({ fetch: handler, fetchLimits: { maxBodyBytes: 1000 } });
     const client = await RawClient.open(server.port);
     client.headers(1, requestFields("POST", "/echo"), false);
@@ -221,7 +221,7 @@ describe("fetch over HTTP/2", () => {
     await server.stop();
   });
 
-  it("aborts the request when the client goes away", async () => {
+  it("aborts the request when the client disconnects", async () => {
     const signals: AbortSignal[] = [];
     const server = await TestServer.start({
       fetch: (request) => {
@@ -241,7 +241,7 @@ describe("fetch over HTTP/2", () => {
     await server.stop();
   });
 
-  it("makes a client wait whose body nobody reads", async () => {
+  it("applies backpressure while the request body is unread", async () => {
     let read: (() => void) | undefined;
     const server = await TestServer.start({
       connectionLimits: { streamWindowBytes: 65_535 },
@@ -269,7 +269,7 @@ describe("fetch over HTTP/2", () => {
     await server.stop();
   });
 
-  it("lets go of a body that nobody read when the answer is out", async () => {
+  it("releases an unread request body once the response is sent", async () => {
     const server = await TestServer.start({
       fetch: () => new Response("no, thanks"),
       connectionLimits: { maxBufferedRequestBytes: 200_000 },
@@ -285,7 +285,7 @@ describe("fetch over HTTP/2", () => {
     await server.stop();
   });
 
-  it("puts cookies together that came in pieces", async () => {
+  it("joins cookies that arrive in several fields", async () => {
     const server = await TestServer.start({
       fetch: (request) => new Response(request.headers.get("cookie")),
     });
@@ -296,18 +296,18 @@ describe("fetch over HTTP/2", () => {
     await server.stop();
   });
 
-  it("resets an answer that breaks off", async () => {
+  it("resets the stream when the response body fails", async () => {
     const server = await TestServer.start({ fetch: handler });
     const client = await RawClient.open(server.port);
     client.headers(1, requestFields("GET", "/broken"), true);
     assert.equal(await client.resetCode(1), 2);
-    assert.equal(client.bodyOf(1).toString(), "begun");
+    assert.equal(client.bodyOf(1).toString(), "partial");
     assert.equal(server.faults.length, 1);
     client.destroy();
     await server.stop();
   });
 
-  it("answers 400 to what is no address", async () => {
+  it("responds with 400 to an invalid request target", async () => {
     const server = await TestServer.start({ fetch: handler });
     const client = await RawClient.open(server.port);
     client.headers(1, requestFields("GET", "version"), true);
@@ -318,7 +318,7 @@ describe("fetch over HTTP/2", () => {
 });
 
 describe("fetch over HTTP/1.1", () => {
-  it("sends a text that was there as a whole in one piece", async () => {
+  it("sends a complete response in one packet", async () => {
     const server = await TestServer.start({ fetch: handler });
     const socket = connect(server.port, "127.0.0.1");
     try {
@@ -333,7 +333,7 @@ describe("fetch over HTTP/1.1", () => {
     }
   });
 
-  it("keeps the connection", async () => {
+  it("reuses the connection", async () => {
     const server = await TestServer.start({ fetch: handler });
     const socket = connect(server.port, "127.0.0.1");
     let seen = "";
@@ -344,7 +344,7 @@ describe("fetch over HTTP/1.1", () => {
       seen = "";
       socket.write(`POST /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n${count}`);
       await waitFor(
-        "the answer",
+        "the response",
         () => seen.includes("\r\n\r\n") && seen.includes(`${count}`, seen.indexOf("\r\n\r\n")),
       );
       assert.match(seen, /^HTTP\/1\.1 201/);
@@ -352,11 +352,11 @@ describe("fetch over HTTP/1.1", () => {
     assert.equal(server.server.counters.connectionsAccepted, 1);
     assert.equal(server.server.counters.openHttp1Connections, 1);
     socket.destroy();
-    await waitFor("the connection to be gone", () => server.server.counters.openHttp1Connections === 0);
+    await waitFor("the connection to close", () => server.server.counters.openHttp1Connections === 0);
     await server.stop();
   });
 
-  it("cuts a body larger than allowed that did not say so", async () => {
+  it("closes the connection when a body without Content-Length exceeds the limit", async () => {
     const server = await TestServer.start({ fetch: handler, fetchLimits: { maxBodyBytes: 1000 } });
     const headers = { "transfer-encoding": "chunked" };
     await assert.rejects(
@@ -365,7 +365,7 @@ describe("fetch over HTTP/1.1", () => {
     await server.stop();
   });
 
-  it("lets a stream that is answered already go on for ever", async () => {
+  it("does not limit the request body once the response has started", async () => {
     const server = await TestServer.start({
       fetch: (request) => new Response(request.body),
       fetchLimits: { maxBodyBytes: 1000 },
@@ -384,7 +384,7 @@ describe("fetch over HTTP/1.1", () => {
     await server.stop();
   });
 
-  it("takes heads of some size, and says what is wrong with others", async () => {
+  it("accepts large heads, and rejects oversized or malformed ones", async () => {
     const server = await TestServer.start();
     const statusOf = async (text: string) => {
       const socket = connect(server.port, "127.0.0.1");
@@ -401,7 +401,7 @@ describe("fetch over HTTP/1.1", () => {
     await server.stop();
   });
 
-  it("aborts the request when the client goes away", async () => {
+  it("aborts the request when the client disconnects", async () => {
     const signals: AbortSignal[] = [];
     const server = await TestServer.start({
       fetch: (request) => {
@@ -418,7 +418,7 @@ describe("fetch over HTTP/1.1", () => {
     await server.stop();
   });
 
-  it("closes without a word what is no HTTP", async () => {
+  it("silently closes a connection that is not HTTP", async () => {
     const server = await TestServer.start();
     const client = await RawClient.plain(server.port);
     client.send("HELO localhost\r\n\r\n");
@@ -427,7 +427,7 @@ describe("fetch over HTTP/1.1", () => {
     await server.stop();
   });
 
-  it("closes a request line without end", async () => {
+  it("closes a connection with an overlong request line", async () => {
     const server = await TestServer.start();
     const client = await RawClient.plain(server.port);
     client.send(`GET /${"a".repeat(9_000)}`);
@@ -435,7 +435,7 @@ describe("fetch over HTTP/1.1", () => {
     await server.stop();
   });
 
-  it("closes whoever waits longest when too many do, newcomers and others apart", async () => {
+  it("closes the oldest connection at the limit, counting new and idle connections separately", async () => {
     const server = await TestServer.start({ fetchLimits: { newcomersMax: 2, idleMax: 2 } });
     const closed: string[] = [];
     const open = async (name: string, text: string): Promise<Socket> => {

@@ -6,14 +6,14 @@ import { RawClient } from "../testing/raw-client.ts";
 import { TestServer } from "../testing/test-server.ts";
 import { parseTarget } from "./request-target.ts";
 
-describe("the address of a request", () => {
+describe("parseTarget", () => {
   const addressOf = (target: string) => {
     const { url, host } = parseTarget(target, false);
     assert.equal(url.origin, "http://localhost");
     return [url.pathname + url.search, host];
   };
 
-  it("is the path and the query as they came", () => {
+  it("preserves the path and query", () => {
     for (const target of [
       "/",
       "/v3/kv/put?keys=utf8",
@@ -27,28 +27,28 @@ describe("the address of a request", () => {
     assert.equal(parseTarget("/", true).url.href, "https://localhost/");
   });
 
-  it("is not cut off, nor taken for another, where URLs have other rules", () => {
+  it("escapes characters that the URL parser would strip or reinterpret", () => {
     assert.deepEqual(addressOf("/version#/../x"), ["//x", undefined]);
     assert.deepEqual(addressOf("/version#x?a#b"), ["/version%23x?a%23b", undefined]);
     assert.deepEqual(addressOf("/\\x\\..\\version"), ["/%5Cx%5C..%5Cversion", undefined]);
     assert.deepEqual(addressOf("/ver\tsion "), ["/ver%09sion%20", undefined]);
   });
 
-  it("has a slash too many where the path went up and down", () => {
+  it("adds a leading slash to paths with dot segments", () => {
     for (const target of ["/a/../version", "/./version", "/a/%2e%2E/version", "/../../version"]) {
       assert.deepEqual(addressOf(target), ["//version", undefined]);
     }
     assert.deepEqual(addressOf("/version/.."), ["//", undefined]);
   });
 
-  it("may come with a host before it", () => {
+  it("accepts the absolute form", () => {
     assert.deepEqual(addressOf("http://a:1/version?x"), ["/version?x", "a:1"]);
     assert.deepEqual(addressOf("https://me:pw@[::1]:1?x"), ["/?x", "[::1]:1"]);
     assert.deepEqual(addressOf("http:///version"), ["/version", undefined]);
     assert.deepEqual(addressOf("http://a\\b/version"), ["/version", "a\\b"]);
   });
 
-  it("is refused if it is none", () => {
+  it("rejects invalid targets", () => {
     for (const target of ["", "version", "?x", "a:1"]) assert.throws(() => parseTarget(target, false));
   });
 });
@@ -56,11 +56,11 @@ describe("the address of a request", () => {
 /** Responds with the request's URL and Host header. */
 const mirror: FetchHandler = ({ url, headers }) => new Response(`${url} ${headers.get("host")}`);
 
-describe("what a client calls the server", () => {
+describe("the host of a request", () => {
   const odd = ["[fe80::1%eth0]:1", "[fe80::1%25eth0]:1", "::1", ":1", "", "a:b:c", "[::1", "a%zz", "a,b"];
   const malformed = ["x/v3/kv/put?", "x?", "x#", "x\\", "x y", "me@x", '"x"'];
 
-  it("is a field and no part of the address, over HTTP/1.1", async () => {
+  it("appears in the Host header but not in the URL over HTTP/1.1", async () => {
     const server = await TestServer.start({ fetch: mirror });
     const ask = async (line: string, ...fields: string[]) => {
       const socket = connect(server.port, "127.0.0.1");
@@ -90,7 +90,7 @@ describe("what a client calls the server", () => {
     }
   });
 
-  it("is a field and no part of the address, over HTTP/2", async () => {
+  it("appears in the Host header but not in the URL over HTTP/2", async () => {
     const server = await TestServer.start({ fetch: mirror });
     const client = await RawClient.open(server.port);
     let id = -1;

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { answer, type ResponseSink } from "./respond.ts";
 
-describe("an answer that cannot be begun", () => {
-  it("is aborted and told of, and never a rejection", async () => {
+describe("a response whose head cannot be sent", () => {
+  it("is aborted and reported without rejecting", async () => {
     const told: unknown[] = [];
     let aborts = 0;
-    const wrong = new Error("a header that HTTP/1.1 does not know");
+    const wrong = new Error("invalid HTTP/1.1 header");
     const sink: ResponseSink = {
       isGone: false,
       begin() {
@@ -33,7 +33,7 @@ describe("an answer that cannot be begun", () => {
   });
 });
 
-describe("an answer", () => {
+describe("a response", () => {
   /** Records the calls to a sink in order, and can wait for a specific one. */
   class Told implements ResponseSink {
     readonly isGone = false;
@@ -82,13 +82,13 @@ describe("an answer", () => {
       () => {},
     );
 
-  it("that is there as a whole goes as a whole", async () => {
+  it("is sent in one call if it is already complete", async () => {
     const sink = new Told();
     await send(sink, new Response("all of it"));
     assert.deepEqual(sink.words, ["begin 200", "end all of it"]);
   });
 
-  it("that is still being made shows its head, and each piece when it is made", async () => {
+  it("is streamed head first, then chunk by chunk, if it is still being produced", async () => {
     const sink = new Told();
     let body!: ReadableStreamDefaultController<Uint8Array>;
     const stream = new ReadableStream<Uint8Array>({
@@ -107,7 +107,7 @@ describe("an answer", () => {
     assert.deepEqual(sink.words, ["begin 200", "flush", "write one", "write two", "end "]);
   });
 
-  it("whose first piece is there shows that, and does not wait for the second", async () => {
+  it("sends an available first chunk without waiting for the second", async () => {
     const sink = new Told();
     let body!: ReadableStreamDefaultController<Uint8Array>;
     const stream = new ReadableStream<Uint8Array>({
@@ -123,7 +123,7 @@ describe("an answer", () => {
     assert.deepEqual(sink.words, ["begin 200", "write one", "end "]);
   });
 
-  it("goes as a whole also when its only piece takes long to make", async () => {
+  it("is sent in one call even if its only chunk is slow to produce", async () => {
     const sink = new Told();
     const pull = (controller: ReadableStreamDefaultController<Uint8Array>) => {
       const endMs = performance.now() + 5;
@@ -137,7 +137,7 @@ describe("an answer", () => {
     assert.deepEqual(sink.words, ["begin 200", "end all"]);
   });
 
-  it("that a client takes as fast as it is made leaves turns of the event loop to others", async () => {
+  it("yields to the event loop when the client keeps up with the producer", async () => {
     const sink = new Told();
     const pieces = 200;
     let made = 0;
@@ -160,6 +160,6 @@ describe("an answer", () => {
     await send(sink, new Response(body));
     isOver = true;
     assert.equal(sink.words.filter((word) => word === "write x").length, pieces);
-    assert.ok(turns > 5, `${turns} turns in 50 ms`);
+    assert.ok(turns > 5, `${turns} event-loop iterations in 50 ms`);
   });
 });

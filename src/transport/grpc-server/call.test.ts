@@ -10,7 +10,7 @@ import { unaryPath, withClient } from "../testing/with-client.ts";
 
 describe("a unary call", () => {
   it(
-    "is answered with headers, a message, and status 0",
+    "receives headers, a message and status OK",
     withClient({}, async (client) => {
       for (let id = 1; id < 40; id += 2) {
         const message = Buffer.from(`message ${id}`);
@@ -25,7 +25,7 @@ describe("a unary call", () => {
   );
 
   it(
-    "may carry an empty message, or an octet at a time",
+    "accepts an empty message, and one sent byte by byte",
     withClient({}, async (client) => {
       client.unary(1, unaryPath, Buffer.alloc(0));
       assert.deepEqual(grpcMessages((await client.answer(1)).body), [Buffer.alloc(0)]);
@@ -37,7 +37,7 @@ describe("a unary call", () => {
   );
 
   it(
-    "is answered before the client ends it, as grpc-go does",
+    "responds before the client half-closes, as grpc-go does",
     withClient({}, async (client) => {
       client.call(1, unaryPath);
       client.data(1, grpcMessage(Buffer.from("x")), false);
@@ -46,7 +46,7 @@ describe("a unary call", () => {
   );
 
   it(
-    "fails with the handler's code and text, percent-encoded",
+    "fails with the handler's code and percent-encoded message",
     withClient({}, async (client) => {
       client.unary(1, "/test.Echo/Fail", Buffer.from("50% für\nSie"));
       const { trailers, headers } = await client.answer(1);
@@ -57,7 +57,7 @@ describe("a unary call", () => {
   );
 
   it(
-    "fails with what the handler throws",
+    "fails with the error that the handler throws",
     withClient({}, async (client, server) => {
       client.unary(1, "/test.Echo/Fail", Buffer.from("throw-etcd"));
       assert.deepEqual((await client.answer(1)).trailers["grpc-message"], "etcdserver: thrown");
@@ -68,7 +68,7 @@ describe("a unary call", () => {
     }),
   );
 
-  it("has metadata, decoded", async () => {
+  it("exposes decoded metadata", async () => {
     const calls: GrpcCall[] = [];
     await withClient(
       {},
@@ -104,7 +104,7 @@ describe("a unary call", () => {
   });
 
   it(
-    "is counted",
+    "updates the counters",
     withClient({}, async (client, server) => {
       client.unary(1, unaryPath, Buffer.alloc(10));
       client.unary(3, unaryPath, Buffer.alloc(20));
@@ -122,9 +122,9 @@ describe("a unary call", () => {
   );
 });
 
-describe("content and encoding", () => {
+describe("content type and encoding", () => {
   it(
-    "the answer has the subtype of the request",
+    "responds with the content subtype of the request",
     withClient({}, async (client) => {
       const fields = requestFields("POST", unaryPath);
       for (const [id, type] of [
@@ -142,7 +142,7 @@ describe("content and encoding", () => {
   );
 
   it(
-    "gzip is understood, as etcd understands it",
+    "accepts gzip, as etcd does",
     withClient({}, async (client) => {
       client.call(1, unaryPath, [["grpc-encoding", "gzip"]]);
       client.data(1, grpcMessage(gzipSync(Buffer.from("compressed")), 1), true);
@@ -154,7 +154,7 @@ describe("content and encoding", () => {
   );
 
   it(
-    "what gzip makes is bounded",
+    "limits the decompressed size",
     withClient({}, async (client) => {
       client.call(1, unaryPath, [["grpc-encoding", "gzip"]]);
       client.data(1, grpcMessage(gzipSync(Buffer.alloc(10_000_000)), 1), true);
@@ -171,7 +171,7 @@ describe("content and encoding", () => {
   );
 
   it(
-    "a client with a small header table gets answers that do without",
+    "uses literals for a client with a small header table",
     withClient({}, async (client) => {
       client.unary(1, unaryPath, Buffer.from("a"));
       await client.answer(1);

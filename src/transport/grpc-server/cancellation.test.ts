@@ -10,7 +10,7 @@ import { assertServes, withClient } from "../testing/with-client.ts";
 const hangPath = "/test.Echo/Hang";
 
 describe("cancellation", () => {
-  it("by RST_STREAM, by the end of the connection, and by the deadline", async () => {
+  it("is triggered by RST_STREAM, a closed connection, or the deadline", async () => {
     const calls: GrpcCall[] = [];
     await withClient(
       {},
@@ -49,7 +49,7 @@ describe("cancellation", () => {
     )();
   });
 
-  it("by the server, which tells the handler whatever the client does then", async () => {
+  it("notifies the handler when the server fails the call, regardless of the client", async () => {
     const calls: GrpcCall[] = [];
     await withClient(
       {},
@@ -70,7 +70,7 @@ describe("cancellation", () => {
   });
 
   it(
-    "of a call whose answer is half sent resets it",
+    "does not affect a completed response that is still being sent",
     withClient({}, async (client) => {
       client.call(1, "/test.Echo/Blob", [["grpc-timeout", "50m"]]);
       client.data(1, grpcMessage(Buffer.from("1000000")), true);
@@ -82,7 +82,7 @@ describe("cancellation", () => {
     }),
   );
 
-  it("by the deadline while a streaming answer waits resets it", async () => {
+  it("resets the stream if the deadline expires with streaming output pending", async () => {
     const calls: GrpcCall[] = [];
     await withClient(
       {},
@@ -99,7 +99,7 @@ describe("cancellation", () => {
     )();
   });
 
-  it("does not come after the answer", async () => {
+  it("does not occur after the response", async () => {
     const calls: GrpcCall[] = [];
     await withClient(
       {},

@@ -5,7 +5,7 @@ import { grpcMessage } from "../testing/raw-client.ts";
 import { Deframer } from "./deframer.ts";
 
 describe("Deframer", () => {
-  it("gives the same messages however the bytes are cut, and never overwrites one", () => {
+  it("returns the same messages regardless of chunk boundaries, and never overwrites one", () => {
     const seed = Number(process.env["SEED"] ?? Date.now());
     const prng = new Prng(seed);
     const random = (below: number) => prng.below(below);
@@ -32,7 +32,7 @@ describe("Deframer", () => {
     }
   });
 
-  it("does not allocate what a prefix only announces", () => {
+  it("does not allocate the length that a prefix declares", () => {
     const deframer = new Deframer();
     deframer.append(Buffer.from([0, 0x7f, 0xff, 0xff, 0xff]), 0, 5);
     deframer.append(Buffer.alloc(10_000), 0, 10_000);

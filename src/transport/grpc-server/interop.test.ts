@@ -53,7 +53,7 @@ async function withSession(run: (session: ClientHttp2Session) => Promise<void>):
 }
 
 describe("node:http2 as a client", () => {
-  it("makes unary calls, many at a time", () =>
+  it("makes concurrent unary calls", () =>
     withSession(async (session) => {
       for (let round = 0; round < 5; round++) {
         const calls = Array.from({ length: 50 }, (_, index) => {
@@ -69,7 +69,7 @@ describe("node:http2 as a client", () => {
       }
     }));
 
-  it("sends and gets large messages", () =>
+  it("sends and receives large messages", () =>
     withSession(async (session) => {
       const message = Buffer.alloc(3_000_000, "0123456789");
       const stream = open(session, "/test.Echo/Unary");
@@ -80,7 +80,7 @@ describe("node:http2 as a client", () => {
       assert.ok(messages[0]!.equals(message));
     }));
 
-  it("streams both ways", () =>
+  it("streams in both directions", () =>
     withSession(async (session) => {
       const stream = open(session, "/test.Echo/Stream");
       const done = outcome(stream);
@@ -99,14 +99,14 @@ describe("node:http2 as a client", () => {
       assert.equal(status, "0");
     }));
 
-  it("gets the status of a call that fails", () =>
+  it("receives the status of a failed call", () =>
     withSession(async (session) => {
       const stream = open(session, "/test.Echo/Fail");
       stream.end(grpcMessage(Buffer.from("no")));
       assert.equal((await outcome(stream)).status, "11");
     }));
 
-  it("makes ordinary requests", () =>
+  it("makes non-gRPC requests", () =>
     withSession(async (session) => {
       const stream = session.request({ ":path": "/" });
       const text = await new Promise<string>((resolve, reject) => {

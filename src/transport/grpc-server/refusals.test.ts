@@ -18,7 +18,7 @@ async function outcome(
   return `${status} ${trailers["grpc-status"]} ${trailers["grpc-message"] ?? ""}`;
 }
 
-describe("a refused call", () => {
+describe("a call is rejected", () => {
   const message = grpcMessage(Buffer.from("x"));
   const compressed = grpcMessage(Buffer.of(1), 1);
   type Fields = readonly (readonly [string, string])[];
@@ -37,10 +37,10 @@ describe("a refused call", () => {
     ["an unknown service", "/test.No/None", message, [], "200 12 unknown service test.No"],
     ["a malformed path", "/none", message, [], '200 12 malformed method name: "/none"'],
     ["a path without a slash", "none", message, [], '200 12 malformed method name: "none"'],
-    ["no message", unaryPath, Buffer.alloc(0), [], "200 2 EOF"],
-    ["part of a prefix", unaryPath, Buffer.of(0, 0), [], "200 2 EOF"],
-    ["part of a message", unaryPath, Buffer.of(0, 0, 0, 0, 9, 1), [], "200 2 unexpected EOF"],
-    ["part of a message in a stream", streamPath, Buffer.of(0, 0), [], "200 13 unexpected EOF"],
+    ["a missing message", unaryPath, Buffer.alloc(0), [], "200 2 EOF"],
+    ["a truncated prefix", unaryPath, Buffer.of(0, 0), [], "200 2 EOF"],
+    ["a truncated message", unaryPath, Buffer.of(0, 0, 0, 0, 9, 1), [], "200 2 unexpected EOF"],
+    ["a truncated message in a stream", streamPath, Buffer.of(0, 0), [], "200 13 unexpected EOF"],
     [
       "an unknown flag",
       unaryPath,
@@ -58,14 +58,14 @@ describe("a refused call", () => {
     ],
     ["an unknown encoding", unaryPath, message, [["grpc-encoding", "snappy"]], `200 12 ${snappyText}`],
     [
-      "a bad timeout",
+      "a malformed timeout",
       unaryPath,
       message,
       [["grpc-timeout", "1x"]],
       `400 13 malformed grpc-timeout: ${badTimeout}`,
     ],
-    ["no time at all", unaryPath, message, [["grpc-timeout", "0S"]], "200 4 context deadline exceeded"],
-    ["bad base64", unaryPath, message, [["x-bin", "YQ="]], `400 13 ${base64Text}`],
+    ["a zero timeout", unaryPath, message, [["grpc-timeout", "0S"]], "200 4 context deadline exceeded"],
+    ["invalid base64", unaryPath, message, [["x-bin", "YQ="]], `400 13 ${base64Text}`],
     ["two hosts", unaryPath, message, hosts, `400 13 ${hostsText}`],
     ["a connection header", unaryPath, message, [["connection", "close"]], "undefined undefined "],
   ];
@@ -80,7 +80,7 @@ describe("a refused call", () => {
   }
 
   it(
-    "for a message larger than allowed, as soon as that is known",
+    "for an oversized message, as soon as its prefix arrives",
     withClient({}, async (client) => {
       client.call(1, unaryPath);
       client.data(1, Buffer.concat([Buffer.of(0), uint32(65_537)]), false);
@@ -92,7 +92,7 @@ describe("a refused call", () => {
   );
 
   it(
-    "for another content-type that begins like gRPC's",
+    "for a content-type that only starts with application/grpc",
     withClient({}, async (client) => {
       client.headers(1, [...requestFields("POST", unaryPath), ["content-type", "application/grpcx"]], true);
       const { headers } = await client.answer(1);
@@ -102,7 +102,7 @@ describe("a refused call", () => {
   );
 
   it(
-    "for another method than POST",
+    "for a method other than POST",
     withClient({}, async (client) => {
       client.headers(1, [...requestFields("GET", unaryPath), ["content-type", "application/grpc"]], true);
       const { headers } = await client.answer(1);
@@ -115,7 +115,7 @@ describe("a refused call", () => {
   );
 
   it(
-    "without any host",
+    "for a missing host",
     withClient({}, async (client) => {
       client.headers(
         1,

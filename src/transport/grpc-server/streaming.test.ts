@@ -13,7 +13,7 @@ const streamPath = "/test.Echo/Stream";
 
 describe("a streaming call", () => {
   it(
-    "goes both ways",
+    "streams in both directions",
     withClient({}, async (client) => {
       client.call(1, streamPath);
       for (let round = 0; round < 20; round++) {
@@ -34,7 +34,7 @@ describe("a streaming call", () => {
   );
 
   it(
-    "may pack messages into frames as it likes",
+    "accepts messages split across frames at any offset",
     withClient({}, async (client) => {
       client.call(1, streamPath);
       const messages = Array.from({ length: 100 }, (_, index) => Buffer.alloc(index * 7, index));
@@ -47,7 +47,7 @@ describe("a streaming call", () => {
     }),
   );
 
-  it("sends headers before its first message when asked to", async () => {
+  it("sends headers before the first message on request", async () => {
     const calls: GrpcCall[] = [];
     await withClient(
       {},
@@ -66,7 +66,7 @@ describe("a streaming call", () => {
     )();
   });
 
-  it("says when to wait, and when to go on", async () => {
+  it("signals backpressure and drain", async () => {
     const calls: GrpcCall[] = [];
     await withClient(
       {},
@@ -85,7 +85,7 @@ describe("a streaming call", () => {
         await client.sync();
         assert.equal(drained, 0);
         client.windowUpdate(1, 150_000);
-        await waitFor("room", () => drained === 1);
+        await waitFor("drain", () => drained === 1);
         assert.ok(call.pendingBytes < 128 * 1024);
         client.windowUpdate(1, 10_000_000);
         await client.until("all", () => client.bodyOf(1).length === 300_015 || undefined);
@@ -96,7 +96,7 @@ describe("a streaming call", () => {
     )();
   });
 
-  it("ends when its producer never waits", async () => {
+  it("is terminated if its producer ignores backpressure", async () => {
     const calls: GrpcCall[] = [];
     const server = await TestServer.start({ routes: catchingRoutes(calls) });
     const client = await RawClient.open(server.port);
@@ -111,7 +111,7 @@ describe("a streaming call", () => {
     await server.stop();
   });
 
-  it("keeps messages handed up as they were", async () => {
+  it("never overwrites delivered messages", async () => {
     const kept: Uint8Array[] = [];
     const keep: GrpcHandler = {
       kind: "stream",

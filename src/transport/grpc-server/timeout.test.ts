@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { parseGrpcTimeout } from "./timeout.ts";
 
 describe("parseGrpcTimeout", () => {
-  it("knows all units", () => {
+  it("parses all units", () => {
     assert.equal(parseGrpcTimeout("2H"), 7_200_000);
     assert.equal(parseGrpcTimeout("2M"), 120_000);
     assert.equal(parseGrpcTimeout("2S"), 2_000);
@@ -20,7 +20,7 @@ describe("parseGrpcTimeout", () => {
     ["12x", 'transport: timeout unit is not recognized: "12x"'],
     ["-1S", 'strconv.ParseUint: parsing "-1": invalid syntax'],
   ] as const) {
-    it(`refuses ${value} in grpc-go's words`, () => {
+    it(`rejects ${value} with grpc-go's message`, () => {
       assert.deepEqual(parseGrpcTimeout(value), { problem });
     });
   }

@@ -128,7 +128,7 @@ describe("HPACK decoder", () => {
     assert.equal(decoder.table.sizeBytes, 215);
   });
 
-  it("follows size updates, two at most and only at the start", () => {
+  it("applies at most two size updates, and only at the start of a block", () => {
     const decoder = decoderOf();
     decode(decoder, "4001 6101 62");
     assert.equal(decoder.table.count, 1);
@@ -139,7 +139,7 @@ describe("HPACK decoder", () => {
     assert.throws(() => decode(decoderOf(256), "3fe2 01"), HpackError, "above the limit");
   });
 
-  it("drops an entry larger than the table, and all others with it", () => {
+  it("empties the table when an entry is larger than it", () => {
     const decoder = decoderOf(64);
     decode(decoder, "4001 6101 62");
     assert.equal(decoder.table.count, 1);
@@ -149,7 +149,7 @@ describe("HPACK decoder", () => {
     assert.equal(decoder.table.sizeBytes, 0);
   });
 
-  it("says that a list is too large, and keeps its table right", () => {
+  it("flags an oversized list and keeps the table in sync", () => {
     const decoder = decoderOf(4096, 100);
     const block = Buffer.from(encodeFields([["a", "x".repeat(80)]]));
     block[0] = 0x40;
@@ -163,10 +163,10 @@ describe("HPACK decoder", () => {
   for (const [what, hex] of [
     ["index 0", "80"],
     ["an index beyond the static table and an empty dynamic one", "be"],
-    ["an index beyond the table, named", "7f00 01 61"],
-    ["an integer that does not end", "ffffffff"],
-    ["an integer too long", "ff8080808080808001"],
-    ["an integer too large", "ffffffffff0f"],
+    ["a name index beyond the table", "7f00 01 61"],
+    ["an unterminated integer", "ffffffff"],
+    ["an overlong integer", "ff8080808080808001"],
+    ["an oversized integer", "ffffffffff0f"],
     ["a string longer than the block", "400a 6162"],
     ["a literal without a value", "4001 61"],
     ["a literal without a name", "40"],
@@ -174,7 +174,7 @@ describe("HPACK decoder", () => {
     ["Huffman padding with a zero", "4001 6181 1e"],
     ["the Huffman end-of-string symbol", "4001 6184 ffff fffc"],
   ] as const) {
-    it(`refuses ${what}`, () => {
+    it(`rejects ${what}`, () => {
       assert.throws(() => decode(decoderOf(), hex), HpackError);
     });
   }
@@ -192,23 +192,23 @@ describe("HPACK decoder", () => {
 });
 
 describe("HPACK encoder", () => {
-  it("writes what the decoder reads", () => {
+  it("round-trips through the decoder", () => {
     const fields: [string, string][] = [
       [":status", "200"],
       [":status", "418"],
       ["content-type", "text/plain"],
       ["x-long", "v".repeat(1000)],
-      ["x-octets", "\u00ff\u0080"],
+      ["x-latin1", "\u00ff\u0080"],
       ["x-empty", ""],
       ["grpc-status", "0"],
     ];
     const block = Buffer.from(encodeFields(fields));
     const decoder = decoderOf();
     assert.deepEqual(decoder.decode(block, 0, block.length).fields, fields.flat());
-    assert.equal(decoder.table.count, 0, "nothing to remember");
+    assert.equal(decoder.table.count, 0, "the dynamic table is unused");
   });
 
-  it("indexes what the static table has", () => {
+  it("uses static table indices", () => {
     assert.deepEqual([...encodeFields([[":status", "200"]])], [0x88]);
     assert.deepEqual([...encodeFields([[":method", "POST"]])], [0x83]);
     assert.deepEqual([...encodeFields([["content-type", "a"]])], [0x0f, 0x10, 0x01, 0x61]);

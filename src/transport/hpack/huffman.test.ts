@@ -33,7 +33,7 @@ describe("Huffman code", () => {
     assert.deepEqual(byByte.get(256), [0x3fffffff, 30]);
   });
 
-  it("decodes every octet, alone and among others", () => {
+  it("decodes every byte value, in one long string and in short ones", () => {
     const all = Uint8Array.from({ length: 256 }, (_, byte) => byte);
     const whole = encode(all);
     assert.equal(decodeHuffman(whole, 0, whole.length), Buffer.from(all).toString("latin1"));

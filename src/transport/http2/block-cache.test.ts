@@ -13,7 +13,7 @@ function blockOf(path: string): Uint8Array {
 }
 
 describe("BlockCache", () => {
-  it("finds a block again, wherever it lies, in the same generation only", () => {
+  it("finds a block at any offset, but only in the same generation", () => {
     const cache = new BlockCache({ slots: 4, maxBlockBytes: 64 });
     const head = headOf("/a");
     const block = blockOf("/a");
@@ -25,7 +25,7 @@ describe("BlockCache", () => {
     assert.equal(cache.find(elsewhere, 1, 1 + block.length, 0), undefined);
   });
 
-  it("keeps a copy, not the chunk it came in", () => {
+  it("stores a copy of the block", () => {
     const cache = new BlockCache({ slots: 4, maxBlockBytes: 64 });
     const block = Buffer.from(blockOf("/a"));
     cache.keep(block, 0, block.length, 0, headOf("/a"));
@@ -35,7 +35,7 @@ describe("BlockCache", () => {
     assert.equal(cache.find(block, 0, block.length, 0), undefined);
   });
 
-  it("never mixes blocks up, however few places there are", () => {
+  it("never confuses blocks that share a slot", () => {
     const cache = new BlockCache({ slots: 2, maxBlockBytes: 64 });
     for (let round = 0; round < 3; round++) {
       for (let index = 0; index < 50; index++) {
@@ -47,7 +47,7 @@ describe("BlockCache", () => {
     }
   });
 
-  it("leaves large blocks alone", () => {
+  it("does not cache large blocks", () => {
     const cache = new BlockCache({ slots: 4, maxBlockBytes: 8 });
     const block = blockOf("/a-long-path");
     cache.keep(block, 0, block.length, 0, headOf("/a-long-path"));

@@ -40,7 +40,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "may come an octet at a time",
+      "may arrive byte by byte",
       withClient({}, async (_client, server) => {
         const slow = await RawClient.plain(server.port);
         for (const byte of clientPreface) {
@@ -54,7 +54,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "has to be right",
+      "must be valid",
       withClient({}, async (_client, server) => {
         const client = await RawClient.plain(server.port);
         client.send("PRI * HTTP/2.0\r\n\r\nSN\r\n\r\n");
@@ -64,7 +64,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "has to be followed by SETTINGS",
+      "must be followed by SETTINGS",
       withClient({}, async (_client, server) => {
         const client = await RawClient.plain(server.port);
         client.send(clientPreface);
@@ -75,7 +75,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "has to come in time",
+      "must arrive within the timeout",
       withClient({ prefaceTimeoutMs: 30 }, async (_client, server) => {
         const hesitant = await RawClient.plain(server.port);
         hesitant.send(clientPreface);
@@ -87,7 +87,7 @@ describe("HTTP/2 connection", () => {
 
   describe("streams", () => {
     it(
-      "beyond maxConcurrentStreams are refused",
+      "beyond maxConcurrentStreams get REFUSED_STREAM",
       withClient({ maxConcurrentStreams: 3 }, async (client, server) => {
         for (const id of [1, 3, 5, 7]) client.unary(id, "/test.Echo/Hang", Buffer.alloc(0));
         assert.equal(await client.resetCode(7), ErrorCode.refusedStream);
@@ -98,7 +98,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "that go on after their answer are told to stop, and late frames are no error",
+      "that stay open after their response are reset, and late frames are ignored",
       withClient({}, async (client) => {
         client.call(1, "/test.Echo/None");
         assert.equal((await client.answer(1)).trailers["grpc-status"], "12");
@@ -111,7 +111,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "that end by themselves are not",
+      "that the client ends itself are not reset",
       withClient({}, async (client) => {
         client.call(1, "/test.Echo/None");
         client.data(1, grpcMessage(Buffer.alloc(0)), true);
@@ -125,7 +125,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "that were closed take no more frames",
+      "reject frames once closed",
       withClient({}, async (client) => {
         client.unary(1, unaryPath, Buffer.alloc(0));
         await client.answer(1);
@@ -139,7 +139,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "have numbers that grow",
+      "must have increasing IDs",
       withClient({}, async (client) => {
         client.unary(5, unaryPath, Buffer.alloc(0));
         await client.answer(5);
@@ -155,7 +155,7 @@ describe("HTTP/2 connection", () => {
 
   describe("header blocks", () => {
     it(
-      "over several CONTINUATIONs are put together",
+      "are reassembled from CONTINUATION frames",
       withClient({}, async (client) => {
         const { encodeFields } = await import("../hpack/encoder.ts");
         const block = encodeFields(grpcFields(unaryPath));
@@ -168,7 +168,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "have a limit of frames",
+      "are limited in frame count",
       withClient({ maxContinuations: 3 }, async (client) => {
         client.frame(1, 0, 1, Buffer.of(0x82));
         for (let index = 0; index < 4; index++) client.frame(9, 0, 1);
@@ -178,7 +178,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "have a limit of octets",
+      "are limited in size",
       withClient({ maxHeaderBlockBytes: 100 }, async (client) => {
         client.frame(1, 0, 1, Buffer.alloc(60, 0x82));
         client.frame(9, 0, 1, Buffer.alloc(60, 0x82));
@@ -187,7 +187,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "have a limit of list size, and the table goes on",
+      "are limited in list size, without breaking the connection",
       withClient({ maxHeaderListBytes: 500 }, async (client) => {
         client.call(1, unaryPath, [["x", "y".repeat(500)]]);
         assert.equal(await client.resetCode(1), ErrorCode.frameSizeError);
@@ -196,7 +196,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "that cannot be decoded end the connection",
+      "that cannot be decoded close the connection",
       withClient({}, async (client) => {
         client.frame(1, 5, 1, Buffer.of(0x80));
         assert.equal((await client.goaway()).code, ErrorCode.compressionError);
@@ -205,7 +205,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "repeat cheaply without being mixed up",
+      "are cached without returning stale results",
       withClient({}, async (client) => {
         // The same bytes decode to a different path after the table has changed.
         const path = (text: string) => Buffer.concat([Buffer.of(0x44, text.length), Buffer.from(text)]);
@@ -252,23 +252,23 @@ describe("HTTP/2 connection", () => {
         hang(client, index);
         client.reset(3 + 2 * index);
       },
-      "streams that we have to reset"(client, index) {
+      "streams that the server must reset"(client, index) {
         hang(client, index);
         client.windowUpdate(3 + 2 * index, 0);
       },
-      "resets of streams that are gone": (client) => client.reset(1),
+      "resets of closed streams": (client) => client.reset(1),
       SETTINGS: (client) => client.settings([]),
-      "answers to SETTINGS": (client) => client.frame(4, 1, 0),
-      "answers to PING": (client) => client.frame(6, 1, 0, Buffer.alloc(8)),
+      "SETTINGS acknowledgements": (client) => client.frame(4, 1, 0),
+      "PING acknowledgements": (client) => client.frame(6, 1, 0, Buffer.alloc(8)),
       WINDOW_UPDATE: (client) => client.windowUpdate(0, 1),
       PRIORITY: (client) => client.frame(2, 0, 1, Buffer.of(0, 0, 0, 3, 0)),
       "unknown frames": (client) => client.frame(0x77, 0, 0),
       "empty DATA": (client) => client.data(1, nothing, false),
-      "DATA of an octet": (client) => client.data(1, Buffer.of(0), false),
+      "one-byte DATA": (client) => client.data(1, Buffer.of(0), false),
     };
     for (const [name, flood] of Object.entries(floods)) {
       it(
-        `of ${name} is read slowly, and the connection goes on`,
+        `of ${name} is throttled without closing the connection`,
         withClient(limits, async (client, server) => {
           if (name.includes("DATA")) client.call(1, "/test.Echo/Stream");
           else client.unary(1, unaryPath, nothing);
@@ -284,7 +284,7 @@ describe("HTTP/2 connection", () => {
     }
 
     it(
-      "is none when a client drops what it has had open for a while",
+      "is not assumed when a client cancels long-running calls",
       withClient({ ...limits, maxResets: 0, resetRefillPerSecond: 0, resetAgeMs: 5 }, async (client) => {
         const count = 90;
         for (let index = 0; index < count; index++) hang(client, index);
@@ -297,7 +297,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "is none when a client gives its windows back in small pieces, however long it reads",
+      "is not assumed when a client sends small window updates throughout a long read",
       withClient({ ...limits, controlRefillPerSecond: 0, sentBytesPerControlFrame: 1024 }, async (client) => {
         const bytes = 3_000_000;
         const piece = 4096;
@@ -318,7 +318,7 @@ describe("HTTP/2 connection", () => {
     );
 
     it(
-      "is not paid for by tiny windows",
+      "earns no credit from tiny windows",
       withClient(
         { ...limits, controlRefillPerSecond: 0, sentBytesPerControlFrame: 1024 },
         async (client, server) => {
@@ -329,25 +329,25 @@ describe("HTTP/2 connection", () => {
           const other = await RawClient.open(server.port);
           for (let id = 1; id < 21; id += 2) await assertServes(other, id);
           other.destroy();
-          assert.ok(client.bodyOf(1).length < 200, `${client.bodyOf(1).length} octets`);
+          assert.ok(client.bodyOf(1).length < 200, `${client.bodyOf(1).length} bytes`);
         },
       ),
     );
 
     it(
-      "waits in the memory for requests, and ends the connection when there is none",
+      "is charged to the request budget, and closes the connection when that is exhausted",
       withClient(
         limits,
         async (client) => {
           client.send(Buffer.concat(new Array(1000).fill(frameBytes(2, 0, 1, Buffer.of(0, 0, 0, 3, 0)))));
-          await assertCalmed(client, "too many frames while others wait for memory");
+          await assertCalmed(client, "too many frames while the request budget is exhausted");
         },
         { requestMemoryBytes: 1000, limits: { ...testLimits, maxReceiveBytes: 500 } },
       ),
     );
 
     it(
-      "of pings whose answers are not read",
+      "of unread acknowledgements closes the connection",
       withClient({ maxPendingAcks: 50 }, async (client, server) => {
         // Fill the socket buffers with responses, so that acknowledgements have to queue.
         client.windowUpdate(0, 2 ** 30);
@@ -356,8 +356,8 @@ describe("HTTP/2 connection", () => {
         for (let id = 1; id < 17; id += 2) client.unary(id, blobPath, Buffer.from("4000000"));
         await waitFor("the socket to be full", () => server.server.counters.streamsOpened === 8);
         for (let index = 0; index < 100; index++) client.settings([]);
-        await waitFor("the connection to end", () => server.server.counters.connectionErrors === 1);
-        assert.deepEqual(server.errors, ["answers to PING and SETTINGS are not read"]);
+        await waitFor("the connection to close", () => server.server.counters.connectionErrors === 1);
+        assert.deepEqual(server.errors, ["too many unread PING and SETTINGS acknowledgements"]);
       }),
     );
   });

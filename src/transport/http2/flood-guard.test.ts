@@ -19,7 +19,7 @@ function times(count: number, run: () => void): void {
 }
 
 describe("FloodGuard", () => {
-  it("lets maxResets streams be reset at once, and then as many as come back", () => {
+  it("allows a burst of maxResets resets, then limits them to the refill rate", () => {
     const guard = new FloodGuard(limits, 0);
     times(3, () => guard.onReset(0));
     assert.equal(guard.waitMs(0, 0), 0);
@@ -31,7 +31,7 @@ describe("FloodGuard", () => {
     assert.equal(guard.waitMs(1000, 0), 500);
   });
 
-  it("forgives resets with streams that end well, but saves none up", () => {
+  it("credits completed streams against resets, up to the bucket size", () => {
     const guard = new FloodGuard(limits, 0);
     times(100, () => guard.onStreamDone());
     times(4, () => guard.onReset(0));
@@ -40,7 +40,7 @@ describe("FloodGuard", () => {
     assert.equal(guard.waitMs(0, 0), 0);
   });
 
-  it("takes the reset of a stream that has lived for any other frame", () => {
+  it("counts the reset of a long-running stream as a control frame", () => {
     const guard = new FloodGuard({ ...limits, maxControlFrames: 1000 }, 0);
     times(1000, () => guard.onReset(10));
     assert.equal(guard.waitMs(0, 0), 0);
@@ -48,7 +48,7 @@ describe("FloodGuard", () => {
     assert.equal(guard.waitMs(0, 0), 500);
   });
 
-  it("bounds control frames, but lets them come for ever if they come slowly", () => {
+  it("limits bursts of control frames but allows a slow steady rate", () => {
     const guard = new FloodGuard(limits, 0);
     times(3, () => guard.onControlFrame());
     assert.equal(guard.waitMs(0, 0), 0);
@@ -60,7 +60,7 @@ describe("FloodGuard", () => {
     assert.equal(guard.waitMs(500 * 99, 0), 1000);
   });
 
-  it("sets control frames off against what was sent", () => {
+  it("credits sent bytes against control frames", () => {
     const guard = new FloodGuard(limits, 0);
     for (let sent = 1; sent < 100; sent++) {
       times(3, () => guard.onControlFrame());
@@ -71,7 +71,7 @@ describe("FloodGuard", () => {
     assert.equal(guard.waitMs(0, 300 * 99 + 100), 3000);
   });
 
-  it("bounds answers that nobody reads", () => {
+  it("limits unread acknowledgements", () => {
     const guard = new FloodGuard(limits, 0);
     times(9, () => guard.onAck());
     assert.ok(guard.allowsOutput(90, 0));
@@ -81,7 +81,7 @@ describe("FloodGuard", () => {
     assert.ok(!guard.allowsOutput(130, 41));
   });
 
-  it("does not mind that there is always something on its way", () => {
+  it("tolerates output that is always partly in flight", () => {
     const guard = new FloodGuard(limits, 0);
     for (let turn = 1; turn < 100; turn++) {
       times(2, () => guard.onAck());

@@ -40,7 +40,7 @@ describe("receiving", () => {
   const routes = pausedRoutes(calls, messages);
 
   it(
-    "a paused call's window is not given back, and overrunning it resets the stream",
+    "does not refill a paused call's window, and resets the stream on overrun",
     withClient(
       { streamWindowBytes: 65_535 },
       async (client) => {
@@ -62,7 +62,7 @@ describe("receiving", () => {
   );
 
   it(
-    "a call that resumes gets everything in order, and gives the window back",
+    "delivers all messages in order when a call resumes",
     withClient(
       { streamWindowBytes: 65_535 },
       async (client) => {
@@ -85,7 +85,7 @@ describe("receiving", () => {
   );
 
   it(
-    "a call that resumes before the end may be sent more",
+    "refills the window when a call resumes before the half-close",
     withClient(
       { streamWindowBytes: 65_535 },
       async (client) => {
@@ -100,7 +100,7 @@ describe("receiving", () => {
   );
 
   it(
-    "a message larger than the window comes through",
+    "accepts a message larger than the window",
     withClient(
       { streamWindowBytes: 65_535 },
       async (client) => {
@@ -126,7 +126,7 @@ describe("receiving", () => {
   );
 
   it(
-    "the connection's window is given back although nobody reads",
+    "refills the connection window even if streams are unread",
     withClient(
       { connectionWindowBytes: 100_000 },
       async (client) => {
@@ -144,7 +144,7 @@ describe("receiving", () => {
   );
 
   it(
-    "padding counts, and is given back",
+    "counts padding against the window and refills it",
     withClient({ streamWindowBytes: 65_535 }, async (client) => {
       client.call(1, "/test.Echo/Stream");
       const message = grpcMessage(Buffer.from("m"));
@@ -157,7 +157,7 @@ describe("receiving", () => {
   );
 
   it(
-    "unread bytes shrink the stream windows until they are read",
+    "shrinks the stream windows until buffered bytes are read",
     withClient(
       { maxBufferedRequestBytes: 150_000 },
       async (client) => {
@@ -209,22 +209,22 @@ describe("sending", () => {
   }
 
   it(
-    "keeps to the stream's window",
+    "respects the stream window",
     withClient({}, async (client) => {
       client.settings([[4, 10]]);
       client.unary(1, blobPath, Buffer.from("100"));
-      await client.until("10 octets", () => client.bodyOf(1).length === 10 || undefined);
+      await client.until("10 bytes", () => client.bodyOf(1).length === 10 || undefined);
       client.windowUpdate(1, 20);
-      await client.until("30 octets", () => client.bodyOf(1).length === 30 || undefined);
+      await client.until("30 bytes", () => client.bodyOf(1).length === 30 || undefined);
       await client.sync();
       assert.equal(client.bodyOf(1).length, 30);
       // A larger initial window also applies to open streams.
       client.settings([[4, 30]]);
-      await client.until("50 octets", () => client.bodyOf(1).length === 50 || undefined);
+      await client.until("50 bytes", () => client.bodyOf(1).length === 50 || undefined);
       client.settings([[4, 0]]);
       client.windowUpdate(1, 25);
       await client.sync();
-      assert.equal(client.bodyOf(1).length, 50, "the window was below zero");
+      assert.equal(client.bodyOf(1).length, 50, "the window was negative");
       client.windowUpdate(1, 1000);
       const { body, trailers } = await client.answer(1);
       assert.equal(body.length, 105);
@@ -233,12 +233,12 @@ describe("sending", () => {
   );
 
   it(
-    "keeps to the connection's window",
+    "respects the connection window",
     withClient({}, async (client) => {
       client.unary(1, blobPath, Buffer.from("60000"));
       client.unary(3, blobPath, Buffer.from("60000"));
       await client.until(
-        "65535 octets",
+        "65535 bytes",
         () => client.bodyOf(1).length + client.bodyOf(3).length === 65_535 || undefined,
       );
       await client.sync();
@@ -253,12 +253,12 @@ describe("sending", () => {
   );
 
   it(
-    "takes streams in turn",
+    "schedules streams round-robin",
     withClient({}, async (client) => {
       client.settings([[4, 10 * MiB]]);
       for (const id of [1, 3, 5]) client.unary(id, blobPath, Buffer.from("200000"));
       await client.until(
-        "what the window allows",
+        "the frames that the window allows",
         () => client.frames.filter(({ type }) => type === 0).length >= 4,
       );
       client.windowUpdate(0, 10 * MiB);
@@ -272,7 +272,7 @@ describe("sending", () => {
   );
 
   it(
-    "cuts frames at 16 KiB and sends large answers whole",
+    "splits large responses into 16 KiB frames",
     withClient({}, async (client) => {
       client.settings([[4, 2 ** 30]]);
       client.windowUpdate(0, 2 ** 30);
@@ -290,7 +290,7 @@ describe("sending", () => {
   );
 
   it(
-    "delays requests while too much waits to be sent, one large response apart",
+    "defers requests while too much output is pending, exempting one large response",
     withClient(
       { maxPendingOutputBytes: 100_000 },
       async (client) => {
@@ -312,7 +312,7 @@ describe("sending", () => {
   );
 });
 
-describe("a turn", () => {
+describe("frame processing", () => {
   // With this clock, the time budget is always used up by the second check.
   let nowMs = 0;
   const busy = { nextTurn: systemClock.nextTurn, monotonicMs: () => (nowMs += 10) };
@@ -337,5 +337,5 @@ describe("a turn", () => {
     },
     { clock },
   );
-  it("ends when it takes too long, and nothing is lost or reordered", run);
+  it("yields when the time budget is used up, without losing or reordering frames", run);
 });

@@ -27,7 +27,7 @@ class Recorder {
 }
 
 describe("FrameReader", () => {
-  it("sees the same frames however the bytes are cut, and views stay what they were", () => {
+  it("returns the same frames regardless of chunk boundaries, and never overwrites a payload", () => {
     const seed = Number(process.env["SEED"] ?? Date.now());
     const prng = new Prng(seed);
     const random = (below: number) => prng.below(below);
@@ -55,7 +55,7 @@ describe("FrameReader", () => {
     }
   });
 
-  it("refuses a frame larger than agreed before it has come", () => {
+  it("rejects an oversized frame before its payload arrives", () => {
     const tooLarge = frameBytes(0, 0, 1, Buffer.alloc(101));
     for (const cut of [tooLarge.length, 20, 9]) {
       const reader = new FrameReader(new Recorder(), 100);
@@ -66,7 +66,7 @@ describe("FrameReader", () => {
     }
   });
 
-  it("stops where the sink yields, and goes on there", () => {
+  it("stops when the sink yields, and resumes at a given offset", () => {
     const chunk = Buffer.concat([1, 2, 3].map((streamId) => frameBytes(0, 0, streamId, Buffer.of(7))));
     const recorder = new Recorder();
     const reader = new FrameReader(recorder, 100);

@@ -73,7 +73,7 @@ function randomFrame(prng: Prng): Buffer {
 }
 
 describe("random frames", () => {
-  it("never make anything fail but their own connection", async () => {
+  it("affect only their own connection", async () => {
     const seed = Number(process.env["SEED"] ?? Date.now());
     const prng = new Prng(seed);
     const server = await TestServer.start({ fetch: async (request) => new Response(await request.text()) });
@@ -94,7 +94,7 @@ describe("random frames", () => {
       client.destroy();
       assert.deepEqual(server.faults, [], `seed ${seed}, round ${round}`);
     }
-    await waitFor("all to be gone", () => server.server.counters.openHttp2Connections === 0);
+    await waitFor("all connections to close", () => server.server.counters.openHttp2Connections === 0);
     const client = await RawClient.open(server.port);
     await assertServes(client, 1);
     client.destroy();

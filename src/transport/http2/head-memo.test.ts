@@ -6,7 +6,7 @@ import { StreamError } from "./protocol.ts";
 const base = [":method", "POST", ":scheme", "http", ":path", "/a", "te", "trailers", "grpc-timeout"];
 
 describe("HeadMemo", () => {
-  it("knows a list again that differs in its timeout only", () => {
+  it("recognizes a list that differs only in its timeout", () => {
     const memo = new HeadMemo();
     const first = memo.read(1, [...base, "1S"]);
     assert.equal(first.basis, undefined);
@@ -14,10 +14,10 @@ describe("HeadMemo", () => {
     assert.equal(second.basis, first);
     assert.equal(second.path, "/a");
     assert.deepEqual(second.fields, ["te", "trailers", "grpc-timeout", "999m"]);
-    assert.equal(memo.read(5, [...base, "998m"]).basis, first, "not the one before");
+    assert.equal(memo.read(5, [...base, "998m"]).basis, first, "the basis is still the first head");
   });
 
-  it("does not know any other", () => {
+  it("does not match a list that differs otherwise", () => {
     const memo = new HeadMemo();
     memo.read(1, [...base, "1S"]);
     const others = [
@@ -29,7 +29,7 @@ describe("HeadMemo", () => {
     for (const list of others) assert.equal(memo.read(3, list).basis, undefined);
   });
 
-  it("does not let a malformed list through", () => {
+  it("still rejects malformed lists", () => {
     const memo = new HeadMemo();
     memo.read(1, [...base, "1S"]);
     assert.throws(() => memo.read(3, [...base, "1\nS"]), StreamError);

@@ -17,31 +17,31 @@ function pingAnswers(client: RawClient): number {
   return client.frames.filter(({ type, flags }) => type === 6 && flags === 1).length;
 }
 
-describe("a client's pings", () => {
+describe("client pings", () => {
   it(
-    "are answered; the first is free, the fourth too close to it ends the connection",
+    "are acknowledged, and the fourth in quick succession closes the connection",
     withClient({}, async (client) => {
       client.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
       for (let count = 0; count < 3; count++) client.ping();
-      await client.until("answers", () => pingAnswers(client) === 3 || undefined);
+      await client.until("acknowledgements", () => pingAnswers(client) === 3 || undefined);
       client.ping();
       await tooManyPings(client);
     }),
   );
 
   it(
-    "are forgiven when something was sent in between",
+    "are not penalized if the server sent data in between",
     withClient({}, async (client) => {
       for (let id = 1; id < 41; id += 2) {
         client.unary(id, unaryPath, Buffer.alloc(0));
         await client.answer(id);
         for (let count = 0; count < 2; count++) client.ping();
       }
-      await client.until("answers", () => pingAnswers(client) === 40 || undefined);
+      await client.until("acknowledgements", () => pingAnswers(client) === 40 || undefined);
     }),
   );
 
-  it("may come as often as allowed while there is a call", async () => {
+  it("are accepted at the minimum interval while a call is open", async () => {
     const limits = { ...testLimits, keepaliveMinTimeMs: 10 };
     await withClient(
       {},
@@ -49,7 +49,7 @@ describe("a client's pings", () => {
         client.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
         for (let count = 0; count < 8; count++) {
           client.ping();
-          await client.until("the answer", () => pingAnswers(client) === count + 1 || undefined);
+          await client.until("the acknowledgement", () => pingAnswers(client) === count + 1 || undefined);
           await new Promise((resolve) => setTimeout(resolve, 15));
         }
       },
@@ -57,7 +57,7 @@ describe("a client's pings", () => {
     )();
   });
 
-  it("are too many without a call, whatever their distance: etcd does not permit them", async () => {
+  it("are penalized at any interval without an open call, as in etcd", async () => {
     const limits = { ...testLimits, keepaliveMinTimeMs: 1 };
     await withClient(
       {},
@@ -72,12 +72,12 @@ describe("a client's pings", () => {
     )();
   });
 
-  it("may come at any time over TLS where they are for plain connections alone", async () => {
+  it("are unlimited over TLS if keepalive applies only to plaintext connections", async () => {
     const server = await TestServer.start({ limits: { ...testLimits, isKeepaliveForPlain: true } });
     const { port } = await server.server.listen("https://127.0.0.1:0", { ...testCertificates.server1 });
     const client = await RawClient.secure(port!);
     for (let count = 0; count < 10; count++) client.ping();
-    await client.until("answers", () => pingAnswers(client) === 10 || undefined);
+    await client.until("acknowledgements", () => pingAnswers(client) === 10 || undefined);
     const plain = await RawClient.open(server.port);
     for (let count = 0; count < 4; count++) plain.ping();
     await tooManyPings(plain);
@@ -87,10 +87,10 @@ describe("a client's pings", () => {
   });
 });
 
-describe("our pings", () => {
+describe("server pings", () => {
   const limits = { ...testLimits, keepaliveIntervalMs: 40, keepaliveTimeoutMs: 40 };
 
-  it("wait a little longer for an answer that came while the whole process stood still", async () => {
+  it("tolerate an acknowledgement that arrived while the process was paused", async () => {
     const server = await TestServer.start({ limits });
     const client = await RawClient.open(server.port);
     for (let seen = 0; seen < 2; seen++) {
@@ -104,7 +104,7 @@ describe("our pings", () => {
       while (performance.now() < end);
     }
     await client.until(
-      "one more",
+      "another ping",
       () => client.frames.filter(({ type }) => type === 6).length > 2 || undefined,
     );
     assert.deepEqual(server.errors, []);
@@ -112,16 +112,16 @@ describe("our pings", () => {
     await server.stop();
   });
 
-  it("come to a silent connection, and an unanswered one ends it", async () => {
+  it("are sent on an idle connection, which closes if they go unacknowledged", async () => {
     const server = await TestServer.start({ limits });
     const client = await RawClient.open(server.port);
     await client.until("a ping", () => client.frames.find(({ type, flags }) => type === 6 && flags === 0));
     await client.closed();
-    assert.deepEqual(server.errors, ["keepalive ping not answered in time"]);
+    assert.deepEqual(server.errors, ["keepalive ping timed out"]);
     await server.stop();
   });
 
-  it("leave a connection alone that answers", async () => {
+  it("keep a responsive connection open", async () => {
     const server = await TestServer.start({ limits: { ...limits, keepaliveTimeoutMs: 400 } });
     const client = await RawClient.open(server.port);
     let answered = 0;
@@ -132,7 +132,7 @@ describe("our pings", () => {
     });
     assert.deepEqual(server.errors, []);
     client.destroy();
-    await waitFor("the connection to be gone", () => server.server.counters.openHttp2Connections === 0);
+    await waitFor("the connection to close", () => server.server.counters.openHttp2Connections === 0);
     await server.stop();
   });
 });

@@ -16,18 +16,18 @@ describe("FlushQueue", () => {
     );
   });
 
-  it("flushes news first, but not very much of it", async () => {
+  it("flushes a limited number of priority entries first", async () => {
     const queue = new FlushQueue(new FakeClock());
     const flushed: string[] = [];
     const add = (name: string, isNews: boolean) => queue.add({ flush: () => flushed.push(name) }, isNews);
-    add("answer", false);
-    for (let index = 0; index < 20; index++) add("news", true);
+    add("response", false);
+    for (let index = 0; index < 20; index++) add("event", true);
     await Promise.resolve();
     assert.equal(flushed.length, 21);
-    assert.equal(flushed.indexOf("answer"), 16);
+    assert.equal(flushed.indexOf("response"), 16);
   });
 
-  it("gives others their turn when that takes too long", async () => {
+  it("yields to the event loop when flushing takes too long", async () => {
     const clock = new FakeClock();
     const queue = new FlushQueue(clock);
     const flushed: number[] = [];
@@ -40,7 +40,10 @@ describe("FlushQueue", () => {
       });
     }
     await Promise.resolve();
-    assert.ok(flushed.length >= 5 && flushed.length <= 32, `${flushed.length} in the first turn`);
+    assert.ok(
+      flushed.length >= 5 && flushed.length <= 32,
+      `${flushed.length} flushed in the first iteration`,
+    );
     for (let turns = 0; clock.pendingTurns > 0; turns++) {
       assert.ok(turns < 20);
       clock.turn();

@@ -27,22 +27,22 @@ describe("parseRequestHead", () => {
     assert.deepEqual(head.fields.slice(4), ["x", "y"]);
   });
 
-  it("does without an authority and a content-length", () => {
+  it("accepts a request without :authority and content-length", () => {
     const head = parseRequestHead(1, good.slice(0, 6));
     assert.equal(head.authority, undefined);
     assert.equal(head.contentLength, -1);
   });
 
   for (const [what, fields] of [
-    ["no method", good.slice(2)],
-    ["no scheme", [...good.slice(0, 2), ...good.slice(4)]],
-    ["no path", good.slice(0, 4)],
+    ["a missing method", good.slice(2)],
+    ["a missing scheme", [...good.slice(0, 2), ...good.slice(4)]],
+    ["a missing path", good.slice(0, 4)],
     ["an empty path", [...good.slice(0, 4), ":path", ""]],
-    ["a pseudo-header twice", [...good, ":path", "/b"]],
+    ["a duplicate pseudo-header", [...good, ":path", "/b"]],
     ["an unknown pseudo-header", [...good, ":what", "x"]],
-    ["a pseudo-header of responses", [...good, ":status", "200"]],
+    ["a response pseudo-header", [...good, ":status", "200"]],
     ["a pseudo-header after a field", [...good.slice(0, 6), "a", "b", ":authority", "host"]],
-    ["upper case", [...good, "X-A", "b"]],
+    ["an upper-case name", [...good, "X-A", "b"]],
     ["a space in a name", [...good, "x a", "b"]],
     ["an empty name", [...good, "", "b"]],
     ["a NUL in a value", [...good, "a", "b\0"]],
@@ -54,11 +54,11 @@ describe("parseRequestHead", () => {
     ["transfer-encoding", [...good, "transfer-encoding", "chunked"]],
     ["upgrade", [...good, "upgrade", "h2c"]],
     ["te other than trailers", [...good, "te", "gzip"]],
-    ["a content-length that is no number", [...good, "content-length", "-1"]],
+    ["an invalid content-length", [...good, "content-length", "-1"]],
     ["two different content-lengths", [...good, "content-length", "1", "content-length", "2"]],
     ["CONNECT", [":method", "CONNECT", ":authority", "host:1"]],
   ] as const) {
-    it(`refuses ${what}`, () => {
+    it(`rejects ${what}`, () => {
       assert.throws(
         () => parseRequestHead(7, fields),
         (cause) =>
@@ -67,13 +67,13 @@ describe("parseRequestHead", () => {
     });
   }
 
-  it("accepts te: trailers, and white space around values as Go does", () => {
+  it("accepts te: trailers and, like Go, whitespace around values", () => {
     parseRequestHead(1, [...good, "te", "trailers", "a", " b "]);
   });
 });
 
 describe("checkTrailers", () => {
-  it("refuses pseudo-headers", () => {
+  it("rejects pseudo-headers", () => {
     checkTrailers(1, ["a", "b"]);
     assert.throws(() => checkTrailers(1, [":status", "200"]), StreamError);
   });

@@ -5,7 +5,7 @@ import type { Http2Stream } from "./stream.ts";
 import { StreamTable } from "./stream-table.ts";
 
 describe("StreamTable", () => {
-  it("does what a map does", () => {
+  it("behaves like a Map", () => {
     const seed = Number(process.env["SEED"] ?? Date.now());
     const prng = new Prng(seed);
     const table = new StreamTable();

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { parseListenUrl } from "./listen-url.ts";
 
 describe("parseListenUrl", () => {
-  it("reads etcd's four schemes", () => {
+  it("parses etcd's four schemes", () => {
     assert.deepEqual(parseListenUrl("http://127.0.0.1:2379"), {
       secure: false,
       target: { kind: "tcp", host: "127.0.0.1", port: 2379 },
@@ -26,7 +26,7 @@ describe("parseListenUrl", () => {
     assert.equal(parseListenUrl("http://0.0.0.0:1").key, parseListenUrl("https://0.0.0.0:1").key);
   });
 
-  it("refuses what cannot be listened on", () => {
+  it("rejects invalid listen URLs", () => {
     for (const url of ["ftp://127.0.0.1:1", "http://127.0.0.1", "unix://"]) {
       assert.throws(() => parseListenUrl(url), Error);
     }

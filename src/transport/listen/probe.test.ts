@@ -3,7 +3,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { it } from "node:test";
 import { probeListen } from "./probe.ts";
 
-it("refuses a port that is taken, in Go's words, and leaves a free one free", async () => {
+it("rejects a port in use with Go's message, and releases a free port after probing", async () => {
   const taken = createServer();
   await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
   const { port } = taken.address() as AddressInfo;

@@ -76,7 +76,7 @@ const server1 = { cert: certificates.server1.cert, key: certificates.server1.key
 const server2 = { cert: certificates.server2.cert, key: certificates.server2.key };
 
 describe("TLS", () => {
-  it("carries HTTP/2 and HTTP/1.1", async () => {
+  it("serves HTTP/2 and HTTP/1.1", async () => {
     const server = await TestServer.start();
     const { port } = await server.server.listen("https://127.0.0.1:0", server1);
     assert.equal(await callOver(port!, { ca: certificates.authority }), "over tls");
@@ -86,7 +86,7 @@ describe("TLS", () => {
     await server.stop();
   });
 
-  it("shares a port with plain HTTP when both were asked for", async () => {
+  it("shares a port with plaintext HTTP if both are configured", async () => {
     const server = await TestServer.start();
     const spare = await TestServer.start();
     const { port } = spare;
@@ -104,7 +104,7 @@ describe("TLS", () => {
     await server.stop();
   });
 
-  it("knows a client by its certificate, and refuses one without", async () => {
+  it("identifies a client by its certificate, and rejects one without", async () => {
     const peers: Peer[] = [];
     const who: GrpcHandler = {
       kind: "single",
@@ -125,11 +125,11 @@ describe("TLS", () => {
     assert.equal(peers[0]!.certificateCommonName, "root");
     assert.equal(peers[0]!.secure, true);
     await assert.rejects(callOver(port!, { ca: certificates.authority }));
-    await waitFor("the connection to be gone", () => server.server.counters.openHttp2Connections === 0);
+    await waitFor("the connection to close", () => server.server.counters.openHttp2Connections === 0);
     await server.stop();
   });
 
-  it("changes its certificate while it serves", async () => {
+  it("replaces its certificate while serving", async () => {
     const server = await TestServer.start();
     const listener = await server.server.listen("https://127.0.0.1:0", server1);
     assert.equal(await shownName(listener.port!), "one");
@@ -138,7 +138,7 @@ describe("TLS", () => {
     await server.stop();
   });
 
-  it("tells of handshakes that fail", async () => {
+  it("reports failed handshakes", async () => {
     const failures: string[] = [];
     const server = await TestServer.start({
       observer: { onTlsError: (cause) => failures.push(cause.message) },
@@ -148,7 +148,7 @@ describe("TLS", () => {
     const garbage = await RawClient.plain(port!);
     garbage.send(Buffer.from([0x16, 3, 1, 0, 5, 1, 2, 3, 4, 5]));
     await garbage.closed();
-    await waitFor("a failure to be told", () => failures.length > 0);
+    await waitFor("a failure to be reported", () => failures.length > 0);
     await server.stop();
   });
 });

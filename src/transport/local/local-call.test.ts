@@ -21,15 +21,15 @@ const single = (onRequest: (call: GrpcCall, message: Uint8Array) => void): GrpcH
 const refusal = (code: GrpcCode, message: RegExp) => (error: unknown) =>
   error instanceof EtcdError && error.code === code && message.test(error.message);
 
-describe("a call from this process", () => {
-  it("brings a message to its handler and the answer back", async () => {
+describe("LocalCall", () => {
+  it("delivers the request to the handler and returns the response", async () => {
     const call = open(single((c, message) => c.respondParts([bytes("<"), message, bytes(">")])));
     await call.send(bytes("hello"));
     assert.equal(new TextDecoder().decode(joinParts((await call.next())!)), "<hello>");
     assert.equal(await call.next(), undefined);
   });
 
-  it("fails as its handler does, also when that throws", async () => {
+  it("fails when the handler fails or throws", async () => {
     const failing = open(single((c) => c.fail(new EtcdError(GrpcCode.notFound, "no such thing"))));
     await failing.send(bytes(""));
     await assert.rejects(failing.next(), refusal(GrpcCode.notFound, /no such thing/));
@@ -42,7 +42,7 @@ describe("a call from this process", () => {
     await assert.rejects(throwing.next(), refusal(GrpcCode.unknown, /broken/));
   });
 
-  it("says what is not served as grpc-go says it", async () => {
+  it("rejects unknown methods and services with grpc-go's messages", async () => {
     const handler = single((c) => c.end());
     const method = open(handler, { path: "/test.Service/Other" });
     await method.send(bytes(""));
@@ -55,13 +55,13 @@ describe("a call from this process", () => {
     await assert.rejects(service.next(), refusal(GrpcCode.unimplemented, /^unknown service test.Other$/));
   });
 
-  it("without a message ends as gRPC's do", async () => {
+  it("fails with EOF if half-closed without a message, like a gRPC call", async () => {
     const call = open(single((c) => c.end()));
     call.halfClose();
     await assert.rejects(call.next(), refusal(GrpcCode.unknown, /^EOF$/));
   });
 
-  it("hands on answers in order and then the status", async () => {
+  it("delivers responses in order, followed by the status", async () => {
     let handlerCall: GrpcCall | undefined;
     const call = open(
       single((c) => {
@@ -80,7 +80,7 @@ describe("a call from this process", () => {
     await assert.rejects(call.next(), refusal(GrpcCode.aborted, /enough/));
   });
 
-  it("tells a producer when to wait and when to go on", async () => {
+  it("signals backpressure and drain to the producer", async () => {
     let drained = 0;
     let isRoomy = true;
     const call = open(
@@ -99,7 +99,7 @@ describe("a call from this process", () => {
     assert.equal(drained, 1);
   });
 
-  it("ends a producer that does not wait", async () => {
+  it("cancels a producer that ignores backpressure", async () => {
     let cancelled = 0;
     const piece = new Uint8Array(1024 * 1024);
     const call = open(
@@ -110,10 +110,10 @@ describe("a call from this process", () => {
     );
     await call.send(bytes(""));
     assert.equal(cancelled, 1);
-    await assert.rejects(call.next(), refusal(GrpcCode.resourceExhausted, /does not read/));
+    await assert.rejects(call.next(), refusal(GrpcCode.resourceExhausted, /not reading responses/));
   });
 
-  it("makes the client wait while its handler has paused", async () => {
+  it("blocks the client while the handler has paused the call", async () => {
     const got: string[] = [];
     let handlerCall: GrpcCall | undefined;
     const call = open({
@@ -143,7 +143,7 @@ describe("a call from this process", () => {
     assert.equal(await call.next(), undefined);
   });
 
-  it("tells its handler that the client has gone", async () => {
+  it("notifies the handler when the client cancels", async () => {
     let cancelled = 0;
     const call = open(single((c) => c.onCancel(() => cancelled++)));
     await call.send(bytes(""));
@@ -153,7 +153,7 @@ describe("a call from this process", () => {
     await assert.rejects(call.next(), refusal(GrpcCode.canceled, /context canceled/));
   });
 
-  it("tells its handler that somebody else has failed it", async () => {
+  it("notifies the handler when other code fails the call", async () => {
     let cancelled = 0;
     const call = open(single((c) => c.onCancel(() => cancelled++)));
     await call.send(bytes(""));
@@ -163,7 +163,7 @@ describe("a call from this process", () => {
     await assert.rejects(call.next(), refusal(GrpcCode.unavailable, /no leader/));
   });
 
-  it("ends at its deadline", async () => {
+  it("fails at its deadline", async () => {
     let cancelled = 0;
     const call = open(
       single((c) => c.onCancel(() => cancelled++)),
@@ -182,8 +182,8 @@ describe("a call from this process", () => {
   });
 });
 
-describe("a call that is counted", () => {
-  it("counts like one that came by gRPC", async () => {
+describe("LocalCall metrics", () => {
+  it("match those of a gRPC call", async () => {
     const slow: string[] = [];
     const times = {
       now: () => 0,
@@ -194,10 +194,10 @@ describe("a call that is counted", () => {
     };
     const answers: GrpcRoutes = new Map([
       ["/a/Echo", single((call, message) => call.respond(message))],
-      ["/a/Refuse", single((call) => call.fail(new EtcdError(GrpcCode.notFound, "no")))],
+      ["/a/Reject", single((call) => call.fail(new EtcdError(GrpcCode.notFound, "no")))],
     ]);
     const records = new CallRecords(answers.keys(), times);
-    for (const path of ["/a/Echo", "/a/Echo", "/a/Refuse", "/a/None"]) {
+    for (const path of ["/a/Echo", "/a/Echo", "/a/Reject", "/a/None"]) {
       const call = new LocalCall(answers, { path, metadata, peer, records });
       await call.send(new Uint8Array(3));
       await call.next().catch(() => {});
@@ -205,9 +205,9 @@ describe("a call that is counted", () => {
     const echo = records.methods.get("/a/Echo")!.counters;
     assert.deepEqual([echo.started, echo.messagesReceived, echo.messagesSent], [2, 2, 2]);
     assert.equal(echo.handled[GrpcCode.ok], 2);
-    const refuse = records.methods.get("/a/Refuse")!.counters;
+    const refuse = records.methods.get("/a/Reject")!.counters;
     assert.deepEqual([refuse.started, refuse.messagesSent, refuse.handled[GrpcCode.notFound]], [1, 0, 1]);
     assert.deepEqual(records.bytes, { receivedBytes: 9, sentBytes: 6 });
-    assert.deepEqual(slow, ["/a/Echo 3 1", "/a/Echo 3 1", "/a/Refuse 3 0"]);
+    assert.deepEqual(slow, ["/a/Echo 3 1", "/a/Echo 3 1", "/a/Reject 3 0"]);
   });
 });

@@ -214,7 +214,7 @@ export class RawClient {
       if (this.isClosed)
         throw new Error(`connection closed while waiting for ${what}; got ${this.#summary()}`);
       const leftMs = endMs - performance.now();
-      if (leftMs <= 0) throw new Error(`no ${what} in time; got ${this.#summary()}`);
+      if (leftMs <= 0) throw new Error(`timed out waiting for ${what}; got ${this.#summary()}`);
       await this.#change(leftMs);
     }
   }
@@ -270,7 +270,7 @@ export class RawClient {
   async sync(): Promise<void> {
     this.settings([]);
     const expected = this.#settingsSent;
-    await this.until("answer to SETTINGS", () => {
+    await this.until("SETTINGS acknowledgement", () => {
       const answers = this.frames.filter(({ type, flags }) => type === 4 && flags === 1);
       return answers.length >= expected || undefined;
     });

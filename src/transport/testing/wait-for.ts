@@ -5,7 +5,7 @@ const patienceMs = 60_000;
 export async function waitFor(what: string, condition: () => boolean): Promise<void> {
   const endMs = performance.now() + patienceMs;
   while (!condition()) {
-    if (performance.now() > endMs) throw new Error(`waited too long for ${what}`);
+    if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
 }

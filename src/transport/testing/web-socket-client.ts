@@ -130,7 +130,7 @@ export class WebSocketClient {
   async #until(isTrue: () => boolean): Promise<void> {
     const endMs = performance.now() + patienceMs;
     while (!isTrue()) {
-      if (performance.now() > endMs) throw new Error("waited too long for the server");
+      if (performance.now() > endMs) throw new Error("timed out waiting for the server");
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, 100);
         this.#wake = () => {

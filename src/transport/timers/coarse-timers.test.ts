@@ -5,7 +5,7 @@ import { FakeTimerHost } from "../testing/fake-timer-host.ts";
 import { CoarseTimers, type TimerEntry } from "./coarse-timers.ts";
 
 describe("CoarseTimers", () => {
-  it("fires once, not early, and at most a grain late", () => {
+  it("fires once, never early, and at most one resolution step late", () => {
     const seed = Number(process.env["SEED"] ?? Date.now());
     const prng = new Prng(seed);
     const random = (below: number) => prng.below(below);
@@ -38,7 +38,7 @@ describe("CoarseTimers", () => {
     assert.equal(timers.size, 0);
   });
 
-  it("does nothing once nothing is armed", () => {
+  it("disarms the runtime timer when no entries remain", () => {
     const host = new FakeTimerHost();
     const timers = new CoarseTimers(host);
     timers.arm(100, { onTimer() {} }).cancel();
@@ -48,7 +48,7 @@ describe("CoarseTimers", () => {
     assert.ok(host.sleeps <= 2);
   });
 
-  it("arms again from within", () => {
+  it("allows re-arming from a callback", () => {
     const host = new FakeTimerHost();
     const timers = new CoarseTimers(host);
     let rounds = 0;
@@ -62,7 +62,7 @@ describe("CoarseTimers", () => {
     assert.equal(rounds, 5);
   });
 
-  it("gives the event loop a turn among very many", () => {
+  it("yields to the event loop when many entries are due", () => {
     const host = new FakeTimerHost();
     const timers = new CoarseTimers(host);
     let fired = 0;
@@ -73,7 +73,7 @@ describe("CoarseTimers", () => {
     assert.equal(fired, 2_500);
   });
 
-  it("goes on after a target that throws", () => {
+  it("continues after a callback throws", () => {
     const host = new FakeTimerHost();
     const timers = new CoarseTimers(host);
     let fired = 0;
@@ -91,7 +91,7 @@ describe("CoarseTimers", () => {
     assert.equal(timers.size, 0);
   });
 
-  it("waits longer than a timer of the runtime can", () => {
+  it("supports delays beyond the runtime's timer limit", () => {
     const host = new FakeTimerHost();
     const timers = new CoarseTimers(host);
     let fired = false;

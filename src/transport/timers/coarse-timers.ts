@@ -10,7 +10,7 @@
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 
 /** Delays below each limit are rounded up to the corresponding resolution. */
-const grains: readonly (readonly [delayBelowMs: number, grainMs: number])[] = [
+const grains: readonly (readonly [delayBelowMs: number, resolutionMs: number])[] = [
   [1_000, 8],
   [60_000, 128],
   [3_600_000, 1_024],

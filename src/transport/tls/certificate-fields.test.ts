@@ -21,8 +21,8 @@ async function certificateWith(extensions: Extension[]): Promise<X509Certificate
   return new X509Certificate(made.toString("pem"));
 }
 
-describe("what a certificate says", () => {
-  it("of hosts stands in names of hosts alone", async () => {
+describe("certificate parsing", () => {
+  it("matches hosts only against DNS and IP names", async () => {
     const names = new x509.SubjectAlternativeNameExtension([
       { type: "url", value: "spiffe://a.example/DNS:b.example" },
       { type: "email", value: "DNS:c.example" },
@@ -53,14 +53,14 @@ describe("what a certificate says", () => {
     );
   });
 
-  it("counts for nothing when it says it twice", async () => {
+  it("rejects duplicate extensions", async () => {
     const [no, yes] = [false, true].map((isAuthority) => new x509.BasicConstraintsExtension(isAuthority));
     assert.equal(fieldsOf(await certificateWith([yes!])).isAuthority, true);
     const both = await certificateWith([no!, yes!]);
     assert.throws(() => fieldsOf(both), /x509: certificate contains duplicate extensions/);
   });
 
-  it("is an error when it is cut off or damaged, and nothing worse", async () => {
+  it("throws only x509 errors for truncated or corrupt input", async () => {
     const names = new x509.SubjectAlternativeNameExtension([{ type: "dns", value: "a.example" }]);
     const { raw } = await certificateWith([new x509.BasicConstraintsExtension(true, 1), names]);
     const whole = Buffer.from(raw);

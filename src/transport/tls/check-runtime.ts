@@ -14,11 +14,11 @@ import type { TlsSettings } from "./tls-settings.ts";
 export function checkRuntime({ cipherSuites }: TlsSettings): string[] {
   if (cipherSuites.length === 0) return [];
   if ("deno" in process.versions) {
-    throw new Error("cipher suites cannot be chosen on Deno: leave out --cipher-suites, or use Bun or Node");
+    throw new Error("cipher suites cannot be configured on Deno; remove --cipher-suites, or use Bun or Node");
   }
   const unknown = cipherSuites.filter((suite) => !isKnown(suite));
   if (unknown.length === cipherSuites.length) {
-    throw new Error(`none of the cipher suites is known to this runtime: ${unknown.join(", ")}`);
+    throw new Error(`none of the cipher suites is supported by this runtime: ${unknown.join(", ")}`);
   }
   return unknown;
 }

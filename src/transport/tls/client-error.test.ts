@@ -4,8 +4,8 @@ import { handshakeErrorOf, verificationErrorOf } from "./client-error.ts";
 
 const failed = (code: string, message = "m"): Error => Object.assign(new Error(message), { code });
 
-describe("a handshake that failed", () => {
-  it("is told in Go's words, the certificate's fault first", () => {
+describe("handshakeErrorOf", () => {
+  it("uses Go's messages, preferring the certificate error", () => {
     assert.deepEqual(handshakeErrorOf(failed("ECONNRESET"), "CERT_HAS_EXPIRED"), {
       text: "tls: failed to verify certificate: x509: certificate has expired or is not yet valid",
       isHangUp: false,
@@ -16,14 +16,14 @@ describe("a handshake that failed", () => {
     );
   });
 
-  it("is no more than a client that went away", () => {
+  it("recognizes a client disconnect", () => {
     assert.deepEqual(handshakeErrorOf(failed("ECONNRESET", "socket hang up"), null), {
       text: "EOF",
       isHangUp: true,
     });
   });
 
-  it("is told in OpenSSL's words, without its places, if nobody knows better", () => {
+  it("falls back to OpenSSL's reason, without the source location", () => {
     const openssl = "404D:error:0A00010B:SSL routines:ssl3_get_record:wrong version number:../a.c:360:\n";
     assert.equal(handshakeErrorOf(failed("X", openssl), undefined).text, "tls: wrong version number");
     const boring = "error:100000f7:SSL routines:OPENSSL_internal:WRONG_VERSION_NUMBER";
@@ -37,8 +37,8 @@ describe("a handshake that failed", () => {
   });
 });
 
-describe("what a runtime has against a certificate", () => {
-  it("is told in Go's words, or in its own", () => {
+describe("verificationErrorOf", () => {
+  it("uses Go's message, or else the runtime's code", () => {
     assert.match(
       verificationErrorOf("SELF_SIGNED_CERT_IN_CHAIN"),
       /^tls: failed to verify certificate: x509: certificate signed by unknown/,

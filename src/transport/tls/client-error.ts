@@ -4,7 +4,7 @@ const unknownAuthority = "tls: failed to verify certificate: x509: certificate s
 
 /** Includes the remedy, because etcd accepts these certificates. */
 export const keyUsageFault =
-  'the key usage of the certificate lacks "digital signature", without which Bun takes none: issue it again with ' +
+  'the key usage of the certificate lacks "digital signature", which Bun requires; reissue it with ' +
   "keyUsage = digitalSignature, keyEncipherment";
 
 const byCode: Readonly<Record<string, string>> = {

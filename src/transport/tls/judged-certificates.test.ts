@@ -30,7 +30,7 @@ const withChain = (leaf: Issued, ...signers: readonly { readonly cert: string }[
   cert: [leaf, ...signers].map(({ cert }) => cert).join("\n"),
 });
 
-describe("a port that asks for certificates", () => {
+describe("a port that requires client certificates", () => {
   /** Returns the server's response to each presented certificate, over TLS 1.2 and 1.3. */
   async function answers(
     authorities: readonly { readonly cert: string }[],
@@ -51,7 +51,7 @@ describe("a port that asks for certificates", () => {
 
   const twice = <T>(...values: readonly T[]) => values.flatMap((value) => [value, value]);
 
-  it("takes those that an authority signed that did not sign itself", async () => {
+  it("accepts certificates issued by a trusted intermediate CA", async () => {
     const alice = await middle.issue({ commonName: "alice" });
     const shown = [alice, withChain(alice, middle), withChain(alice, middle, root)];
     assert.deepEqual(await answers([middle], shown), Array(6).fill("secure alice"));
@@ -62,7 +62,7 @@ describe("a port that asks for certificates", () => {
     assert.deepEqual(await answers([middle], [late, foreign, wrong, other]), Array(8).fill(undefined));
   });
 
-  it("takes one that is in the file of authorities itself, and nothing that it signed", async () => {
+  it("accepts a leaf that is in the CA file, but not other leaves", async () => {
     const alice = await middle.issue({ commonName: "alice" });
     const bob = await middle.issue({ commonName: "bob" });
     assert.deepEqual(await answers([alice], [alice, bob]), twice("secure alice", undefined));
@@ -70,7 +70,7 @@ describe("a port that asks for certificates", () => {
     assert.deepEqual(await answers([late], [late]), twice(undefined));
   });
 
-  it("takes those for any use, and looks at all the rest", async () => {
+  it('accepts the "any" extended key usage and still applies all other checks', async () => {
     const issue = (spec: CertificateSpec) => root.issue({ commonName: "any", usage: "any", ...spec });
     const revoked = await issue({});
     const plain = await root.issue({});
@@ -88,7 +88,7 @@ describe("a port that asks for certificates", () => {
     );
   });
 
-  it("refuses those that a revoked authority signed", async () => {
+  it("rejects certificates issued by a revoked CA", async () => {
     const [{ serialNumber }] = certificatesIn(middle.cert) as [X509Certificate];
     const crlFile = await dir.put("crl", await root.revoke([serialNumber.toLowerCase()]));
     const any = withChain(await middle.issue({ usage: "any" }), middle);
@@ -101,7 +101,7 @@ describe("a port that asks for certificates", () => {
     );
   });
 
-  it("lets the others in when a revoked certificate has the serial number of an authority", async () => {
+  it("accepts other certificates when a revoked one shares a serial number with the CA", async () => {
     const [{ serialNumber }] = certificatesIn(middle.cert) as [X509Certificate];
     const crlFile = await dir.put("crl", await middle.revoke([serialNumber.toLowerCase()]));
     const alice = await middle.issue({ serialNumber });
@@ -112,15 +112,15 @@ describe("a port that asks for certificates", () => {
     );
   });
 
-  it("follows no chain for those who send far more than one needs, where that takes long", async () => {
+  it("ignores the intermediates of an oversized chain on runtimes where reading them is slow", async () => {
     const [direct, below] = [await root.issue({ usage: "any" }), await middle.issue({ usage: "any" })];
     const heap = Array<TestAuthority>(60).fill(middle);
     const shown = [withChain(below, middle), withChain(below, ...heap), withChain(direct, ...heap)];
-    const heaped = "bun" in process.versions ? undefined : "secure nobody";
-    assert.deepEqual(await answers([root], shown), twice("secure nobody", heaped, "secure nobody"));
+    const heaped = "bun" in process.versions ? undefined : "secure anonymous";
+    assert.deepEqual(await answers([root], shown), twice("secure anonymous", heaped, "secure anonymous"));
   });
 
-  it("goes on with no session, whose verdict may be of yesterday", async () => {
+  it("does not resume sessions, whose verification could be stale", async () => {
     const [alice, bob] = [await root.issue({ commonName: "alice" }), await root.issue({ commonName: "bob" })];
     const trustedCaFile = await dir.put("ca.crt", root.cert);
     const port = await TlsPort.open(dir.settings({ trustedCaFile, clientCertAuth: true }));
@@ -136,18 +136,18 @@ describe("a port that asks for certificates", () => {
     port.close();
   });
 
-  it("takes those whose key may not sign; on Bun nobody can even show them", async () => {
+  it("accepts certificates without the digital signature usage, except on Bun, which cannot load them", async () => {
     const alice = await root.issue({ commonName: "alice", keyUsage: ["keyEncipherment"], ...host });
     if ("bun" in process.versions) {
       await dir.putPair("alice", alice);
       const [certFile, keyFile] = [dir.path("alice.crt"), dir.path("alice.key")];
-      const reason = /lacks "digital signature", .* issue it again with keyUsage = .*alice\.crt/;
+      const reason = /lacks "digital signature", .* reissue it with keyUsage = .*alice\.crt/;
       await assert.rejects(loadMaterial(dir.settings({ certFile, keyFile })), reason);
     } else assert.deepEqual(await answers([root], [alice]), twice("secure alice"));
   });
 });
 
-describe("a connection to a server", () => {
+describe("connectVerified", () => {
   /** Returns the connection error, or undefined if the connection succeeds. */
   async function whyNot(shown: Issued, options: ConnectionOptions): Promise<string | undefined> {
     await dir.putPair("shown", shown);
@@ -163,7 +163,7 @@ describe("a connection to a server", () => {
     return outcome;
   }
 
-  it("stands when its certificate is good for etcd", async () => {
+  it("succeeds if etcd would accept the certificate", async () => {
     const below = await middle.issue({ ...host });
     assert.equal(await whyNot(below, { ca: middle.cert }), undefined);
     assert.equal(await whyNot(withChain(below, middle), { ca: [root.cert] }), undefined);
@@ -173,7 +173,7 @@ describe("a connection to a server", () => {
     assert.equal(await whyNot(any, { ca: root.cert, servername: "localhost" }), undefined);
   });
 
-  it("fails in Go's words when it is not", async () => {
+  it("fails with Go's message if the certificate is invalid", async () => {
     const unknown = /^tls: failed to verify certificate: x509: certificate signed by unknown authority/;
     const below = await middle.issue({ ...host });
     assert.match((await whyNot(below, { ca: root.cert })) ?? "", unknown);
@@ -202,7 +202,7 @@ describe("a connection to a server", () => {
     assert.match((await whyNot(client, { ca: root.cert })) ?? "", /specifies an incompatible key usage$/);
   });
 
-  it("stands whatever its certificate is when it is told so", async () => {
+  it("accepts any certificate if rejectUnauthorized is false", async () => {
     const stranger = await TestAuthority.make("stranger");
     const shown = await stranger.issue({});
     assert.equal(await whyNot(shown, { ca: root.cert, rejectUnauthorized: false }), undefined);

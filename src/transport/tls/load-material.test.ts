@@ -19,8 +19,8 @@ before(async () => {
 });
 after(() => dir.remove());
 
-describe("files of certificates", () => {
-  it("are refused, with the reason", async () => {
+describe("loadMaterial", () => {
+  it("rejects unusable files and gives the reason", async () => {
     const { path } = dir;
     const at = path.bind(dir);
     const refused: [object, RegExp][] = [
@@ -37,7 +37,7 @@ describe("files of certificates", () => {
       [{ certFile: at("garbage") }, /failed to find any PEM data in certificate input/],
       [{ keyFile: at("garbage") }, /failed to find any PEM data in key input/],
       [{ keyFile: at("bad.key") }, /failed to parse private key/],
-      [{ trustedCaFile: at("garbage") }, /no certificates of authorities in /],
+      [{ trustedCaFile: at("garbage") }, /no CA certificates in /],
       [{ trustedCaFile: at("none") }, /no such file or directory/],
       [{ crlFile: at("garbage") }, /x509: malformed crl/],
       [{ crlFile: at("none") }, /no such file or directory/],
@@ -48,7 +48,7 @@ describe("files of certificates", () => {
     }
   });
 
-  it("may hold everything at once, and keys as OpenSSL's older tools write them", async () => {
+  it("accepts a combined PEM file and legacy OpenSSL key formats", async () => {
     const { cert, key } = await authority.issue({ dns: ["localhost"] });
     const older = createPrivateKey(key).export({ type: "sec1", format: "pem" });
     const parameters = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
@@ -58,14 +58,14 @@ describe("files of certificates", () => {
     assert.match(String(server.key), /^-----BEGIN EC PRIVATE KEY-----/);
   });
 
-  it("ask for certificates when there is somebody to trust, or when told to", async () => {
+  it("requests client certificates if a CA file or clientCertAuth is set", async () => {
     const asks = async (changes: object) => (await loadMaterial(dir.settings(changes))).server.requestCert;
     assert.equal(await asks({}), false);
     assert.equal(await asks({ clientCertAuth: true }), true);
     assert.equal(await asks({ trustedCaFile: dir.path("ca.crt") }), true);
   });
 
-  it("give calls to others a certificate of their own, or the server's", async () => {
+  it("uses the client certificate for outgoing connections, or else the server's", async () => {
     const same = await loadMaterial(dir.settings());
     assert.equal(same.client.cert, same.server.cert);
     assert.equal(same.client.rejectUnauthorized, true);

@@ -121,7 +121,7 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
  */
 export async function readAuthorities(path: string): Promise<string[]> {
   const found = await readCertificates(path);
-  if (found.length === 0) throw new Error(`no certificates of authorities in ${path}`);
+  if (found.length === 0) throw new Error(`no CA certificates in ${path}`);
   return found.map((certificate) => certificate.toString());
 }
 

@@ -22,7 +22,7 @@ export async function readRevocationList(list: Uint8Array): Promise<RevocationLi
       serials: new Set(crl.entries.map(({ serialNumber }) => plainSerial(serialNumber))),
     };
   } catch (cause) {
-    throw new Error("x509: malformed crl (it is no list of revoked certificates, in DER or in PEM)", {
+    throw new Error("x509: malformed crl (expected a certificate revocation list in DER or PEM format)", {
       cause,
     });
   }

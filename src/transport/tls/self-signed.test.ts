@@ -22,8 +22,8 @@ function make(dir: string, validityYears = 2) {
   return { lines, files };
 }
 
-describe("a certificate of a server's own making", () => {
-  it("is for the hosts it listens on, and for so many years", async () => {
+describe("a self-signed certificate", () => {
+  it("covers the given hosts and validity period", async () => {
     const { lines, files } = make("fixtures/client");
     const { certFile, keyFile } = await files;
     const certificate = new X509Certificate(await readFile(certFile));
@@ -37,7 +37,7 @@ describe("a certificate of a server's own making", () => {
     await loadMaterial(folder.settings({ certFile, keyFile }));
   });
 
-  it("can be used by clients that take it for an authority", async () => {
+  it("can be used to serve TLS clients", async () => {
     const { certFile, keyFile } = await selfSigned({
       dir: folder.path("usable"),
       hosts: ["127.0.0.1"],
@@ -46,12 +46,12 @@ describe("a certificate of a server's own making", () => {
       nowMs: Date.now(),
     });
     const port = await TlsPort.open(folder.settings({ certFile, keyFile }));
-    assert.equal((await port.attempt({ rejectUnauthorized: false })).answer, "secure nobody");
+    assert.equal((await port.attempt({ rejectUnauthorized: false })).answer, "secure anonymous");
     assert.equal((await port.attempt({ rejectUnauthorized: false })).organization, "etcd");
     port.close();
   });
 
-  it("is used again", async () => {
+  it("is reused", async () => {
     const first = await make("again").files;
     const before = await readFile(first.certFile, "utf8");
     const { lines, files } = make("again", 5);
@@ -60,7 +60,7 @@ describe("a certificate of a server's own making", () => {
     assert.deepEqual(lines, []);
   });
 
-  it("is made anew if half of it is missing", async () => {
+  it("is regenerated if one of its files is missing", async () => {
     const { certFile, keyFile } = await make("half").files;
     const before = await readFile(keyFile, "utf8");
     await rm(certFile);
@@ -70,7 +70,7 @@ describe("a certificate of a server's own making", () => {
     await loadMaterial(folder.settings({ certFile, keyFile }));
   });
 
-  it("is good for some time", async () => {
+  it("needs a nonzero validity period, which is capped at the year 9999", async () => {
     const { lines, files } = make("never", 0);
     await assert.rejects(files, /^Error: selfSignedCertValidity is invalid,it should be greater than 0$/);
     assert.equal(lines[0]?.msg, "cannot generate cert");

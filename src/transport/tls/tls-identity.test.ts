@@ -46,23 +46,23 @@ async function rejection(port: TlsPort) {
 }
 
 describe("a port with TLS", () => {
-  it("takes clients without certificates if it does not ask for any", async () => {
+  it("accepts clients without certificates if it requires none", async () => {
     await withPort(dir.settings(), async (port) => {
-      assert.equal((await port.attempt({ ca: authority.cert })).answer, "secure nobody");
-      assert.equal((await port.attempt(credentials(client))).answer, "secure nobody");
+      assert.equal((await port.attempt({ ca: authority.cert })).answer, "secure anonymous");
+      assert.equal((await port.attempt(credentials(client))).answer, "secure anonymous");
     });
   });
 
-  it("names clients only when their names are users'", async () => {
+  it("exposes the common name only with clientCertAuth", async () => {
     await withPort(mutual(), async (port) => {
       assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
     });
     await withPort(mutual({ clientCertAuth: false }), async (port) => {
-      assert.equal((await port.attempt(credentials(client))).answer, "secure nobody");
+      assert.equal((await port.attempt(credentials(client))).answer, "secure anonymous");
     });
   });
 
-  it("says in the log who came without a certificate", async () => {
+  it("logs a client that presents no certificate", async () => {
     await withPort(mutual(), async (port) => {
       const { answer } = await port.attempt({ ca: authority.cert, servername: "localhost" });
       assert.equal(answer, undefined);
@@ -75,7 +75,7 @@ describe("a port with TLS", () => {
     });
   });
 
-  it("says to clients what is missing, once one has come without a certificate", async () => {
+  it('sends the "certificate required" alert after the first client without a certificate', async () => {
     await withPort(mutual(), async (port) => {
       const bare = { ca: authority.cert };
       assert.equal((await port.attempt(bare)).answer, undefined);
@@ -93,7 +93,7 @@ describe("a port with TLS", () => {
     });
   });
 
-  it("says in the log what is wrong with a certificate, and from where it came", async () => {
+  it("logs the certificate error and the remote address", async () => {
     const stranger = await (await TestAuthority.make("stranger")).issue({ commonName: "bob" });
     const expired = await authority.issue({ commonName: "bob", fromDays: -9, untilDays: -1 });
     const early = await authority.issue({ commonName: "bob", fromDays: 1 });
@@ -117,10 +117,10 @@ describe("a port with TLS", () => {
     }
   });
 
-  it("says in a member's log when others do not like its certificate, though they hang up without a word", async () => {
+  it("logs peers that disconnect silently, as they do when they reject its certificate", async () => {
     const leave = {
-      "as soon as they see it": (socket: TLSSocket) => socket.destroy(),
-      "when the handshake is done": (socket: TLSSocket) => socket.end(),
+      "abruptly after the handshake": (socket: TLSSocket) => socket.destroy(),
+      "gracefully after the handshake": (socket: TLSSocket) => socket.end(),
     };
     for (const [when, hangUp] of Object.entries(leave)) {
       for (const [side, level] of [
@@ -144,7 +144,7 @@ describe("a port with TLS", () => {
     }
   });
 
-  it("lets in only certificates for allowed host names", async () => {
+  it("accepts only certificates for allowed host names", async () => {
     const other = await authority.issue({ commonName: "localhost", dns: ["other.example"] });
     await withPort(mutual({ allowedHostnames: ["no.example", "localhost"] }), async (port) => {
       assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
@@ -163,7 +163,7 @@ describe("a port with TLS", () => {
     });
   });
 
-  it("lets in only allowed common names", async () => {
+  it("accepts only allowed common names", async () => {
     await withPort(mutual({ allowedCommonNames: ["bob"] }), async (port) => {
       assert.equal((await port.attempt(credentials(client))).answer, undefined);
     });
@@ -172,7 +172,7 @@ describe("a port with TLS", () => {
     });
   });
 
-  it("refuses what a list says is revoked, in DER or PEM", async () => {
+  it("rejects certificates revoked by a DER or PEM CRL", async () => {
     const revoked = await authority.issue({ commonName: "mallory" });
     const der = await authority.revoke([revoked.serialNumber]);
     const pem = `-----BEGIN X509 CRL-----\n${Buffer.from(der).toString("base64")}\n-----END X509 CRL-----\n`;
@@ -186,7 +186,7 @@ describe("a port with TLS", () => {
     }
   });
 
-  it("keeps to versions and cipher suites", async () => {
+  it("enforces TLS versions and cipher suites", async () => {
     const { cert } = authority;
     await withPort(dir.settings({ minVersion: "TLSv1.3" }), async (port) => {
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.3");
@@ -200,7 +200,7 @@ describe("a port with TLS", () => {
     const cipherSuites = ["ECDHE-ECDSA-CHACHA20-POLY1305"];
     await withPort(dir.settings({ cipherSuites }), async (port) => {
       const old = { ca: cert, maxVersion: "TLSv1.2" as const };
-      assert.equal((await port.attempt(old)).answer, "secure nobody");
+      assert.equal((await port.attempt(old)).answer, "secure anonymous");
       const other = await port.attempt({ ...old, ciphers: "ECDHE-ECDSA-AES128-GCM-SHA256" });
       assert.equal(other.answer, undefined);
       const { error } = await rejection(port);
@@ -209,18 +209,18 @@ describe("a port with TLS", () => {
     });
   });
 
-  it("speaks TLS 1.2 with a key on P-521, as etcd makes them", async () => {
+  it("supports TLS 1.2 with a P-521 key, as generated by etcd", async () => {
     const etcds = await TlsDir.make();
     await etcds.putPair("server", await authority.issue({ organization: "etcd", keyType: "P-521", ...host }));
     const trustedCaFile = await etcds.put("ca.crt", authority.cert);
     await withPort(etcds.settings({ maxVersion: "TLSv1.2", trustedCaFile }), async (port) => {
       const { protocol, organization, answer } = await port.attempt(await port.identity.clientOptions());
-      assert.deepEqual([protocol, organization, answer], ["TLSv1.2", "etcd", "secure nobody"]);
+      assert.deepEqual([protocol, organization, answer], ["TLSv1.2", "etcd", "secure anonymous"]);
     });
     await etcds.remove();
   });
 
-  it("answers HTTP/1.1 without TLS with what is wrong, and logs it", async () => {
+  it("responds to plaintext HTTP/1.1 with an explanation, and logs it", async () => {
     await withPort(dir.settings(), async (port) => {
       const socket = await port.plain();
       let text = "";
@@ -237,8 +237,8 @@ describe("a port with TLS", () => {
   });
 });
 
-describe("files of certificates that change", () => {
-  it("are used by the next handshake: certificates", async () => {
+describe("TLS file reloading", () => {
+  it("applies a new certificate to the next handshake", async () => {
     const changing = await TlsDir.make();
     await changing.putPair("server", await authority.issue({ organization: "one", ...host }));
     await withPort(changing.settings(), async (port) => {
@@ -250,7 +250,7 @@ describe("files of certificates that change", () => {
     await changing.remove();
   });
 
-  it("are used by the next handshake: authorities and revocation lists", async () => {
+  it("applies new CAs and revocation lists to the next handshake", async () => {
     const changing = await TlsDir.make();
     const next = await TestAuthority.make("next");
     const fromNext = await next.issue({ commonName: "carol" });
@@ -273,7 +273,7 @@ describe("files of certificates that change", () => {
     await changing.remove();
   });
 
-  it("count for sessions that go on, too", async () => {
+  it("also applies to clients that try to resume a session", async () => {
     const changing = await TlsDir.make();
     const next = await TestAuthority.make("next");
     await changing.putPair("server", await authority.issue({ ...host }));
@@ -298,14 +298,14 @@ describe("files of certificates that change", () => {
     await changing.remove();
   });
 
-  it("leave everything as it is when they are broken, and are logged once", async () => {
+  it("keeps the previous files if the new ones are invalid, and logs the error once", async () => {
     const changing = await TlsDir.make();
     const one = await authority.issue({ organization: "one", ...host });
     const two = await authority.issue({ organization: "two", ...host });
     await changing.putPair("server", one);
     await withPort(changing.settings(), async (port) => {
       const { ca } = credentials(client);
-      const warnings = () => port.lines.filter(({ msg }) => msg.startsWith("cannot use changed TLS files"));
+      const warnings = () => port.lines.filter(({ msg }) => msg.startsWith("failed to reload TLS files"));
       const broken: [string, string, RegExp][] = [
         ["server.crt", two.cert, /private key does not match public key/],
         ["server.crt", "garbage", /failed to find any PEM data/],
@@ -328,9 +328,9 @@ describe("files of certificates that change", () => {
     await changing.remove();
   });
 
-  it("are read only when they have changed", async () => {
+  it("happens only when the files have changed", async () => {
     await withPort(dir.settings(), async ({ identity, lines }) => {
-      const taken = () => lines.filter(({ msg }) => msg === "took over changed TLS files").length;
+      const taken = () => lines.filter(({ msg }) => msg === "reloaded TLS files").length;
       const before = identity.serverOptions;
       await Promise.all([identity.refresh(), identity.refresh(), identity.refresh()]);
       assert.equal(identity.serverOptions, before);
@@ -343,7 +343,7 @@ describe("files of certificates that change", () => {
 });
 
 describe("a port under attack", () => {
-  it("GHSA-6vch-q96h-7gc3: ends handshakes that do not go on, and garbage", async () => {
+  it("GHSA-6vch-q96h-7gc3: closes stalled and malformed handshakes", async () => {
     const port = await TlsPort.open(dir.settings(), { timeoutMs: 200 });
     const slow = await RawClient.plain(port.port);
     slow.send(Buffer.from([0x16, 3, 1, 0, 200, 1]));
@@ -352,11 +352,11 @@ describe("a port under attack", () => {
     garbage.send(Buffer.from([0x16, 3, 1, 0, 5, 1, 2, 3, 4, 5]));
     await Promise.all([slow.closed(), silent.closed(), garbage.closed()]);
     // On a slow host, a valid handshake can also exceed the timeout.
-    while ((await port.attempt({ ca: authority.cert })).answer !== "secure nobody");
+    while ((await port.attempt({ ca: authority.cert })).answer !== "secure anonymous");
     port.close();
   });
 
-  it("lets those in who mean it while others begin handshakes by the dozen", async () => {
+  it("admits a legitimate client during a flood of stalled handshakes", async () => {
     const port = await TlsPort.open(dir.settings(), { undecidedMax: 4 });
     const slow: RawClient[] = [];
     for (let i = 0; i < 12; i++) {
@@ -365,12 +365,12 @@ describe("a port under attack", () => {
       slow.push(one);
     }
     await Promise.all(slow.slice(0, 8).map((one) => one.closed()));
-    assert.equal((await port.attempt({ ca: authority.cert })).answer, "secure nobody");
+    assert.equal((await port.attempt({ ca: authority.cert })).answer, "secure anonymous");
     port.close();
     await Promise.all(slow.map((one) => one.closed()));
   });
 
-  it("leaves those alone that are in", async () => {
+  it("does not close established connections", async () => {
     const port = await TlsPort.open(dir.settings(), { undecidedMax: 2, hold: true });
     const inside = [];
     for (let i = 0; i < 6; i++) inside.push(await port.held({ ca: authority.cert }));
@@ -380,9 +380,9 @@ describe("a port under attack", () => {
     // A connection evicted for this one would close before this one is established.
     const another = port.held({ ca: authority.cert }).then((socket) => {
       inside.push(socket);
-      return "another came in";
+      return "another connected";
     });
-    assert.equal(await Promise.race([...ended, another]), "another came in");
+    assert.equal(await Promise.race([...ended, another]), "another connected");
     for (const socket of inside) socket.destroy();
     port.close();
   });

@@ -20,7 +20,7 @@ import { whyNotVerified } from "./verify-shown.ts";
  * gives operators the likely cause.
  */
 const hungUp =
-  "EOF before a request, as from one that refuses this certificate (remote error: tls: bad certificate)";
+  "EOF before the first request; the peer may have rejected this certificate (remote error: tls: bad certificate)";
 
 /** Rate limit for that warning, because the peer retries continuously. */
 const hungUpIntervalMs = 1_000;
@@ -116,10 +116,10 @@ export class TlsIdentity implements TlsGate {
       const material = await loadMaterial(this.settings);
       this.#material = material;
       for (const listener of this.#onChange) listener(material.server);
-      this.#logger.info("took over changed TLS files", this.#fileFields());
+      this.#logger.info("reloaded TLS files", this.#fileFields());
     } catch (cause) {
       const fields = { ...this.#fileFields(), error: (cause as Error).message };
-      this.#logger.warn("cannot use changed TLS files; going on with those from before", fields);
+      this.#logger.warn("failed to reload TLS files; keeping the previous ones", fields);
     }
     this.#fingerprint = fingerprint;
   }

@@ -19,12 +19,12 @@ async function certificate(spec: { dns?: string[]; ips?: string[] }): Promise<X5
   return new X509Certificate((await authority.issue({ commonName: "m", ...spec })).cert);
 }
 
-describe("the address of a member that connects", () => {
-  it("does not matter if the certificate names none", async () => {
+describe("the address of a connecting member", () => {
+  it("is not checked if the certificate has no alternative names", async () => {
     assert.equal(await whyNotFrom("10.0.0.1", await certificate({}), nobody), undefined);
   });
 
-  it("is one of the certificate's", async () => {
+  it("may match an IP address in the certificate", async () => {
     const shown = await certificate({ ips: ["10.0.0.1", "::1"] });
     assert.equal(await whyNotFrom("10.0.0.1", shown, nobody), undefined);
     assert.equal(await whyNotFrom("::1", shown, nobody), undefined);
@@ -34,7 +34,7 @@ describe("the address of a member that connects", () => {
     );
   });
 
-  it("leads to one of the certificate's names", async () => {
+  it("may reverse-resolve to a DNS name in the certificate", async () => {
     const shown = await certificate({ dns: ["m1.example", "*.other.example"], ips: ["10.0.0.9"] });
     const asked = (names: string[]): Resolver => ({ ...nobody, reverse: async () => names });
     assert.equal(await whyNotFrom("10.0.0.1", shown, asked(["m1.example."])), undefined);
@@ -45,7 +45,7 @@ describe("the address of a member that connects", () => {
     );
   });
 
-  it("is one that the certificate's names lead to", async () => {
+  it("may be an address that a DNS name in the certificate resolves to", async () => {
     const shown = await certificate({ dns: ["m1.example", "m2.example"] });
     const resolver = (address: string): Resolver => ({
       reverse: async () => [],

@@ -41,8 +41,8 @@ const outOfDate = "x509: certificate has expired or is not yet valid";
 const otherUse = "x509: certificate specifies an incompatible key usage";
 const noSigner = "x509: certificate is not authorized to sign other certificates";
 
-describe("a chain of certificates", () => {
-  it("is good up to any certificate that is trusted, self-signed or not", () => {
+describe("a certificate chain", () => {
+  it("is valid up to any trusted certificate, self-signed or not", () => {
     assert.equal(verdict([root], [leaf, middle]), undefined);
     assert.equal(verdict([root], [leaf, middle, root]), undefined);
     assert.equal(verdict([middle], [leaf]), undefined);
@@ -51,7 +51,7 @@ describe("a chain of certificates", () => {
     assert.equal(verdict([root, middle], [leaf]), undefined);
   });
 
-  it("is refused without a way to somebody trusted", async () => {
+  it("is rejected without a path to a trusted certificate", async () => {
     const stranger = await TestAuthority.make("root");
     assert.equal(verdict([root], [leaf]), unknown);
     assert.equal(verdict([], [leaf, middle, root]), unknown);
@@ -63,7 +63,7 @@ describe("a chain of certificates", () => {
     assert.equal(verdict([stranger, root], [leaf, middle]), undefined);
   });
 
-  it("finds its way where authorities have signed each other", async () => {
+  it("is built through cross-signed CAs", async () => {
     const old = await TestAuthority.make("old");
     const next = await TestAuthority.make("next");
     const crossed = await TestAuthority.make("next", { signer: old, keysOf: next });
@@ -76,7 +76,7 @@ describe("a chain of certificates", () => {
     assert.equal(verdict([middle], [one, back, crossed]), unknown);
   });
 
-  it("is refused when one of its certificates is out of date, and only then", async () => {
+  it("is rejected only if a certificate on its path is outside its validity period", async () => {
     const late = { fromDays: -9, untilDays: -1 };
     const early = { fromDays: 1 };
     for (const times of [late, early]) {
@@ -93,7 +93,7 @@ describe("a chain of certificates", () => {
     }
   });
 
-  it("is refused when somebody signed who may not", async () => {
+  it("is rejected if an issuer is not authorized to sign certificates", async () => {
     const isAuthority = false;
     const signer = await TestAuthority.make("middle", { signer: root, keysOf: middle, isAuthority });
     const keyUsage = ["digitalSignature", "keyEncipherment"] as const;
@@ -104,13 +104,13 @@ describe("a chain of certificates", () => {
     }
   });
 
-  it("is good below an authority of X.509 version 1 that is trusted: it could not call itself one yet", () => {
+  it("is valid under a trusted X.509 version 1 certificate, which has no CA flag", () => {
     const [old, between, shown] = [version1Root, version1Middle, belowVersion1].map((cert) => ({ cert }));
     assert.equal(verdict([between!], [shown!]), undefined);
     assert.equal(verdict([old!], [shown!, between!]), noSigner);
   });
 
-  it("is refused when it is longer than one of its authorities allows", async () => {
+  it("is rejected if it violates a path length constraint", async () => {
     const short = await TestAuthority.make("root", { keysOf: root, pathLength: 0 });
     const enough = await TestAuthority.make("root", { keysOf: root, pathLength: 1 });
     assert.equal(verdict([short], [leaf, middle]), "x509: too many intermediates for path length constraint");
@@ -118,7 +118,7 @@ describe("a chain of certificates", () => {
     assert.equal(verdict([enough], [leaf, middle]), undefined);
   });
 
-  it("is refused when one of its certificates is for something else; for any use is for this one, too", async () => {
+  it("is rejected unless every certificate allows the required usage or any usage", async () => {
     const uses: [Usage, string | undefined, string | undefined][] = [
       ["both", undefined, undefined],
       ["any", undefined, undefined],
@@ -138,29 +138,29 @@ describe("a chain of certificates", () => {
     }
   });
 
-  it("is good whatever the leaf's key may do", async () => {
+  it("is valid regardless of the leaf's key usage", async () => {
     for (const use of ["keyEncipherment", "keyCertSign"] as const) {
       assert.equal(verdict([root], [await root.issue({ keyUsage: [use] })]), undefined);
     }
   });
 
-  it("is good with keys of other kinds", async () => {
+  it("is valid with other key types", async () => {
     for (const keyType of ["P-384", "P-521", "Ed25519", "RSA"] as const) {
       assert.equal(verdict([root], [await root.issue({ keyType })]), undefined);
     }
   });
 
-  it("is refused when an authority constrains names: that is for the runtime to judge", async () => {
+  it("with name constraints is rejected unless the runtime has verified them", async () => {
     const narrow = await TestAuthority.make("middle", {
       signer: root,
       keysOf: middle,
       permitted: ["example.com"],
     });
-    assert.match(verdict([root], [leaf, narrow]) ?? "", /constraints on names or policies cannot be checked/);
+    assert.match(verdict([root], [leaf, narrow]) ?? "", /name or policy constraints cannot be checked/);
     assert.equal(verdict([root], [leaf, narrow], { areConstraintsKept: true }), undefined);
   });
 
-  it("is found by the key where many authorities have had the same name", async () => {
+  it("is found by key identifier when many CAs share a name", async () => {
     const others: TestAuthority[] = [];
     for (let i = 0; i < 20; i++) others.push(await TestAuthority.make("root"));
     assert.equal(verdict([...others, root], [leaf, middle]), undefined);
@@ -169,13 +169,13 @@ describe("a chain of certificates", () => {
     assert.equal(verdict([root], [leaf, ...strangers, middle]), undefined);
   });
 
-  it("is not followed for ever", async () => {
+  it("is rejected once the signature check limit is reached", async () => {
     const many: TestAuthority[] = [];
     for (let i = 0; i < 40; i++) many.push(await TestAuthority.make("middle", { signer: root }));
     assert.match(verdict([root], [leaf, ...many, middle]) ?? "", /attempts limit reached/);
   });
 
-  it("costs no check of a signature with the key of a stranger", async () => {
+  it("is never verified with an untrusted key", async () => {
     const stranger = await TestAuthority.make("root");
     const shown = allOf([await stranger.issue({}), stranger]);
     const used: KeyObject[] = [];

@@ -153,7 +153,7 @@ class Search {
       return "x509: certificate is not authorized to sign other certificates";
     }
     return !this.#options.areConstraintsKept && leftToRuntimes.some((name) => extensions.has(name))
-      ? "x509: the authority's constraints on names or policies cannot be checked"
+      ? "x509: the CA's name or policy constraints cannot be checked"
       : undefined;
   }
 

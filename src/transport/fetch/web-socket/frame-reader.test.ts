@@ -32,15 +32,15 @@ function events(chunks: readonly Buffer[], messageBytesMax = 1 << 20): string[] 
 const close = (code: number, reason: string | Uint8Array = ""): Buffer =>
   clientFrame(8, Buffer.concat([Buffer.of(code >> 8, code & 255), Buffer.from(reason)]));
 
-describe("frames of a WebSocket's client", () => {
-  it("are read however they are cut", () => {
+describe("WebSocket client frames", () => {
+  it("are parsed regardless of chunk boundaries", () => {
     const all = Buffer.concat([
       clientFrame(1, "hello"),
       clientFrame(2, "he", { isLast: false }),
       clientFrame(9, "are you there"),
       clientFrame(0, "", { isLast: false }),
       clientFrame(0, "llo"),
-      clientFrame(10, "unasked"),
+      clientFrame(10, "unsolicited"),
       clientFrame(1, "x".repeat(300)),
       clientFrame(1, "y".repeat(66_000)),
       clientFrame(1, ""),
@@ -59,11 +59,11 @@ describe("frames of a WebSocket's client", () => {
     for (const size of [1, 3, 1000, all.length]) {
       const chunks: Buffer[] = [];
       for (let at = 0; at < all.length; at += size) chunks.push(all.subarray(at, at + size));
-      assert.deepEqual(events(chunks), wanted, `in pieces of ${size}`);
+      assert.deepEqual(events(chunks), wanted, `in chunks of ${size}`);
     }
   });
 
-  it("are refused in the words that etcd's clients see", () => {
+  it("are rejected with the messages that etcd's clients receive", () => {
     const tooLong = Buffer.concat([Buffer.of(0x81, 0xff), Buffer.alloc(8, 0x7f), Buffer.alloc(4)]);
     const cases: [Buffer, string][] = [
       [clientFrame(1, "x", { isMasked: false }), "1002 bad MASK"],
@@ -91,7 +91,7 @@ describe("frames of a WebSocket's client", () => {
   });
 });
 
-describe("lines as frames", () => {
+describe("LineFrames", () => {
   const texts = (chunks: readonly string[]): string[] => {
     const lines = new LineFrames();
     const frames = chunks.flatMap((chunk) => lines.push(Buffer.from(chunk)));
@@ -99,13 +99,13 @@ describe("lines as frames", () => {
   };
   const text = (line: string): string => encodeFrame(Opcode.text, [Buffer.from(line)]).toString("latin1");
 
-  it("are one a line, wherever chunks end, and none for an empty line", () => {
+  it("emits one frame per non-empty line, regardless of chunk boundaries", () => {
     assert.deepEqual(texts(["one\ntwo\n"]), ["one", "two"].map(text));
     assert.deepEqual(texts(["o", "n", "e\n\n", "\ntwo"]), ["one", "two"].map(text));
     assert.deepEqual(texts([]), []);
   });
 
-  it("are several for a long one", () => {
+  it("fragments a long line", () => {
     const lines = new LineFrames();
     const chunk = Buffer.alloc(40_000, 0x61);
     const frames = [chunk, chunk, chunk, Buffer.from("b\nc\n")].flatMap((piece) => lines.push(piece));

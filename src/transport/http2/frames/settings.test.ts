@@ -16,7 +16,7 @@ function payloadOf(windows: readonly number[]): Buffer {
 }
 
 describe("a SETTINGS frame", () => {
-  it("with very many windows goes over the open streams once, and the last one counts", () => {
+  it("with many initial window sizes visits each stream once and applies the last value", () => {
     const streams = Array.from({ length: 10 }, () => ({ sendWindow: 65_535 }));
     let looked = 0;
     let acks = 0;

@@ -176,6 +176,6 @@ export class TlsPort {
 
 function greet(socket: Socket, { certificateCommonName, secure }: Peer, hold: boolean): void {
   socket.resume();
-  socket.write(`${secure ? "secure" : "plain"} ${certificateCommonName || "nobody"}`);
+  socket.write(`${secure ? "secure" : "plain"} ${certificateCommonName || "anonymous"}`);
   if (!hold) socket.end();
 }
