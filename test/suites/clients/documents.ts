@@ -1,4 +1,6 @@
-/** The commands of documents, run as they stand against a server: between marks, block after block in one shell. */
+/**
+ * Runs the marked code blocks of documents verbatim against a server, in order and in one shell per document.
+ */
 import assert from "node:assert/strict";
 import { mkdirSync, symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -13,7 +15,7 @@ export interface DocumentSuite {
   readonly report: Report;
 }
 
-/** What has to come out, in this order. */
+/** The expected output of each document, in order. */
 const expected: Readonly<Record<string, readonly RegExp[]>> = {
   "docs/recipes.md": [
     /^services\/web\/10\.0\.0\.7:8080$/m,

@@ -1,6 +1,6 @@
 /**
- * The data folder between etcd and the program under test: an etcd that is started on ours refuses and harms nothing, and a
- * folder of etcd is taken over where it is, whatever its parts are links to.
+ * Data directory compatibility with etcd. etcd must fail to start on an etclite directory without modifying
+ * it, and etclite must take over an etcd directory in place, even if parts of it are symlinks.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from "node:fs";
@@ -27,7 +27,10 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
   const state = (server: ServerProcess) => stateOf(new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`));
   const data = (name: string): string => join(dir, name, "data");
 
-  /** Every etcd that is started on the folder ends, and ours goes on as if nothing had happened. */
+  /**
+   * Asserts that every etcd version fails to start on the directory, and that etclite then still serves the
+   * same state.
+   */
   const turnsEtcdAway = async (name: string, flags: readonly string[] = []): Promise<void> => {
     const server = await ready(binary, name, flags);
     const expected = await state(server);
@@ -114,7 +117,10 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
   });
 }
 
-/** Every file of a server's data, with what is in it; not the lock, which nobody but its owner reads, nor the log lines. */
+/**
+ * Returns the contents of every file under `dir`, except the lock file, which only its owner reads, and the
+ * server log.
+ */
 function filesIn(dir: string): Map<string, string> {
   const names = readdirSync(dir, { recursive: true, encoding: "utf8" }).sort();
   const files = names.filter((name) => !/(^|\/)(lock|log)$/.test(name) && statSync(join(dir, name)).isFile());

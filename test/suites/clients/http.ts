@@ -1,4 +1,7 @@
-/** What curl, a load balancer and Prometheus see: health, version, metrics and the JSON gateway, over HTTP/1.1. */
+/**
+ * Checks the HTTP/1.1 endpoints that curl, load balancers and Prometheus use: health, version, metrics and
+ * the JSON gateway.
+ */
 import assert from "node:assert/strict";
 import { httpGet, httpPost, postJson } from "../../support/http.ts";
 import type { Report } from "../../support/report.ts";
@@ -170,7 +173,7 @@ async function otherChecks({ clientPort }: ServerProcess, report: Report): Promi
   const post = <T>(path: string, body: unknown = {}) => postJson<T>(clientPort, `/v3/${path}`, body);
 
   await report.check("gateway: lease", async () => {
-    const id = "7587000000000000007"; // more than a double can hold
+    const id = "7587000000000000007"; // not representable as a double
     const granted = await post<Lease>("lease/grant", { TTL: "100", ID: id });
     assert.deepEqual([granted.ID, granted.TTL], [id, "100"]);
     await post("kv/put", { key: base64("http/l"), value: base64("1"), lease: id });

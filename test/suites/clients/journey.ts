@@ -1,6 +1,6 @@
 /**
- * The whole way of an old cluster, member by member while it is written to: from etcd 3.4 by way of 3.5 and 3.6 to the
- * program under test, and on to etcd 3.7. What was acknowledged is on every member after each step.
+ * Rolling upgrade of a cluster under write load: from etcd 3.4 through 3.5 and 3.6 to the binary under test,
+ * and on to etcd 3.7. After each step, every member must have all acknowledged writes.
  */
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
@@ -13,11 +13,12 @@ import type { MoveSuite } from "./moves.ts";
 import { ThreeMembers } from "./three-members.ts";
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
-/** Of writes: the load is there to be interrupted, not to be heavy. */
+/** Interval between writes. The load only needs to be continuous, not heavy. */
 const everyMs = 5;
 /**
- * Few, so that Raft's snapshots are taken on the way. etcd 3.4 writes a request of the second API for each look at its health, and
- * 3.6 ends when such a request comes after the last snapshot: 3.5 has to take one first.
+ * Small, so that Raft snapshots are taken during the upgrade. etcd 3.4 writes a v2 API request to its log for
+ * every health check, and 3.6 exits if it finds one after the last snapshot, so 3.5 must take a snapshot
+ * first.
  */
 const snapshotCount = 100;
 
@@ -32,7 +33,7 @@ export async function journeyChecks({ binary, folder: dir, report }: MoveSuite):
       const members = await ThreeMembers.start(old[0]!, dir, flags);
       const journey = new Journey(members);
       for (const by of [...old.slice(1), binary]) await journey.moveTo(by);
-      // etcd 3.7 has a log and a database of its own again.
+      // etcd 3.7 needs the WAL and database in its own format.
       await journey.moveTo(await tool("etcd"), (data) => exportInPlace(binary, data));
       await journey.end();
     },
@@ -40,7 +41,7 @@ export async function journeyChecks({ binary, folder: dir, report }: MoveSuite):
   );
 }
 
-/** Puts a folder for etcd in the place of ours. */
+/** Replaces an etclite data directory with its export in etcd's format. */
 export async function exportInPlace(binary: string, data: string): Promise<void> {
   await mustExec(binary, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
   renameSync(data, `${data}.ours`);
@@ -58,13 +59,13 @@ class Journey {
     this.#load = this.#write();
   }
 
-  /** Changes the program of one member after the other. */
+  /** Restarts the members one at a time with another binary. */
   async moveTo(binary: string, between?: (data: string) => Promise<void>): Promise<void> {
     for (const at of this.#members.servers.keys()) {
       await this.#members.restart(at, binary, between);
       await this.#checkAll();
     }
-    // Enough for a snapshot on each.
+    // Wait for enough writes to trigger a snapshot on every member.
     const wanted = this.#acknowledged.length + 2 * snapshotCount;
     await eventually("the cluster takes writes", () => this.#acknowledged.length >= wanted);
     await this.#checkAll();
@@ -77,14 +78,14 @@ class Journey {
     await this.#members.stop();
   }
 
-  /** Each key is written once, by whichever member takes it. */
+  /** Writes each key once, rotating through the members. */
   async #write(): Promise<void> {
     for (let i = 0; !this.#isOver; i++) {
       const key = `key ${i}`;
       const { servers } = this.#members;
       const { clientPort } = servers[i % servers.length]!;
       const put = postJson(clientPort, "/v3/kv/put", { key: base64(key), value: base64(`${i}`) });
-      // One that fails may have been written or not: nobody may count on it.
+      // The outcome of a failed put is unknown, so it is not checked.
       await put.then(
         () => this.#acknowledged.push(key),
         () => {},
@@ -93,7 +94,7 @@ class Journey {
     }
   }
 
-  /** Every member has all that was acknowledged until now. */
+  /** Asserts that every member has all writes acknowledged so far. */
   async #checkAll(): Promise<void> {
     const wanted = [...this.#acknowledged];
     for (const server of this.#members.servers) {

@@ -1,4 +1,7 @@
-/** Checks of what comes with a later issue: they run, and may still fail. Take a line out when its part is done. */
+/**
+ * Checks that run but may fail because their feature is planned for later. Remove an entry once its feature
+ * is implemented.
+ */
 export const later: ReadonlyMap<string, string> = new Map([
   ["http gateway: lease keep-alive, one message of a stream", "streams through JSON come with a later issue"],
 ]);

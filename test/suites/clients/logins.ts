@@ -1,6 +1,7 @@
 /**
- * `--auth-token-persistent`: a client that logs in once and never again, as many do, over a restart of each member and changes of users and
- * roles; and members with it beside an etcd with the same key.
+ * Tests `--auth-token-persistent` with a client that authenticates only once, as many do, across a restart of
+ * each member and changes to users and roles. Also tests a mixed cluster with an etcd that has the same
+ * signing key.
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -39,11 +40,11 @@ export async function loginChecks({ binary, folder: dir, report }: LoginSuite): 
 
 interface Secured {
   readonly members: ThreeMembers;
-  /** In the name of root. */
+  /** Authenticates as root. */
   readonly ctl: Ctl;
 }
 
-/** Three members with users and roles: `alice` may do everything with the keys under `login/`. */
+/** Starts three members with authentication. `alice` has read-write access to the keys under `login/`. */
 async function startMembers(binary: string, dir: string): Promise<Secured> {
   mkdirSync(dir, { recursive: true });
   const key = join(dir, "token.key");
@@ -86,7 +87,7 @@ async function besideEtcd(binary: string, { members, ctl }: Secured): Promise<vo
     for (const server of members.servers) assert.equal(await put(server, token), "ok");
   }
   await ctl.ok(["role", "add", "other"]);
-  // A login with the etcd speaks of its own time, and so does every login to the etcd.
+  // Any auth change invalidates the tokens that etcd issued, and etcd rejects every older token.
   const old = "etcdserver: revision of auth store is old";
   assert.deepEqual(await Promise.all([put(ours, mine), put(ours, its), put(etcd, mine), put(etcd, its)]), [
     "ok",
@@ -111,7 +112,7 @@ async function tokenOf(server: ServerProcess): Promise<string> {
   return (answer as { token: string }).token;
 }
 
-/** "ok", or the text of the error. */
+/** Returns "ok" or the error message. */
 async function put(server: ServerProcess, token: string): Promise<string> {
   const answer = await post(server, "/v3/kv/put", { key: btoa("login/a"), value: btoa("1") }, token);
   return (answer as { message?: string }).message ?? "ok";

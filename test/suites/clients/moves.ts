@@ -1,6 +1,6 @@
 /**
- * Moving: a real etcd's data folder becomes that of the program under test and back, whole and member by member, and
- * everything is there each time.
+ * Migrates data from a real etcd to the binary under test and back, for a single member and as a rolling
+ * migration, and compares the state after each step.
  */
 import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdirSync } from "node:fs";
@@ -19,7 +19,7 @@ export interface MoveSuite {
   readonly report: Report;
 }
 
-/** One member that is started again and again on the same folder and ports, by either program. */
+/** The directory and ports of a member that is restarted with either binary. */
 interface Place {
   readonly dir: string;
   readonly clientPort: number;
@@ -131,7 +131,7 @@ async function moveCluster({ binary, etcd, folder: dir, ctl }: ClusterMove): Pro
   await Promise.all(servers.map((server) => server.stop()));
 }
 
-/** Waits until all have the same. */
+/** Waits until all members have the same state. */
 async function agree(servers: readonly ServerProcess[], ctl: (server: ServerProcess) => Ctl): Promise<void> {
   const endMs = performance.now() + 20_000;
   for (;;) {

@@ -1,6 +1,7 @@
 /**
- * Members of an older etcd and ours in one cluster: whoever was away for too long gets a snapshot of the other kind. One that
- * moved goes back to the etcd that it came from, as long as the cluster speaks that version.
+ * Mixed clusters of etclite and an older etcd. A lagging member receives a snapshot from the other
+ * implementation, and a migrated member can return to its etcd version while the cluster still uses that
+ * version.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -14,7 +15,7 @@ import type { MoveSuite } from "./moves.ts";
 import { put } from "./store-state.ts";
 import { ThreeMembers } from "./three-members.ts";
 
-/** More than a leader keeps for those who lag behind. */
+/** More entries than a leader retains for lagging followers. */
 const manyWrites = 60;
 
 export async function neighbourChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
@@ -36,7 +37,9 @@ export async function neighbourChecks({ binary, folder: dir, report }: MoveSuite
   }
 }
 
-/** Each member remembers the tokens that any of them gave out: a client has one, and uses it with all. */
+/**
+ * Every member must accept tokens issued by any member, because a client uses one token for all endpoints.
+ */
 async function shareTokens(binary: string, old: ToolName, dir: string): Promise<void> {
   const members = await ThreeMembers.start(await tool(old), dir, () => []);
   const { servers } = members;
@@ -50,7 +53,7 @@ async function shareTokens(binary: string, old: ToolName, dir: string): Promise<
     const { token } = await postJson<{ token: string }>(from, "/v3/auth/authenticate", login);
     for (const { clientPort: to } of servers) {
       const put = () => postJson(to, "/v3/kv/put", { key: "aw==" }, [`Authorization: ${token}`]);
-      // An etcd does not wait for the entry that grants it.
+      // etcd does not wait until it has applied the entry that created the token.
       await eventually(`the token of ${from} is good at ${to}`, () => put().then(Boolean, () => false), {
         timeoutMs: 10_000,
       });
@@ -63,7 +66,7 @@ interface Exchange {
   readonly binary: string;
   readonly folder: string;
   readonly name: ToolName;
-  /** The old program's flag. */
+  /** The older etcd's flag for retaining few entries after a snapshot. */
   readonly keepFew: string;
 }
 
@@ -83,7 +86,7 @@ async function exchange({ binary, folder: dir, name, keepFew }: Exchange): Promi
     assert.deepEqual([all[0]!.length, all[1], all[2]], [manyWrites, all[0], all[0]]);
   };
 
-  // etcd 3.5 does not write this change into its database.
+  // etcd 3.5 does not persist this change in its database.
   const moved = `http://localhost:${servers[1]!.peerPort}`;
   const line = (await ctl(servers[0]!).lines(["member", "list"])).find((text) => text.includes(", b, "));
   await ctl(servers[0]!).ok(["member", "update", line!.split(",")[0]!, `--peer-urls=${moved}`]);
@@ -100,7 +103,7 @@ async function exchange({ binary, folder: dir, name, keepFew }: Exchange): Promi
   await assertSame();
   await members.restart(1, old);
 
-  // The store of a snapshot gets its usual name at the next start.
+  // A backend received as a snapshot is renamed to its usual name at the next start.
   await members.restart(2, binary);
   await members.restart(2, old, (data) => exportInPlace(binary, data));
   await members.restart(2, old);

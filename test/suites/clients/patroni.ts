@@ -1,6 +1,6 @@
 /**
- * Patroni, which keeps a leader among PostgreSQL servers. It holds the leader's lease, its own state and its watches by the JSON
- * gateway, in the name of a user who may use its keys only.
+ * Patroni, the PostgreSQL failover manager. It uses the JSON gateway for its leader lease, state and watches,
+ * as a user restricted to its own keys.
  */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -20,10 +20,10 @@ interface PatroniSuite {
   readonly report: Report;
 }
 
-/** PostgreSQL does not run as root. `nobody` has this number on every Linux. */
+/** PostgreSQL does not run as root. This is the UID of `nobody` on Linux. */
 const nobody = 65534;
 const isRoot = process.getuid?.() === 0;
-/** For how long a leader that says nothing stays one. The least that Patroni allows. */
+/** How long an unresponsive leader keeps the leader key. This is Patroni's minimum. */
 const leaderTtlSeconds = 20;
 
 export async function patroniChecks({ binary, folder: dir, report }: PatroniSuite): Promise<void> {
@@ -68,7 +68,7 @@ async function leads(
   await one.stop();
 }
 
-/** Three members, and a user `patroni` who may use the keys below `/service/`. */
+/** Starts three members with a user `patroni` who has access to the keys under `/service/`. */
 async function startMembers(binary: string, dir: string): Promise<ThreeMembers> {
   mkdirSync(dir, { recursive: true });
   const members = await ThreeMembers.start(binary, dir, () => ["--bcrypt-cost=4"]);
@@ -77,16 +77,16 @@ async function startMembers(binary: string, dir: string): Promise<ThreeMembers> 
 }
 
 interface PostgresOptions {
-  /** A folder with Patroni and PostgreSQL in `bin`. */
+  /** Installation prefix with Patroni and PostgreSQL in `bin`. */
   readonly programs: string;
-  /** For the data and logs of all. */
+  /** Parent directory for the data and logs of all instances. */
   readonly home: string;
   readonly name: string;
-  /** Addresses of the members. */
+  /** Client addresses of the members. */
   readonly hosts: readonly string[];
 }
 
-/** A PostgreSQL and the Patroni that starts, watches and stops it. */
+/** A PostgreSQL server and the Patroni process that manages it. */
 class Postgres {
   readonly restPort: number;
   readonly #dir: string;
@@ -96,7 +96,7 @@ class Postgres {
     this.restPort = restPort;
     this.#dir = dir;
     this.#child = child;
-    // PostgreSQL outlives a Patroni that was killed.
+    // PostgreSQL keeps running if Patroni is killed.
     process.once("exit", () => this.kill());
   }
 
@@ -108,7 +108,7 @@ class Postgres {
     const restPort = await freePort();
     const config = join(home, `${name}.yml`);
     const settings = settingsOf({ ...options, folder: dir, restPort, postgresPort: await freePort() });
-    writeFileSync(config, JSON.stringify(settings)); // all JSON is YAML
+    writeFileSync(config, JSON.stringify(settings)); // JSON is valid YAML
     const command = [join(programs, "bin", "python"), "-m", "patroni", config];
     if (isRoot) command.unshift("setpriv", `--reuid=${nobody}`, `--regid=${nobody}`, "--clear-groups");
     const log = openSync(join(home, `${name}.log`), "a");
@@ -123,8 +123,8 @@ class Postgres {
   }
 
   /**
-   * Waits until Patroni tells just this of the whole cluster: each name with its role, its state and its timeline, a number that
-   * grows by one whenever another PostgreSQL becomes the leader.
+   * Waits until Patroni reports exactly this cluster state. `expected` maps each name to "ROLE STATE
+   * TIMELINE"; the timeline increases by one with every leader change.
    */
   async sees(expected: Record<string, string>): Promise<void> {
     let seen: object = {};
@@ -151,7 +151,7 @@ class Postgres {
       const pidFile = readFileSync(join(this.#dir, "data", "postmaster.pid"), "utf8");
       process.kill(Number(pidFile.split("\n")[0]), "SIGKILL");
     } catch {
-      // It has ended.
+      // PostgreSQL has already exited.
     }
   }
 
@@ -163,7 +163,7 @@ class Postgres {
 }
 
 interface Place extends PostgresOptions {
-  /** For the data of this one. */
+  /** This instance's directory. */
   readonly folder: string;
   readonly restPort: number;
   readonly postgresPort: number;

@@ -1,4 +1,4 @@
-/** The client programs that are not TypeScript: builds them, or fetches what they need, into the tools folder. */
+/** Builds the non-TypeScript clients, or downloads their dependencies, into the tools directory. */
 import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { exec, mustExec } from "../../support/exec.ts";
@@ -7,7 +7,7 @@ import { buildGoBinary, hashOf, prepareOnce, pythonEnvironment } from "../../sup
 
 export interface ClientProgram {
   readonly binary: string;
-  /** Come before the endpoint and the pattern of the checks to run. */
+  /** Arguments that precede the endpoint and the check pattern. */
   readonly args: readonly string[];
 }
 
@@ -15,14 +15,17 @@ export async function goClient(): Promise<ClientProgram> {
   return { binary: await buildGoBinary("test/suites/clients/go"), args: [] };
 }
 
-/** A virtual environment with the packages that requirements.txt pins. */
+/** Runs checks.py in a virtual environment with the packages pinned in requirements.txt. */
 export async function pythonClient(): Promise<ClientProgram> {
   const source = join(repository, "test", "suites", "clients", "python");
   const python = await pythonEnvironment("clients-python", source);
   return { binary: python, args: ["-u", join(source, "checks.py")] };
 }
 
-/** A folder with Patroni, PostgreSQL and a Python in `bin`; nothing if there is no `micromamba` to fetch them. */
+/**
+ * Returns a prefix with Patroni, PostgreSQL and Python in `bin`, or undefined if `micromamba` is not
+ * installed.
+ */
 export async function patroniPrograms(): Promise<string | undefined> {
   const dir = join(toolsDir, "patroni-4.1.5");
   const installed = await exec("micromamba", ["--version"]).catch(() => undefined);
@@ -37,7 +40,7 @@ export async function patroniPrograms(): Promise<string | undefined> {
   return dir;
 }
 
-/** A jar of our checks and a folder with jetcd and all that it needs. */
+/** Builds the Java checks and downloads jetcd with its dependencies. */
 export async function javaClient(): Promise<ClientProgram> {
   const source = join(repository, "test", "suites", "clients", "java");
   const dir = join(toolsDir, `clients-java-${hashOf(source)}`);

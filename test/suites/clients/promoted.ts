@@ -1,6 +1,7 @@
 /**
- * A member that joined as a learner and was promoted, under an etcd 3.5 that did not record the promotion: after the move
- * it is a voter like any other, and so it is after the move on to etcd 3.7, which takes who votes from the members' rows.
+ * A learner promoted under etcd 3.5, which did not persist the promotion, must be a voter after migrating to
+ * etclite. It must remain one after migrating on to etcd 3.7, which determines the voters from the stored
+ * member records.
  */
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
@@ -65,7 +66,7 @@ async function movePromoted(binary: string, dir: string): Promise<void> {
   }
 }
 
-/** Puts folders for etcd in the places of ours. */
+/** Replaces both etclite data directories with their exports in etcd's format. */
 async function exportAll(binary: string, dir: string): Promise<void> {
   for (const name of ["first", "second"]) {
     const data = join(dir, name, "data");

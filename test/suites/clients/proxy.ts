@@ -1,4 +1,4 @@
-/** Clients through `grpc-proxy start`, before the program under test and before etcd itself. */
+/** Runs clients through `grpc-proxy start`, in front of the binary under test and in front of etcd. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
@@ -17,11 +17,11 @@ import { watchChecks } from "./etcdctl/watch.ts";
 import { goClient } from "./programs.ts";
 
 export interface ProxySuite {
-  /** The proxy, and the server before which it stands first. */
+  /** Runs the proxy, and the server in the first of the two rounds. */
   readonly binary: string;
   readonly folder: string;
   readonly newReport: (prefix: string) => Report;
-  /** Only checks whose name matches. */
+  /** Regular expression that selects checks by name. */
   readonly run: string | undefined;
 }
 
@@ -35,7 +35,7 @@ async function checksBefore(name: string, serverProgram: string, suite: ProxySui
   const dir = join(suite.folder, name);
   const flags = ["--watch-progress-notify-interval=500ms"];
   const server = await ServerProcess.ready({ binary: serverProgram, dir, flags });
-  // What is too large is for the server to refuse.
+  // Raise the proxy's limit, so that the server is the one that rejects oversized requests.
   const proxy = await ProxyProcess.start(binary, dir, server, ["--max-send-bytes=4194304"]);
   const inside = await ProxyProcess.start(binary, dir, server, ["--namespace=inside/"]);
   try {
@@ -61,7 +61,7 @@ interface ProxyContext {
   readonly report: Report;
 }
 
-/** Checks of Go's client that want to see the members themselves. */
+/** Go client checks that need the real member list. */
 const notOfProxies = ["alarms and members"];
 
 async function goChecks(proxy: ProxyProcess, report: Report, run: string | undefined): Promise<void> {
@@ -135,7 +135,7 @@ async function namespaceChecks({ ctl, report }: ProxyContext, inside: Ctl): Prom
   });
 }
 
-/** At the end: a server with auth is not what the others expect. */
+/** Must run last, because the other checks expect a server without authentication. */
 async function authChecks({ ctl, report }: ProxyContext): Promise<void> {
   await report.check("users: what they may do, read and watch", async () => {
     await ctl.ok(["user", "add", "root:root"]);
@@ -187,7 +187,7 @@ class ProxyProcess {
     this.#ended = new Promise((resolve) => child.once("exit", resolve));
   }
 
-  /** Resolves when it is healthy. Rejects with what it said. */
+  /** Resolves once the proxy is healthy. Rejects with the end of its log otherwise. */
   static async start(
     binary: string,
     dir: string,
@@ -215,7 +215,7 @@ class ProxyProcess {
     return proxy;
   }
 
-  /** Its status. */
+  /** Resolves to the exit status. */
   stop(): Promise<number | null> {
     this.#child.kill("SIGTERM");
     return this.#ended;

@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- clients`: real clients against the server program, with real assertions. Each client has a server of its
- * own. A client that is a program prints `PASS name` or `FAIL name: why` for each of its checks, and at its end `DONE`.
+ * `npm run suite -- clients`: runs real clients against the server binary, each with its own server. An
+ * external client prints `PASS name` or `FAIL name: reason` for each check, followed by `DONE`.
  */
 import { basename, join } from "node:path";
 import { exec } from "../../support/exec.ts";
@@ -32,7 +32,7 @@ import { proxyChecks } from "./proxy.ts";
 import { snapshotChecks } from "./snapshots.ts";
 import { utlChecks } from "./utl.ts";
 
-/** Suites of their own, in a process each. */
+/** Standalone suites, each run in a separate process. */
 const suites = ["browser", "gateway"] as const;
 const clients = [
   "http",
@@ -103,7 +103,7 @@ if (only.includes("utl")) {
 }
 if (only.includes("moves")) {
   const report = newReport("moves");
-  // Built here, because a check has less time than that takes.
+  // Built in advance, because building takes longer than a check's timeout.
   for (const name of ["etcd", "etcdctl", "etcd-3.4", "etcd-3.5", "etcd-3.6"] as const) await tool(name);
   await moveChecks({ binary, folder: join(dir, "moves"), report });
   await promotedChecks({ binary, folder: join(dir, "promoted"), report });
@@ -155,10 +155,10 @@ async function withServer(
   await body(server);
   const stopped = server.stop(5_000);
   await newReport(name).check("the server ends in time when asked", () => stopped, 10_000);
-  await stopped.catch(() => undefined); // told above
+  await stopped.catch(() => undefined); // reported by the check above
 }
 
-/** Runs a client program and counts its lines. One that ends before it says DONE has failed. */
+/** Runs an external client and counts its PASS and FAIL lines. Exiting without printing DONE is a failure. */
 async function runProgram(name: string, prepare: () => Promise<ClientProgram>): Promise<void> {
   const client = await prepare();
   await withServer(name, async (server) => {
@@ -177,7 +177,7 @@ async function runProgram(name: string, prepare: () => Promise<ClientProgram>): 
   });
 }
 
-/** Runs a suite that has a command of its own, and counts the lines of its checks. */
+/** Runs a standalone suite and counts its PASS and FAIL lines. */
 async function runSuite(name: (typeof suites)[number]): Promise<void> {
   const report = newReport(name);
   const args = [join(repository, "test", "suites", name, "run.ts"), "--server", binary];

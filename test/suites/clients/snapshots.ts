@@ -1,6 +1,6 @@
 /**
- * Backups that cross over: a snapshot of the server under test is restored by etcdutl and served by a real etcd, that
- * one's snapshot is restored by the program under test, and all of them hold the same.
+ * Snapshot compatibility in both directions. etcdutl restores a snapshot of the server under test for a real
+ * etcd, the binary under test restores that etcd's snapshot, and all must have the same state.
  */
 import assert from "node:assert/strict";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
@@ -14,7 +14,7 @@ import { Ctl } from "./etcdctl/ctl.ts";
 import { fill, hashKv, put, stateOf } from "./store-state.ts";
 
 export interface SnapshotSuite {
-  /** The server program under test. */
+  /** The server binary under test. */
   readonly binary: string;
   readonly folder: string;
   readonly report: Report;
@@ -24,7 +24,7 @@ interface Programs {
   readonly etcd: string;
   readonly etcdctl: string;
   readonly etcdutl: readonly string[];
-  /** The program under test as etcdutl. */
+  /** The command that runs the binary under test as etcdutl. */
   readonly ours: readonly string[];
 }
 
@@ -110,7 +110,7 @@ class Crossing {
   }
 
   async #sameHash(path: string, server: ServerProcess): Promise<void> {
-    // etcdutl writes into the file that it hashes.
+    // etcdutl modifies the file that it hashes.
     const copy = this.#newFile();
     writeFileSync(copy, readFileSync(path));
     const { etcdutl } = this.#programs;
@@ -160,7 +160,7 @@ class Crossing {
     await put(server, "still", "there");
   }
 
-  /** Restores a snapshot, serves it, and lets `use` look. */
+  /** Restores a snapshot, starts a server on it, and calls `use` with that server. */
   async #onRestored<T>(
     utl: readonly string[],
     binary: string,

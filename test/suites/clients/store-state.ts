@@ -1,4 +1,4 @@
-/** What a store holds, as clients see it, and something to hold. */
+/** Fills a store with test data and reads its client-visible state. */
 import assert from "node:assert/strict";
 import { postJson } from "../../support/http.ts";
 import { Random } from "../../support/random.ts";
@@ -15,7 +15,7 @@ export async function hashKv(ctl: Ctl, revision = 0) {
   return { hash, hash_revision, compact_revision };
 }
 
-/** All that a client can see, but for what differs from cluster to cluster. */
+/** Returns all client-visible state, except values that differ between clusters. */
 export async function stateOf(ctl: Ctl) {
   const hash = await hashKv(ctl);
   const past = Math.max(hash.compact_revision, Math.floor((hash.compact_revision + hash.hash_revision) / 2));
@@ -26,7 +26,7 @@ export async function stateOf(ctl: Ctl) {
   for (const id of ids) {
     const line = await ctl.ok(["lease", "timetolive", id, "--keys"]);
     const [, ttl, keys = ""] = /granted with TTL\((\d+s)\), .*attached keys\(\[(.*)\]\)/.exec(line) ?? [];
-    // etcd gives them in no order.
+    // etcd returns the keys in no particular order.
     terms[id] = { ttl, keys: keys.split(" ").sort() };
   }
   return {
@@ -40,14 +40,14 @@ export async function stateOf(ctl: Ctl) {
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
-/** Through the JSON gateway, which is quicker than a process for each put. */
+/** Uses the JSON gateway, which is faster than one etcdctl process per put. */
 const call = (server: ServerProcess, path: string, body: unknown): Promise<Record<string, unknown>> =>
   postJson(server.clientPort, path, body);
 
 export const put = (server: ServerProcess, key: string, value: string) =>
   call(server, "/v3/kv/put", { key: base64(key), value: base64(value) });
 
-/** Puts, deletes, transactions, leases and a compaction, from a seed. */
+/** Applies seeded random puts, deletes, transactions and leases, followed by a compaction. */
 export async function fill(server: ServerProcess, seed: number): Promise<void> {
   const random = new Random(seed);
   const leases: unknown[] = [];

@@ -1,4 +1,4 @@
-/** A cluster of three members whose programs change, while folders and ports stay. */
+/** A three-member cluster whose members can switch binaries while keeping their directories and ports. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { freePort } from "../../support/ports.ts";
@@ -6,7 +6,7 @@ import { ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 
-/** Between two looks at a member's health: an etcd 3.4 writes each into its log. */
+/** Interval between health checks. etcd 3.4 writes each one to its Raft log. */
 const lookEveryMs = 100;
 
 export class ThreeMembers {
@@ -25,7 +25,7 @@ export class ThreeMembers {
     return this.#servers;
   }
 
-  /** `flagsFor` gives what else a program is started with. Resolves when all are healthy. */
+  /** `flagsFor` returns additional flags for a binary. Resolves once all members are healthy. */
   static async start(
     binary: string,
     dir: string,
@@ -54,8 +54,8 @@ export class ThreeMembers {
   }
 
   /**
-   * Turns authentication on, with root (password `secret`) and a user who may do everything with the keys under a prefix. Gives an
-   * etcdctl in the name of root.
+   * Enables authentication with root (password `secret`) and a user with read-write access to a prefix.
+   * Returns an etcdctl that authenticates as root.
    */
   async secure(user: {
     readonly name: string;
@@ -81,7 +81,7 @@ export class ThreeMembers {
     return new Ctl(etcdctl, endpoints, ["--user=root:secret"]);
   }
 
-  /** Stops a member, and starts it by another program, or the same, after `between`. Resolves when it is healthy. */
+  /** Stops a member, runs `between`, and starts the member with `binary`. Resolves once it is healthy. */
   async restart(
     at: number,
     binary: string,

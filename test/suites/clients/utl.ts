@@ -1,6 +1,6 @@
 /**
- * `utl` beside the real etcdutl: the same words on the same files, and what they print is the same. Then the folder of a
- * server that ran: checked, defragmented, and checked again.
+ * Runs `utl` and the real etcdutl with the same arguments and files, and compares their output. Then checks,
+ * defragments and rechecks a server's data directory.
  */
 import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -35,7 +35,7 @@ export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Prom
     async () => {
       for (const { path, revision, compactRevision } of saved) {
         for (const format of ["simple", "json", "fields", "table", "protobuf", "yaml"]) {
-          // etcdutl writes into the file that it hashes.
+          // etcdutl modifies the file that it hashes.
           copyFileSync(path, `${path}.copy`);
           await same("hashkv", `${path}.copy`, "-w", format);
         }
@@ -79,7 +79,7 @@ export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Prom
   await dirChecks({ binary, folder: join(dir, "server"), report }, ours, etcdctl);
 }
 
-/** Errors end in usages, which both have. */
+/** The fields to compare. stderr is included, because both tools print the same usage after an error. */
 const shown = ({ status, stdout, stderr }: ExecResult) => ({ status, stdout, stderr });
 
 interface Saved {
@@ -88,7 +88,10 @@ interface Saved {
   readonly compactRevision: number;
 }
 
-/** Of an etcd and of the program under test, before and after work and compactions, and with no key left. */
+/**
+ * Saves snapshots of etcd and of the binary under test: before and after writes and compactions, and with all
+ * keys deleted.
+ */
 async function snapshots(
   programs: Readonly<Record<string, string>>,
   etcdctl: string,

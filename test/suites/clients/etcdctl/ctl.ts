@@ -1,4 +1,4 @@
-/** etcdctl, pointed at the server under test. */
+/** Runs etcdctl against the server under test. */
 
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
@@ -6,12 +6,12 @@ import { type ExecResult, exec, killOnExit, lineSplitter } from "../../../suppor
 import { eventually, type Report } from "../../../support/report.ts";
 import { cleanEnvironment, type ServerProcess } from "../../../support/server-process.ts";
 
-/** What a group of checks is given. */
+/** The dependencies of a group of checks. */
 export interface CtlContext {
   readonly ctl: Ctl;
   readonly server: ServerProcess;
   readonly report: Report;
-  /** Leaves out what takes a minute. */
+  /** Skips the checks that take a minute. */
   readonly quick: boolean;
 }
 
@@ -39,7 +39,7 @@ export class Ctl {
 
   readonly #flags: readonly string[];
 
-  /** `flags` go with every call: those for TLS. */
+  /** `flags`, such as the TLS flags, are added to every call. */
   constructor(binary: string, endpoint: string, flags: readonly string[] = []) {
     this.#program = binary;
     this.#endpoint = endpoint;
@@ -50,7 +50,7 @@ export class Ctl {
     return this.#endpoint;
   }
 
-  /** Runs it, whatever it says. */
+  /** Runs etcdctl and returns the result regardless of its exit status. */
   run(args: readonly string[], options: { input?: string; timeoutMs?: number } = {}): Promise<ExecResult> {
     return exec(this.#program, [...this.#flags, ...args], {
       env: cleanEnvironment(),
@@ -59,14 +59,14 @@ export class Ctl {
     });
   }
 
-  /** Runs it, and it must end well. Standard output. */
+  /** Runs etcdctl, asserts that it succeeds, and returns its stdout. */
   async ok(args: readonly string[], options: { input?: string; timeoutMs?: number } = {}): Promise<string> {
     const result = await this.run(args, options);
     assert.equal(result.status, 0, `etcdctl ${args.join(" ")}: status ${result.status}\n${result.stderr}`);
     return result.stdout;
   }
 
-  /** Its standard output as lines, the last line break left out. */
+  /** Like `ok`, but splits stdout into lines. */
   async lines(
     args: readonly string[],
     options: { input?: string; timeoutMs?: number } = {},
@@ -79,7 +79,7 @@ export class Ctl {
     return JSON.parse(await this.ok(["-w", "json", ...args], options)) as T;
   }
 
-  /** It must fail, with that as its `Error:` line and, if given, that exit status. */
+  /** Asserts that etcdctl fails with the given `Error:` line and, if specified, exit status. */
   async fails(
     args: readonly string[],
     error: string | RegExp,
@@ -94,7 +94,7 @@ export class Ctl {
     if (status !== undefined) assert.equal(result.status, status);
   }
 
-  /** Puts, and gives the revision. */
+  /** Puts a key and returns the new revision. */
   async put(key: string, value: string, ...options: string[]): Promise<number> {
     const answer = await this.json(["put", ...options, "--", key, value]);
     return answer.header.revision as number;
@@ -104,13 +104,13 @@ export class Ctl {
     return (await this.json<{ kvs?: JsonKv[] }>(["get", ...args])).kvs ?? [];
   }
 
-  /** Starts one that goes on, such as a watch. */
+  /** Starts a long-running command, such as a watch. */
   start(args: readonly string[]): RunningCtl {
     return new RunningCtl(this.#program, [...this.#flags, ...args]);
   }
 }
 
-/** An etcdctl that runs while the check does something else. */
+/** An etcdctl process running in the background. */
 export class RunningCtl {
   readonly lines: string[] = [];
   stderr = "";
@@ -132,7 +132,7 @@ export class RunningCtl {
     this.#child.stdin.write(text);
   }
 
-  /** Waits for that many lines in all. */
+  /** Waits until at least `count` lines have been printed in total. */
   async has(count: number): Promise<string[]> {
     await eventually(`etcdctl printed ${count} lines`, () => this.lines.length >= count).catch((error) => {
       throw new Error(`${error.message}; it printed ${JSON.stringify(this.lines)} and ${this.stderr}`);

@@ -109,7 +109,7 @@ async function getChecks({ ctl, report }: CtlContext): Promise<void> {
 }
 
 async function orderChecks({ ctl, report }: CtlContext): Promise<void> {
-  // Five keys that every sort target puts into another order.
+  // Three keys whose order depends on the sort target.
   const first = await ctl.put("sort/c", "3");
   await ctl.put("sort/a", "9");
   await ctl.put("sort/b", "5");

@@ -1,4 +1,4 @@
-/** etcdctl lease, and lock and elect, which live on leases. */
+/** etcdctl lease, and the lease-based commands lock and elect. */
 import assert from "node:assert/strict";
 import { eventually } from "../../../support/report.ts";
 import { base64, type Ctl, type CtlContext } from "./ctl.ts";
@@ -83,7 +83,7 @@ async function lifeChecks({ ctl, report }: CtlContext): Promise<void> {
     const running = ctl.start(["lease", "keep-alive", id]);
     try {
       const started = performance.now();
-      const lines = await running.has(5); // one a second, two seconds past the TTL
+      const lines = await running.has(5); // one renewal per second, until two seconds past the TTL
       assert.deepEqual(new Set(lines), new Set([`lease ${id} keepalived with TTL(3)`]));
       assert.ok(performance.now() - started > 3_000);
       assert.match(await ctl.ok(["lease", "timetolive", id]), /remaining\([123]s\)/);

@@ -1,6 +1,6 @@
 /**
- * The same server with TLS, for etcdctl with a client certificate. Its port also stays open without TLS, for what looks
- * at the server's health; who comes in by TLS has to show a certificate of the right authority.
+ * TLS setup for running the etcdctl checks with a client certificate. The port also accepts plaintext, for
+ * health checks. TLS clients must present a certificate signed by the trusted CA.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -12,11 +12,11 @@ import { cleanEnvironment, type ServerProcess } from "../../../support/server-pr
 import { tool } from "../../../support/tools.ts";
 
 export interface Tls {
-  /** Flags of the server, beside the usual ones. */
+  /** Additional server flags. */
   readonly server: readonly string[];
-  /** Flags of etcdctl. */
+  /** etcdctl flags with a trusted client certificate. */
   readonly client: readonly string[];
-  /** Flags of an etcdctl whose certificate another authority made. */
+  /** etcdctl flags with a client certificate from another CA. */
   readonly stranger: readonly string[];
 }
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { CtlContext, JsonHeader, JsonKv } from "./ctl.ts";
 
-/** The three parts of a transaction as etcdctl reads them: compares, then, else. */
+/** Formats a transaction as etcdctl reads it: compares, success requests, failure requests. */
 const script = (compares: string[], then: string[], otherwise: string[]): string =>
   `${[compares, then, otherwise].map((part) => part.map((line) => `${line}\n`).join("")).join("\n")}\n`;
 
@@ -17,7 +17,7 @@ export async function txnChecks({ ctl, report }: CtlContext): Promise<void> {
     const no = await run(['value("txn/a") = "1"'], ["put txn/a 4"], ["get txn/a", "put txn/b else"]);
     assert.deepEqual(no, ["FAILURE", "", "txn/a", "2", "", "OK"]);
   });
-  // Not by lease: etcdctl 3.7.4 panics on that. Go's client compares by it.
+  // Lease compares are omitted because etcdctl 3.7.4 panics on them. The Go client's checks cover them.
   await report.check("txn compares by every target", async () => {
     const revision = await ctl.put("txn/c", "m");
     const holds = async (compare: string) => (await run([compare], [], [])).at(0) === "SUCCESS";

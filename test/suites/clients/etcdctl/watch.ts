@@ -1,9 +1,12 @@
-/** etcdctl watch in its forms. */
+/** etcdctl watch and its options. */
 import assert from "node:assert/strict";
 import { eventually } from "../../../support/report.ts";
 import type { Ctl, CtlContext, RunningCtl } from "./ctl.ts";
 
-/** A watch says nothing when it stands: put a probe until it shows up, then forget what was printed. */
+/**
+ * etcdctl prints nothing when a watch is established, so put a probe value until it appears, then clear the
+ * output.
+ */
 async function standing(ctl: Ctl, watch: RunningCtl, key: string): Promise<RunningCtl> {
   await eventually("the watch stands", async () => {
     await ctl.put(key, "probe");
