@@ -39,7 +39,7 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
     for (const more of [[], ["--force-new-cluster"], [`--wal-dir=${join(dir, name, "other-wal")}`]]) {
       for (const by of etcds) {
         const exit = await (await start(by, name, [...flags, ...more])).exited;
-        assert.notEqual(exit.status, 0, `${by} ${more} ended with status 0`);
+        assert.notEqual(exit.status, 0, `${by} ${more} exited with status 0`);
         assert.deepEqual(filesIn(join(dir, name)), before);
       }
     }
@@ -48,14 +48,14 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
     await again.stop();
   };
 
-  await report.check("etcd refuses a folder that ours made", async () => {
+  await report.check("etcd rejects a data directory that etclite created", async () => {
     const server = await ready(binary, "fresh");
     await fill(server, 1);
     await server.stop();
     await turnsEtcdAway("fresh");
   });
 
-  await report.check("etcdutl refuses it too", async () => {
+  await report.check("etcdutl rejects a data directory that etclite created", async () => {
     const before = filesIn(data("fresh"));
     for (const words of [["defrag"], ["migrate", "--target-version=3.6", "--force"]]) {
       const { status } = await exec(etcdutl, [...words, `--data-dir=${data("fresh")}`]);
@@ -64,42 +64,48 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
     }
   });
 
-  await report.check("etcd refuses a folder that ours took over, and goes back to its own data", async () => {
-    const theirs = await ready(etcd, "taken");
-    await fill(theirs, 2);
-    const expected = await state(theirs);
-    await theirs.stop();
-    await turnsEtcdAway("taken");
-    const member = join(data("taken"), "member");
-    for (const name of ["store", "log"]) rmSync(join(member, name), { recursive: true });
-    renameSync(join(member, "snap", "db.etcd"), join(member, "snap", "db"));
-    const back = await ready(etcd, "taken");
-    assert.deepEqual(await state(back), expected);
-    await back.stop();
-  });
+  await report.check(
+    "etcd rejects a data directory that etclite took over, and can be rolled back to its own data",
+    async () => {
+      const theirs = await ready(etcd, "taken");
+      await fill(theirs, 2);
+      const expected = await state(theirs);
+      await theirs.stop();
+      await turnsEtcdAway("taken");
+      const member = join(data("taken"), "member");
+      for (const name of ["store", "log"]) rmSync(join(member, name), { recursive: true });
+      renameSync(join(member, "snap", "db.etcd"), join(member, "snap", "db"));
+      const back = await ready(etcd, "taken");
+      assert.deepEqual(await state(back), expected);
+      await back.stop();
+    },
+  );
 
-  await report.check("a log and a database behind links stay there, and go back", async () => {
-    const theirs = await ready(etcd, "linked");
-    await fill(theirs, 3);
-    await theirs.stop();
-    const disk = join(dir, "linked", "disk");
-    mkdirSync(disk);
-    for (const name of ["snap", "wal"]) {
-      const path = join(data("linked"), "member", name);
-      renameSync(path, join(disk, name));
-      symlinkSync(join(disk, name), path);
-    }
-    await turnsEtcdAway("linked");
-    for (const name of ["snap", "wal"]) assert.ok(statSync(join(disk, name, "etclite")).isDirectory());
-    assert.deepEqual(readdirSync(join(data("linked"), "member")).sort(), ["lock", "snap", "wal"]);
-    const to = data("linked-back");
-    await mustExec(binary, ["utl", "check", `--data-dir=${data("linked")}`], {});
-    await mustExec(binary, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${data("linked")}`], {});
-    const back = await ready(etcd, "linked-back");
-    await back.stop();
-  });
+  await report.check(
+    "a symlinked WAL and database stay at their targets, and can be exported to etcd",
+    async () => {
+      const theirs = await ready(etcd, "linked");
+      await fill(theirs, 3);
+      await theirs.stop();
+      const disk = join(dir, "linked", "disk");
+      mkdirSync(disk);
+      for (const name of ["snap", "wal"]) {
+        const path = join(data("linked"), "member", name);
+        renameSync(path, join(disk, name));
+        symlinkSync(join(disk, name), path);
+      }
+      await turnsEtcdAway("linked");
+      for (const name of ["snap", "wal"]) assert.ok(statSync(join(disk, name, "etclite")).isDirectory());
+      assert.deepEqual(readdirSync(join(data("linked"), "member")).sort(), ["lock", "snap", "wal"]);
+      const to = data("linked-back");
+      await mustExec(binary, ["utl", "check", `--data-dir=${data("linked")}`], {});
+      await mustExec(binary, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${data("linked")}`], {});
+      const back = await ready(etcd, "linked-back");
+      await back.stop();
+    },
+  );
 
-  await report.check("a log in a folder of its own stays there", async () => {
+  await report.check("a WAL in a separate --wal-dir stays there", async () => {
     const walDir = join(dir, "own", "wal");
     const flags = [`--wal-dir=${walDir}`];
     const theirs = await ready(etcd, "own", flags);

@@ -87,7 +87,7 @@ async function endpointChecks({ clientPort }: ServerProcess, report: Report): Pr
     }
     assert.ok(samples.includes("etcd_server_has_leader 1"));
   });
-  await report.check("a path that is not there", async () => {
+  await report.check("an unknown path returns 404", async () => {
     assert.equal((await httpGet(clientPort, "/nothing")).status, 404);
   });
 }
@@ -234,7 +234,7 @@ async function refusalChecks({ clientPort }: ServerProcess, report: Report): Pro
     await refused("/v3/lease/revoke", '{"ID":"7"}', 404, 5, "etcdserver: requested lease not found");
     await refused("/v3/nothing/here", "{}", 404, 5, "Not Found");
   });
-  await report.check("gateway: GET is refused", async () => {
+  await report.check("gateway: GET is rejected", async () => {
     const answer = await httpGet(clientPort, "/v3/kv/put");
     assert.equal(answer.status, 501, answer.body);
     assert.equal((JSON.parse(answer.body) as { code: number }).code, 12);

@@ -24,7 +24,7 @@ const snapshotCount = 100;
 
 export async function journeyChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
   await report.check(
-    "a cluster of etcd 3.4 comes by way of 3.5 and 3.6, and moves on to 3.7, with all that it acknowledged",
+    "an etcd 3.4 cluster upgrades through 3.5, 3.6 and etclite to 3.7 without losing acknowledged writes",
     async () => {
       const old = await Promise.all(
         (["etcd-3.4", "etcd-3.5", "etcd-3.6"] as const).map((name) => tool(name)),
@@ -44,7 +44,7 @@ export async function journeyChecks({ binary, folder: dir, report }: MoveSuite):
 /** Replaces an etclite data directory with its export in etcd's format. */
 export async function exportInPlace(binary: string, data: string): Promise<void> {
   await mustExec(binary, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
-  renameSync(data, `${data}.ours`);
+  renameSync(data, `${data}.etclite`);
   renameSync(`${data}.back`, data);
 }
 
@@ -67,7 +67,7 @@ class Journey {
     }
     // Wait for enough writes to trigger a snapshot on every member.
     const wanted = this.#acknowledged.length + 2 * snapshotCount;
-    await eventually("the cluster takes writes", () => this.#acknowledged.length >= wanted);
+    await eventually("the cluster accepts writes", () => this.#acknowledged.length >= wanted);
     await this.#checkAll();
   }
 

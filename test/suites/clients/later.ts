@@ -3,5 +3,5 @@
  * is implemented.
  */
 export const later: ReadonlyMap<string, string> = new Map([
-  ["http gateway: lease keep-alive, one message of a stream", "streams through JSON come with a later issue"],
+  ["http gateway: lease keep-alive, one message of a stream", "JSON streaming is planned for later"],
 ]);

@@ -23,16 +23,16 @@ interface LoginSuite {
 
 export async function loginChecks({ binary, folder: dir, report }: LoginSuite): Promise<void> {
   if (basename(binary) === "etcd") {
-    report.skipped("all", "it is about a flag of ours");
+    report.skipped("all", "tests an etclite-only flag");
     return;
   }
   await report.check(
-    "a login outlives restarts and changes of others, and ends with its password",
+    "a token survives restarts and unrelated auth changes, and is invalidated by a password change",
     async () => outlives(binary, await startMembers(binary, join(dir, "outlives"))),
     120_000,
   );
   await report.check(
-    "members and an etcd with the same key know each other's logins",
+    "etclite and etcd accept each other's tokens when they share the signing key",
     async () => besideEtcd(binary, await startMembers(await tool("etcd"), join(dir, "beside"))),
     120_000,
   );

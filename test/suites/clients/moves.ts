@@ -38,7 +38,7 @@ export async function moveChecks({ binary, folder: dir, report }: MoveSuite): Pr
   };
   let state: unknown;
 
-  await report.check("ours starts on the folder of an etcd that was killed", async () => {
+  await report.check("etclite starts on the data directory of a killed etcd", async () => {
     const theirs = await ServerProcess.ready({ binary: etcd, ...place });
     await fill(theirs, 1);
     state = await stateOf(ctl(theirs));
@@ -61,7 +61,7 @@ export async function moveChecks({ binary, folder: dir, report }: MoveSuite): Pr
     await server.kill();
   });
 
-  await report.check("etcd starts on what is exported", async () => {
+  await report.check("etcd starts on an exported data directory", async () => {
     const to = join(dir, "exported", "data");
     await mustExec(binary, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${place.dir}/data`], {});
     const theirs = await ServerProcess.ready({ binary: etcd, ...place, dir: join(dir, "exported") });
@@ -72,7 +72,7 @@ export async function moveChecks({ binary, folder: dir, report }: MoveSuite): Pr
     await again.stop();
   });
 
-  await report.check("utl import leaves etcd's folder as it is", async () => {
+  await report.check("utl import leaves etcd's data directory unchanged", async () => {
     const to = join(dir, "imported", "data");
     const arguments_ = ["utl", "import", `--from-etcd=${dir}/copy`, `--data-dir=${to}`];
     await mustExec(binary, arguments_, {});
@@ -85,7 +85,7 @@ export async function moveChecks({ binary, folder: dir, report }: MoveSuite): Pr
   });
 
   await report.check(
-    "a cluster of three moves member by member, and back, while it serves",
+    "a three-member cluster migrates one member at a time, and back, while serving",
     () => moveCluster({ binary, etcd, folder: join(dir, "three"), ctl }),
     180_000,
   );
@@ -124,7 +124,7 @@ async function moveCluster({ binary, etcd, folder: dir, ctl }: ClusterMove): Pro
     const data = join(places[at]!.dir, "data");
     await restart(at, etcd, async () => {
       await mustExec(binary, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
-      await mustExec("mv", [data, `${data}.ours`], {});
+      await mustExec("mv", [data, `${data}.etclite`], {});
       await mustExec("mv", [`${data}.back`, data], {});
     });
   }

@@ -25,12 +25,12 @@ export async function neighbourChecks({ binary, folder: dir, report }: MoveSuite
   ] as const;
   for (const [name, keepFew] of olds) {
     await report.check(
-      `ours and an ${name} give each other snapshots, and ours goes back to it`,
+      `etclite and ${name} exchange snapshots, and etclite rolls back to ${name}`,
       () => exchange({ binary, folder: join(dir, name), name, keepFew }),
       120_000,
     );
     await report.check(
-      `a token of ours is good at an ${name}, and the other way round`,
+      `etclite and ${name} accept each other's tokens`,
       () => shareTokens(binary, name, join(dir, `${name}-tokens`)),
       60_000,
     );
@@ -54,9 +54,13 @@ async function shareTokens(binary: string, old: ToolName, dir: string): Promise<
     for (const { clientPort: to } of servers) {
       const put = () => postJson(to, "/v3/kv/put", { key: "aw==" }, [`Authorization: ${token}`]);
       // etcd does not wait until it has applied the entry that created the token.
-      await eventually(`the token of ${from} is good at ${to}`, () => put().then(Boolean, () => false), {
-        timeoutMs: 10_000,
-      });
+      await eventually(
+        `the token from ${from} is accepted by ${to}`,
+        () => put().then(Boolean, () => false),
+        {
+          timeoutMs: 10_000,
+        },
+      );
     }
   }
   await members.stop();

@@ -29,11 +29,11 @@ const leaderTtlSeconds = 20;
 export async function patroniChecks({ binary, folder: dir, report }: PatroniSuite): Promise<void> {
   const programs = await patroniPrograms();
   if (programs === undefined) {
-    report.skipped("all", "micromamba, which fetches PostgreSQL, is not installed");
+    report.skipped("all", "micromamba, which downloads PostgreSQL, is not installed");
     return;
   }
   await report.check(
-    "PostgreSQL keeps its leader over restarts of members, and gets another when it dies",
+    "PostgreSQL keeps its leader across member restarts, and fails over when the leader dies",
     async () => {
       const members = await startMembers(binary, dir);
       const home = scratchDir("patroni");
@@ -137,7 +137,7 @@ class Postgres {
       await eventually("", same, { timeoutMs: 90_000, intervalMs: 200 });
     } catch {
       const log = readFileSync(`${this.#dir}.log`, "utf8").trimEnd().split("\n").slice(-20).join("\n");
-      assert.fail(`${JSON.stringify(seen)} instead of ${JSON.stringify(expected)}\n${log}`);
+      assert.fail(`expected ${JSON.stringify(expected)}, got ${JSON.stringify(seen)}\n${log}`);
     }
   }
 

@@ -16,7 +16,7 @@ import type { MoveSuite } from "./moves.ts";
 
 export async function promotedChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
   await report.check(
-    "a member that etcd 3.5 promoted votes and serves after the move, and after the next",
+    "a member promoted under etcd 3.5 votes and serves after migrating to etclite and to etcd 3.7",
     () => movePromoted(binary, dir),
   );
 }
@@ -71,7 +71,7 @@ async function exportAll(binary: string, dir: string): Promise<void> {
   for (const name of ["first", "second"]) {
     const data = join(dir, name, "data");
     await mustExec(binary, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
-    renameSync(data, `${data}.ours`);
+    renameSync(data, `${data}.etclite`);
     renameSync(`${data}.back`, data);
   }
 }

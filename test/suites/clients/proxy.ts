@@ -26,7 +26,7 @@ export interface ProxySuite {
 }
 
 export async function proxyChecks(suite: ProxySuite): Promise<void> {
-  await checksBefore("ours", suite.binary, suite);
+  await checksBefore("etclite", suite.binary, suite);
   await checksBefore("etcd", await tool("etcd"), suite);
 }
 
@@ -39,7 +39,7 @@ async function checksBefore(name: string, serverProgram: string, suite: ProxySui
   const proxy = await ProxyProcess.start(binary, dir, server, ["--max-send-bytes=4194304"]);
   const inside = await ProxyProcess.start(binary, dir, server, ["--namespace=inside/"]);
   try {
-    const report = newReport(`proxy before ${name}:`);
+    const report = newReport(`proxy to ${name}:`);
     const etcdctl = await tool("etcdctl");
     const ctl = new Ctl(etcdctl, proxy.address);
     const context = { ctl, server, report, quick: true };
@@ -48,7 +48,7 @@ async function checksBefore(name: string, serverProgram: string, suite: ProxySui
     await sharingChecks(context, proxy);
     await namespaceChecks(context, new Ctl(etcdctl, inside.address));
     await authChecks(context);
-    await report.check("the proxy ends when asked", async () => assert.equal(await proxy.stop(), 0), 10_000);
+    await report.check("the proxy exits on SIGTERM", async () => assert.equal(await proxy.stop(), 0), 10_000);
   } finally {
     for (const one of [proxy, inside]) await one.stop();
     await server.stop(5_000).catch(() => undefined);
@@ -70,7 +70,7 @@ async function goChecks(proxy: ProxyProcess, report: Report, run: string | undef
   const onLine = (line: string): void => {
     if (line === "DONE") isDone = true;
     else if (notOfProxies.some((name) => line.startsWith(`FAIL ${name}`))) {
-      report.skipped(line.slice(5).split(": ")[0] as string, "the members that a proxy tells are proxies");
+      report.skipped(line.slice(5).split(": ")[0] as string, "a proxy lists proxies as the members");
     } else report.countLine(line);
   };
   const result = await exec(binary, [...args, proxy.address, ...(run === undefined ? [] : [run])], {
@@ -78,11 +78,11 @@ async function goChecks(proxy: ProxyProcess, report: Report, run: string | undef
     timeoutMs: 300_000,
   });
   if (!isDone)
-    report.fail("Go's client ends as it should", `status ${result.status}\n${result.stderr.slice(-3000)}`);
+    report.fail("the Go client runs to completion", `status ${result.status}\n${result.stderr.slice(-3000)}`);
 }
 
 async function sharingChecks({ ctl, server, report }: ProxyContext, proxy: ProxyProcess): Promise<void> {
-  await report.check("watches of ten clients are one at the server", async () => {
+  await report.check("watches from ten clients are coalesced into one", async () => {
     const watchers = async () => {
       const { body } = await httpGet(server.clientPort, "/metrics");
       return Number(/^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec(body)?.[1]);
@@ -101,7 +101,7 @@ async function sharingChecks({ ctl, server, report }: ProxyContext, proxy: Proxy
     assert.equal(await watchers(), before + 1);
     for (const watch of watches) await watch.stop();
   });
-  await report.check("health, the server's metrics and the members", async () => {
+  await report.check("serves health, the server's metrics and the member list", async () => {
     assert.match((await httpGet(proxy.port, "/health")).body, /"health":"true"/);
     assert.match((await httpGet(proxy.port, "/proxy/health")).body, /"health":"true"/);
     assert.match((await httpGet(proxy.port, "/metrics")).body, /^etcd_server_has_leader 1$/m);
@@ -137,7 +137,7 @@ async function namespaceChecks({ ctl, report }: ProxyContext, inside: Ctl): Prom
 
 /** Must run last, because the other checks expect a server without authentication. */
 async function authChecks({ ctl, report }: ProxyContext): Promise<void> {
-  await report.check("users: what they may do, read and watch", async () => {
+  await report.check("permissions are enforced for reads, writes and watches", async () => {
     await ctl.ok(["user", "add", "root:root"]);
     await ctl.ok(["user", "grant-role", "root", "root"]).catch(async () => {
       await ctl.ok(["role", "add", "root"]);
@@ -157,7 +157,7 @@ async function authChecks({ ctl, report }: ProxyContext): Promise<void> {
       const watches = ["root:root", "ann:ann"].map((user) =>
         ctl.start(["watch", "auth/k", `--user=${user}`]),
       );
-      await eventually("both see a change", async () => {
+      await eventually("both watches receive an event", async () => {
         await ctl.put("auth/k", "2", "--user=root:root");
         return watches.every(({ lines }) => lines.length >= 3);
       });

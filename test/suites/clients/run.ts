@@ -57,15 +57,15 @@ const { options, binary, dir } = setUpSuite(
     run: { type: "string" },
     quick: { type: "boolean", default: false },
   },
-  `  --only LIST     of ${clients.join()}
+  `  --only LIST     any of ${clients.join()}
   --run REGEX     only checks whose name matches ("etcdctl watch of a key")
-  --quick         without check perf, which takes a minute`,
+  --quick         skip check perf, which takes a minute`,
 );
 
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const reports: Report[] = [];
 const only = options.only.split(",");
-for (const name of only) if (!clients.includes(name)) throw new Error(`--only has no client ${name}`);
+for (const name of only) if (!clients.includes(name)) throw new Error(`unknown client in --only: ${name}`);
 
 if (only.includes("http")) {
   const report = newReport("http");
@@ -97,8 +97,7 @@ if (only.includes("snapshots")) {
   await snapshotChecks({ binary, folder: join(dir, "snapshots"), report: newReport("snapshots") });
 }
 if (only.includes("utl")) {
-  if (basename(binary) === "etcd")
-    newReport("utl").skipped("all", "it is about the program that has utl in it");
+  if (basename(binary) === "etcd") newReport("utl").skipped("all", "etcd has no utl subcommand");
   else await utlChecks({ binary, folder: join(dir, "utl"), report: newReport("utl") });
 }
 if (only.includes("moves")) {
@@ -107,7 +106,7 @@ if (only.includes("moves")) {
   for (const name of ["etcd", "etcdctl", "etcd-3.4", "etcd-3.5", "etcd-3.6"] as const) await tool(name);
   await moveChecks({ binary, folder: join(dir, "moves"), report });
   await promotedChecks({ binary, folder: join(dir, "promoted"), report });
-  await dirChecks({ binary, folder: join(dir, "folders"), report });
+  await dirChecks({ binary, folder: join(dir, "data-dirs"), report });
   await neighbourChecks({ binary, folder: join(dir, "neighbours"), report });
   await journeyChecks({ binary, folder: join(dir, "journey"), report });
 }
@@ -154,7 +153,7 @@ async function withServer(
   const server = await ServerProcess.ready({ ...from, binary, dir: join(dir, name), flags });
   await body(server);
   const stopped = server.stop(5_000);
-  await newReport(name).check("the server ends in time when asked", () => stopped, 10_000);
+  await newReport(name).check("the server stops in time", () => stopped, 10_000);
   await stopped.catch(() => undefined); // reported by the check above
 }
 
@@ -172,7 +171,10 @@ async function runProgram(name: string, prepare: () => Promise<ClientProgram>): 
     const result = await exec(client.binary, args, { onLine, timeoutMs: 300_000 });
     if (!done || result.status !== 0 || result.timedOut) {
       const output = `${result.stdout.slice(-3000)}\n${result.stderr.slice(-6000)}`;
-      report.fail("ends as it should", `status ${result.status}${done ? "" : ", not done"}\n${output}`);
+      report.fail(
+        "runs to completion",
+        `status ${result.status}${done ? "" : ", DONE was not printed"}\n${output}`,
+      );
     }
   });
 }
@@ -191,6 +193,6 @@ async function runSuite(name: (typeof suites)[number]): Promise<void> {
   };
   const result = await exec(process.execPath, args, { onLine, timeoutMs: 600_000 });
   const { status, stdout, stderr } = result;
-  if (status === 0) report.pass("ends well", last);
-  else report.fail("ends well", `status ${status}\n${stdout.slice(-6000)}\n${stderr.slice(-3000)}`);
+  if (status === 0) report.pass("exits successfully", last);
+  else report.fail("exits successfully", `status ${status}\n${stdout.slice(-6000)}\n${stderr.slice(-3000)}`);
 }

@@ -57,13 +57,15 @@ class Crossing {
     await fill(server, 1);
     const first = this.#newFile();
     await report.check("etcdctl snapshot save", () => this.#save(server, first));
-    await report.check("etcdutl reads it as we do", () => this.#sameStatus(first));
-    await report.check("etcdutl finds the hash of its keys", () => this.#sameHash(first, server));
-    await report.check("a save under writes is of one moment", () => this.#saveUnderWrites(server));
-    await report.check("a save that is broken off leaves the server well", () => this.#brokenSave(server));
+    await report.check("etcdutl and etclite report the same snapshot status", () => this.#sameStatus(first));
+    await report.check("etcdutl computes the same key hash as the server", () =>
+      this.#sameHash(first, server),
+    );
+    await report.check("a snapshot saved during writes is consistent", () => this.#saveUnderWrites(server));
+    await report.check("an aborted save does not affect the server", () => this.#brokenSave(server));
 
     const second = this.#newFile();
-    await report.check("etcdutl restores it, and etcd serves the same", async () => {
+    await report.check("etcdutl restores the snapshot, and etcd serves the same state", async () => {
       await this.#save(server, first);
       const state = await this.#stateOf(server);
       await this.#onRestored(etcdutl, etcd, first, [], async (restored) => {
@@ -72,8 +74,10 @@ class Crossing {
         await this.#save(restored, second);
       });
     });
-    await report.check("ours reads etcd's snapshot as etcdutl does", () => this.#sameStatus(second));
-    await report.check("ours restores etcd's snapshot, and serves the same", async () => {
+    await report.check("etclite reports the same status as etcdutl for etcd's snapshot", () =>
+      this.#sameStatus(second),
+    );
+    await report.check("etclite restores etcd's snapshot and serves the same state", async () => {
       const expected = await this.#onRestored(etcdutl, etcd, second, [], (restored) =>
         this.#stateOf(restored),
       );
@@ -82,8 +86,8 @@ class Crossing {
         await fill(restored, 3);
       });
     });
-    await report.check("ours bumps revisions as etcdutl does", () => this.#sameBump(second));
-    await report.check("ours refuses a damaged snapshot", () => this.#refusesDamage(second));
+    await report.check("etclite bumps revisions as etcdutl does", () => this.#sameBump(second));
+    await report.check("etclite rejects a corrupt snapshot", () => this.#refusesDamage(second));
     await server.stop();
   }
 

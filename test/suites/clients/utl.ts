@@ -31,7 +31,7 @@ export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Prom
   const saved = await snapshots({ etcd: await tool("etcd"), program: binary }, etcdctl, dir);
 
   await report.check(
-    "hashkv says of snapshots what etcdutl says",
+    "hashkv of a snapshot matches etcdutl",
     async () => {
       for (const { path, revision, compactRevision } of saved) {
         for (const format of ["simple", "json", "fields", "table", "protobuf", "yaml"]) {
@@ -49,16 +49,19 @@ export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Prom
     },
     180_000,
   );
-  await report.check("hashkv leaves the file as it is, and refuses what is none", async () => {
-    const { path } = saved[0]!;
-    const before = readFileSync(path);
-    await ours("hashkv", path);
-    assert.ok(readFileSync(path).equals(before));
-    writeFileSync(join(dir, "garbage"), Buffer.alloc(20_000, 7));
-    const { status, stderr } = await ours("hashkv", join(dir, "garbage"));
-    assert.deepEqual([status, stderr.startsWith("Error: ")], [1, true], stderr);
-  });
-  await report.check("what is refused is refused in etcdutl's words", async () => {
+  await report.check(
+    "hashkv does not modify the file, and rejects a file that is not a snapshot",
+    async () => {
+      const { path } = saved[0]!;
+      const before = readFileSync(path);
+      await ours("hashkv", path);
+      assert.ok(readFileSync(path).equals(before));
+      writeFileSync(join(dir, "garbage"), Buffer.alloc(20_000, 7));
+      const { status, stderr } = await ours("hashkv", join(dir, "garbage"));
+      assert.deepEqual([status, stderr.startsWith("Error: ")], [1, true], stderr);
+    },
+  );
+  await report.check("errors and help texts match etcdutl", async () => {
     for (const words of [
       "hashkv",
       "hashkv a b",
@@ -135,7 +138,7 @@ async function dirChecks(
   const { hash } = await hashKv(ctl);
   const dataDir = ["--data-dir", server.dataDir];
 
-  await report.check("nothing touches the folder of a server that runs", async () => {
+  await report.check("commands reject the data directory of a running server", async () => {
     for (const words of [
       ["check", ...dataDir],
       ["defrag", ...dataDir],
@@ -148,29 +151,32 @@ async function dirChecks(
     await ctl.put("still", "writable");
     await ctl.ok(["del", "still"]);
   });
-  await report.check("check finds the folder of a killed server good", async () => {
+  await report.check("check finds no problems in the data directory of a killed server", async () => {
     await server.kill();
     const { status, stdout } = await ours("check", ...dataDir);
     assert.equal(status, 0, stdout);
     assert.match(stdout, /no problems found\n$/);
   });
-  await report.check("hashkv of a folder is what the server said, and defrag keeps it", async () => {
-    const again = await ServerProcess.ready({ binary, dir });
-    const before = await hashKv(new Ctl(etcdctl, `127.0.0.1:${again.clientPort}`));
-    assert.notEqual(before.hash, hash, "two revisions were written since");
-    await again.stop();
-    const wanted = `${before.hash}, ${before.hash_revision}, ${before.compact_revision}\n`;
-    assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
-    const { status, stderr } = await ours("defrag", ...dataDir);
-    assert.equal(status, 0, stderr);
-    assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
-    const { status: checked, stdout } = await ours("check", ...dataDir);
-    assert.equal(checked, 0, stdout);
-    const last = await ServerProcess.ready({ binary, dir });
-    assert.deepEqual(await hashKv(new Ctl(etcdctl, `127.0.0.1:${last.clientPort}`)), before);
-    await last.stop();
-  });
-  await report.check("check says what is wrong, with file and offset", async () => {
+  await report.check(
+    "hashkv of a data directory matches the server, and defrag preserves the hash",
+    async () => {
+      const again = await ServerProcess.ready({ binary, dir });
+      const before = await hashKv(new Ctl(etcdctl, `127.0.0.1:${again.clientPort}`));
+      assert.notEqual(before.hash, hash, "two revisions were written since");
+      await again.stop();
+      const wanted = `${before.hash}, ${before.hash_revision}, ${before.compact_revision}\n`;
+      assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
+      const { status, stderr } = await ours("defrag", ...dataDir);
+      assert.equal(status, 0, stderr);
+      assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
+      const { status: checked, stdout } = await ours("check", ...dataDir);
+      assert.equal(checked, 0, stdout);
+      const last = await ServerProcess.ready({ binary, dir });
+      assert.deepEqual(await hashKv(new Ctl(etcdctl, `127.0.0.1:${last.clientPort}`)), before);
+      await last.stop();
+    },
+  );
+  await report.check("check reports corruption with the file and offset", async () => {
     const log = join(server.dataDir, "member", "log");
     const path = join(log, readdirSync(log).sort()[0]!);
     const bytes = readFileSync(path);

@@ -38,7 +38,7 @@ async function putChecks({ ctl, report }: CtlContext): Promise<void> {
     const [kv] = await ctl.kvs(["put/i"]);
     assert.deepEqual([text(kv?.value), kv?.version], ["kept", 2]);
   });
-  await report.check("put of odd keys and values", async () => {
+  await report.check("put of unusual keys and values", async () => {
     assert.equal(await ctl.ok(["put", "put/stdin"], { input: "from\nstdin" }), "OK\n");
     assert.equal(await ctl.ok(["get", "--print-value-only", "put/stdin"]), "from\nstdin\n");
     assert.equal(await ctl.ok(["put", "--", "put/dash", "-v"]), "OK\n");
@@ -168,7 +168,7 @@ async function formatChecks({ ctl, report }: CtlContext): Promise<void> {
     assert.equal(new TextDecoder().decode(answer.kvs[0]?.value), "one");
     assert.equal(answer.header?.revision, BigInt(revision));
   });
-  await report.check("get -w table is refused, --hex", async () => {
+  await report.check("get -w table is rejected, --hex", async () => {
     await ctl.fails(["get", "fmt/a", "-w", "table"], "table not supported as output format");
     assert.equal(await ctl.ok(["get", "fmt/a", "--hex"]), "\\x66\\x6d\\x74\\x2f\\x61\n\\x6f\\x6e\\x65\n");
   });
@@ -198,14 +198,17 @@ async function delChecks({ ctl, report }: CtlContext): Promise<void> {
     assert.equal(await ctl.ok(["del", "--from-key", "zdel/d"]), "1\n");
     assert.equal(await ctl.ok(["del", "--prefix", "zdel/"]), "1\n");
   });
-  await report.check("del of several keys is one revision, of none is none", async () => {
-    await fill();
-    const before = await ctl.put("zdel/e", "e");
-    const several = await ctl.json(["del", "--prefix", "zdel/"]);
-    assert.equal(several.header.revision, before + 1);
-    const none = await ctl.json(["del", "--prefix", "zdel/"]);
-    assert.equal(none.header.revision, before + 1);
-  });
+  await report.check(
+    "del of several keys creates one revision, and del of no keys creates none",
+    async () => {
+      await fill();
+      const before = await ctl.put("zdel/e", "e");
+      const several = await ctl.json(["del", "--prefix", "zdel/"]);
+      assert.equal(several.header.revision, before + 1);
+      const none = await ctl.json(["del", "--prefix", "zdel/"]);
+      assert.equal(none.header.revision, before + 1);
+    },
+  );
   await report.check("a deleted key that is put again starts at version 1", async () => {
     await ctl.put("zdel/again", "1");
     await ctl.put("zdel/again", "2");

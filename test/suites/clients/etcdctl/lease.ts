@@ -62,7 +62,7 @@ async function lifeChecks({ ctl, report }: CtlContext): Promise<void> {
     assert.equal(await ctl.put("lease/next", "1"), last + 2);
     assert.ok(!(await ctl.lines(["lease", "list"])).includes(id));
   });
-  await report.check("lease expiry deletes the keys, and not early", async () => {
+  await report.check("lease expiry deletes the keys, but not before the TTL", async () => {
     const started = performance.now();
     const id = await grant(ctl, 3);
     await ctl.put("lease/e", "1", `--lease=${id}`);
@@ -72,8 +72,11 @@ async function lifeChecks({ ctl, report }: CtlContext): Promise<void> {
       if (found !== "") last = performance.now();
       return found === "";
     });
-    assert.ok(performance.now() - started >= 3_000, "gone before its time");
-    assert.ok(last - started < 6_000, `still there ${Math.round(last - started)} ms after the grant`);
+    assert.ok(performance.now() - started >= 3_000, "the key expired early");
+    assert.ok(
+      last - started < 6_000,
+      `the key still existed ${Math.round(last - started)} ms after the grant`,
+    );
     assert.equal(await ctl.ok(["lease", "timetolive", id]), `lease ${id} already expired\n`);
   });
   await report.check("lease keep-alive", async () => {
@@ -95,7 +98,7 @@ async function lifeChecks({ ctl, report }: CtlContext): Promise<void> {
 
 async function refusalChecks({ ctl, report }: CtlContext): Promise<void> {
   const notFound = "etcdserver: requested lease not found";
-  await report.check("an unknown lease is refused", async () => {
+  await report.check("an unknown lease is rejected", async () => {
     await ctl.fails(["put", "--lease=1234", "lease/u", "1"], notFound, 1);
     await ctl.fails(["lease", "revoke", "1234"], `failed to revoke lease (${notFound})`, 1);
     assert.equal(await ctl.ok(["lease", "timetolive", "1234"]), "lease 0000000000001234 already expired\n");
@@ -104,18 +107,21 @@ async function refusalChecks({ ctl, report }: CtlContext): Promise<void> {
     assert.match(running.stdout, /lease 0000000000001234 expired or revoked\./);
     assert.equal(await ctl.ok(["get", "lease/u"]), "");
   });
-  await report.check("a lease of too long a time is refused", () =>
+  await report.check("a lease with too large a TTL is rejected", () =>
     ctl.fails(["lease", "grant", "9000000001"], /etcdserver: too large lease TTL/, 1),
   );
 }
 
 async function lockChecks({ ctl, report }: CtlContext): Promise<void> {
-  await report.check("lock lets one in after the other", async () => {
+  await report.check("lock admits one holder at a time", async () => {
     const holder = ctl.start(["lock", "lock/a"]);
     const [key] = await holder.has(1);
     assert.match(key as string, /^lock\/a\/[0-9a-f]+$/);
     const waiter = ctl.start(["lock", "lock/a", "--", "sh", "-c", 'echo "in $ETCD_LOCK_KEY"']);
-    await eventually("the second waits", async () => (await ctl.kvs(["--prefix", "lock/a/"])).length === 2);
+    await eventually(
+      "the second client is waiting",
+      async () => (await ctl.kvs(["--prefix", "lock/a/"])).length === 2,
+    );
     assert.equal(waiter.lines.length, 0);
     await holder.stop();
     assert.equal(await waiter.ended, 0);
@@ -128,7 +134,10 @@ async function lockChecks({ ctl, report }: CtlContext): Promise<void> {
     const observer = ctl.start(["elect", "-l", "elect/a"]);
     assert.deepEqual(await observer.has(2), [elected[0], "one"]);
     const second = ctl.start(["elect", "elect/a", "two"]);
-    await eventually("the second stands", async () => (await ctl.kvs(["--prefix", "elect/a/"])).length === 2);
+    await eventually(
+      "the second candidate is campaigning",
+      async () => (await ctl.kvs(["--prefix", "elect/a/"])).length === 2,
+    );
     await first.stop();
     assert.equal((await second.has(2))[1], "two");
     assert.equal((await observer.has(4))[3], "two");

@@ -27,7 +27,7 @@ async function compactionChecks({ ctl, report }: CtlContext): Promise<void> {
       await ctl.fails(["compaction", String(first)], compacted, 1);
     });
   }
-  await report.check("compaction of the future is refused", async () => {
+  await report.check("compaction of a future revision is rejected", async () => {
     const now = await ctl.put("compact/b", "1");
     await ctl.fails(
       ["compaction", String(now + 1000)],
@@ -105,7 +105,11 @@ async function endpointChecks({ ctl, report }: CtlContext): Promise<void> {
     await ctl.put("hash/a", "2");
     const later = await hash();
     assert.notEqual(later?.hash, now?.hash);
-    assert.equal((await hash(`--rev=${revision}`))?.hash, now?.hash, "the past does not change");
+    assert.equal(
+      (await hash(`--rev=${revision}`))?.hash,
+      now?.hash,
+      "the hash of a past revision does not change",
+    );
   });
   await report.check("defrag", async () => {
     const output = await ctl.ok(["defrag"]);
@@ -132,7 +136,7 @@ async function memberChecks({ ctl, report, server }: CtlContext): Promise<void> 
     assert.equal(answer.members[0]?.ID, answer.header.member_id);
     assert.match(await ctl.ok(["member", "list", "-w", "table"]), /CLIENT ADDRS/);
   });
-  await report.check("alarm list and disarm with none", async () => {
+  await report.check("alarm list and disarm without alarms", async () => {
     assert.equal(await ctl.ok(["alarm", "list"]), "");
     assert.equal(await ctl.ok(["alarm", "disarm"]), "");
   });

@@ -59,9 +59,9 @@ export async function tlsChecks({ clientPort }: ServerProcess, tls: Tls, report:
     ];
     return exec(await tool("etcdctl"), [...common, ...flags, "get", "a"], { env: cleanEnvironment() });
   };
-  await report.check("a certificate is asked for, and has to be of the authority", async () => {
+  await report.check("a client certificate signed by the trusted CA is required", async () => {
     assert.equal((await get(tls.client)).status, 0);
     assert.notEqual((await get(tls.client.slice(0, 1))).status, 0, "without a certificate");
-    assert.notEqual((await get(tls.stranger)).status, 0, "with one of another authority");
+    assert.notEqual((await get(tls.stranger)).status, 0, "with a certificate from another CA");
   });
 }

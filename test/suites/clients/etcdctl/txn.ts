@@ -10,7 +10,7 @@ export async function txnChecks({ ctl, report }: CtlContext): Promise<void> {
   const run = (compares: string[], then: string[], otherwise: string[]) =>
     ctl.lines(["txn"], { input: script(compares, then, otherwise) });
 
-  await report.check("txn that succeeds and one that does not", async () => {
+  await report.check("txn runs the success or the failure branch", async () => {
     await ctl.put("txn/a", "1");
     const yes = await run(['value("txn/a") = "1"'], ["put txn/a 2", "get txn/a"], ["put txn/a 3"]);
     assert.deepEqual(yes, ["SUCCESS", "", "OK", "", "txn/a", "2"]);
@@ -39,18 +39,18 @@ export async function txnChecks({ ctl, report }: CtlContext): Promise<void> {
       assert.deepEqual(verdicts, [true, true, true, false, false, false], `${target}`);
     }
   });
-  await report.check("txn compares a key that is not there", async () => {
+  await report.check("txn compares a missing key", async () => {
     assert.equal((await run(['create("txn/none") = "0"'], [], []))[0], "SUCCESS");
     assert.equal((await run(['version("txn/none") = "0"'], [], []))[0], "SUCCESS");
     assert.equal((await run(['value("txn/none") = ""'], [], []))[0], "FAILURE");
   });
-  await report.check("txn needs all its compares", async () => {
+  await report.check("txn succeeds only if all compares hold", async () => {
     await ctl.put("txn/d", "1");
     const both = await run(['value("txn/d") = "1"', 'version("txn/d") > "5"'], ["put txn/d 2"], []);
     assert.equal(both[0], "FAILURE");
     assert.equal(await ctl.ok(["get", "--print-value-only", "txn/d"]), "1\n");
   });
-  await report.check("txn is one revision", async () => {
+  await report.check("txn creates one revision", async () => {
     const before = await ctl.put("txn/e", "1");
     const input = script([], ["put txn/f 1", "put txn/g 1", "del txn/e"], []);
     const answer = await ctl.json<JsonHeader>(["txn"], { input });
@@ -58,12 +58,12 @@ export async function txnChecks({ ctl, report }: CtlContext): Promise<void> {
     const kvs: JsonKv[] = await ctl.kvs(["txn/f", "txn/h"]);
     assert.deepEqual(new Set(kvs.map((kv) => kv.mod_revision)), new Set([before + 1]));
   });
-  await report.check("txn refuses a key put twice and does nothing", async () => {
+  await report.check("txn with a duplicate put is rejected and changes nothing", async () => {
     const input = script([], ["put txn/twice 1", "put txn/twice 2"], []);
     await ctl.fails(["txn"], "etcdserver: duplicate key given in txn request", 1, input);
     assert.equal(await ctl.ok(["get", "txn/twice"]), "");
   });
-  await report.check("txn refuses more operations than --max-txn-ops", async () => {
+  await report.check("txn with more operations than --max-txn-ops is rejected", async () => {
     const many = Array.from({ length: 129 }, (_, i) => `put txn/many/${i} 1`);
     await ctl.fails(["txn"], "etcdserver: too many operations in txn request", 1, script([], many, []));
     assert.equal((await run([], many.slice(1), []))[0], "SUCCESS");

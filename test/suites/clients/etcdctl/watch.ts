@@ -8,13 +8,13 @@ import type { Ctl, CtlContext, RunningCtl } from "./ctl.ts";
  * output.
  */
 async function standing(ctl: Ctl, watch: RunningCtl, key: string): Promise<RunningCtl> {
-  await eventually("the watch stands", async () => {
+  await eventually("the watch is established", async () => {
     await ctl.put(key, "probe");
     await new Promise((resolve) => setTimeout(resolve, 30));
     return watch.lines.length > 0;
   });
   await ctl.put(key, "last probe");
-  await eventually("the last probe came", () => watch.lines.includes("last probe"));
+  await eventually("the last probe arrives", () => watch.lines.includes("last probe"));
   watch.lines.length = 0;
   return watch;
 }
@@ -68,7 +68,7 @@ async function liveChecks({ ctl, report }: CtlContext): Promise<void> {
 }
 
 async function pastChecks({ ctl, report }: CtlContext): Promise<void> {
-  await report.check("watch --rev replays the past and goes on", async () => {
+  await report.check("watch --rev replays history and then follows new events", async () => {
     await ctl.put("watch/h", "0");
     const first = await ctl.put("watch/h", "1");
     await ctl.put("watch/other", "x");
@@ -81,7 +81,7 @@ async function pastChecks({ ctl, report }: CtlContext): Promise<void> {
       assert.deepEqual(await watch.has(12), [...put("1"), ...put("2"), "DELETE", "watch/h", "", ...put("3")]);
     });
   });
-  await report.check("watch --rev in the future waits for it", async () => {
+  await report.check("watch --rev waits for a future revision", async () => {
     const now = await ctl.put("watch/f", "now");
     await using(ctl.start(["watch", `--rev=${now + 3}`, "watch/f"]), async (watch) => {
       for (let i = 1; i <= 4; i++) await ctl.put("watch/f", `+${i}`);
