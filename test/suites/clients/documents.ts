@@ -11,7 +11,7 @@ import { etcdDir } from "../../support/tools.ts";
 
 export interface DocumentSuite {
   readonly binary: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
 }
 
@@ -26,7 +26,7 @@ const expected: Readonly<Record<string, readonly RegExp[]>> = {
   ],
 };
 
-export async function documentChecks({ binary, folder: dir, report }: DocumentSuite): Promise<void> {
+export async function documentChecks({ binary, dir, report }: DocumentSuite): Promise<void> {
   const bin = join(dir, "bin");
   mkdirSync(bin, { recursive: true });
   const isEtcd = basename(binary) === "etcd";

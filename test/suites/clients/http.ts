@@ -9,7 +9,7 @@ import type { ServerProcess } from "../../support/server-process.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-interface Answer {
+interface GatewayResponse {
   readonly header: {
     readonly cluster_id: string;
     readonly member_id: string;
@@ -37,14 +37,14 @@ export async function httpChecks(server: ServerProcess, report: Report): Promise
   await endpointChecks(server, report);
   await kvChecks(server, report);
   await otherChecks(server, report);
-  await refusalChecks(server, report);
+  await errorChecks(server, report);
 }
 
 async function endpointChecks({ clientPort }: ServerProcess, report: Report): Promise<void> {
   const body = async (path: string): Promise<string> => {
-    const answer = await httpGet(clientPort, path);
-    assert.equal(answer.status, 200, `${path}: ${answer.body}`);
-    return answer.body;
+    const response = await httpGet(clientPort, path);
+    assert.equal(response.status, 200, `${path}: ${response.body}`);
+    return response.body;
   };
   await report.check("/health", async () => {
     for (const query of ["", "?serializable=true", "?exclude=NOSPACE"]) {
@@ -68,9 +68,9 @@ async function endpointChecks({ clientPort }: ServerProcess, report: Report): Pr
     assert.deepEqual(JSON.parse(await body("/version")), wanted);
   });
   await report.check("/metrics", async () => {
-    const answer = await httpGet(clientPort, "/metrics");
-    assert.match(answer.headers, /^content-type: text\/plain; version=0\.0\.4/im);
-    const samples = answer.body.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
+    const response = await httpGet(clientPort, "/metrics");
+    assert.match(response.headers, /^content-type: text\/plain; version=0\.0\.4/im);
+    const samples = response.body.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
     for (const sample of samples) assert.match(sample, /^[a-zA-Z_:][\w:]*(\{.*\})? \S+$/);
     const names = new Set(samples.map((sample) => sample.split(/[ {]/)[0]));
     for (const name of [
@@ -93,19 +93,20 @@ async function endpointChecks({ clientPort }: ServerProcess, report: Report): Pr
 }
 
 async function kvChecks({ clientPort }: ServerProcess, report: Report): Promise<void> {
-  const post = <T = Answer>(path: string, body: unknown) => postJson<T>(clientPort, `/v3/kv/${path}`, body);
+  const post = <T = GatewayResponse>(path: string, body: unknown) =>
+    postJson<T>(clientPort, `/v3/kv/${path}`, body);
 
   await report.check("gateway: put and range", async () => {
     const key = base64("http/a");
     const first = await post("put", { key, value: base64("one") });
     for (const field of Object.values(first.header)) assert.match(field, /^[1-9]\d*$/);
-    const second = await post<Answer & { prev_kv: KeyValue }>("put", {
+    const second = await post<GatewayResponse & { prev_kv: KeyValue }>("put", {
       key,
       value: base64("two"),
       prev_kv: true,
     });
     assert.equal(second.prev_kv.value, base64("one"));
-    const found = await post<Answer & { kvs: KeyValue[]; count: string }>("range", { key });
+    const found = await post<GatewayResponse & { kvs: KeyValue[]; count: string }>("range", { key });
     assert.deepEqual(found.kvs, [
       {
         key,
@@ -159,7 +160,7 @@ async function kvChecks({ clientPort }: ServerProcess, report: Report): Promise<
       failure: [{ request_delete_range: { key } }],
     };
     const yes = await post<
-      Answer & { succeeded: boolean; responses: { response_range: { kvs: KeyValue[] } }[] }
+      GatewayResponse & { succeeded: boolean; responses: { response_range: { kvs: KeyValue[] } }[] }
     >(...(["txn", txn] as const));
     assert.equal(yes.succeeded, true);
     assert.equal(yes.responses[1]?.response_range.kvs[0]?.value, base64("two"));
@@ -191,10 +192,10 @@ async function otherChecks({ clientPort }: ServerProcess, report: Report): Promi
     assert.deepEqual([kept.result.ID, kept.result.TTL], [ID, "100"]);
   });
   await report.check("gateway: maintenance and cluster", async () => {
-    const status = await post<Answer & { version: string; leader: string }>("maintenance/status");
+    const status = await post<GatewayResponse & { version: string; leader: string }>("maintenance/status");
     assert.deepEqual([status.version, status.leader], ["3.7.5", status.header.member_id]);
     assert.ok((await post<{ hash: number }>("maintenance/hash")).hash > 0);
-    const hash = await post<Answer & { hash: number; hash_revision: string }>("maintenance/hashkv");
+    const hash = await post<GatewayResponse & { hash: number; hash_revision: string }>("maintenance/hashkv");
     assert.equal(hash.hash_revision, hash.header.revision);
     assert.deepEqual(Object.keys(await post<object>("maintenance/alarm")), ["header"]);
     const { members } = await post<{ members: { ID: string; name: string }[] }>("cluster/member/list");
@@ -205,38 +206,38 @@ async function otherChecks({ clientPort }: ServerProcess, report: Report): Promi
   });
 }
 
-async function refusalChecks({ clientPort }: ServerProcess, report: Report): Promise<void> {
-  const refused = async (
+async function errorChecks({ clientPort }: ServerProcess, report: Report): Promise<void> {
+  const assertError = async (
     path: string,
     body: string,
     status: number,
     code: number,
     message: string | RegExp,
   ) => {
-    const answer = await httpPost(clientPort, path, body);
-    const error = JSON.parse(answer.body) as { code: number; message: string };
-    assert.deepEqual([answer.status, error.code], [status, code], answer.body);
+    const response = await httpPost(clientPort, path, body);
+    const error = JSON.parse(response.body) as { code: number; message: string };
+    assert.deepEqual([response.status, error.code], [status, code], response.body);
     if (typeof message === "string") assert.equal(error.message, message);
     else assert.match(error.message, message);
   };
   await report.check("gateway: errors", async () => {
-    await refused("/v3/kv/put", "{}", 400, 3, "etcdserver: key is not provided");
-    await refused("/v3/kv/put", '{"key":', 400, 3, /./);
-    await refused("/v3/kv/put", '{"key":"not base64!"}', 400, 3, /./);
+    await assertError("/v3/kv/put", "{}", 400, 3, "etcdserver: key is not provided");
+    await assertError("/v3/kv/put", '{"key":', 400, 3, /./);
+    await assertError("/v3/kv/put", '{"key":"not base64!"}', 400, 3, /./);
     const future = JSON.stringify({ key: base64("a"), revision: "1000000000" });
-    await refused(
+    await assertError(
       "/v3/kv/range",
       future,
       400,
       11,
       "etcdserver: mvcc: required revision is a future revision",
     );
-    await refused("/v3/lease/revoke", '{"ID":"7"}', 404, 5, "etcdserver: requested lease not found");
-    await refused("/v3/nothing/here", "{}", 404, 5, "Not Found");
+    await assertError("/v3/lease/revoke", '{"ID":"7"}', 404, 5, "etcdserver: requested lease not found");
+    await assertError("/v3/nothing/here", "{}", 404, 5, "Not Found");
   });
   await report.check("gateway: GET is rejected", async () => {
-    const answer = await httpGet(clientPort, "/v3/kv/put");
-    assert.equal(answer.status, 501, answer.body);
-    assert.equal((JSON.parse(answer.body) as { code: number }).code, 12);
+    const response = await httpGet(clientPort, "/v3/kv/put");
+    assert.equal(response.status, 501, response.body);
+    assert.equal((JSON.parse(response.body) as { code: number }).code, 12);
   });
 }

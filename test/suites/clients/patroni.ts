@@ -11,24 +11,24 @@ import { httpGet, httpPost } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { scratchDir } from "../../support/scratch.ts";
-import { patroniPrograms } from "./programs.ts";
+import { patroniInstallation } from "./external-clients.ts";
 import { ThreeMembers } from "./three-members.ts";
 
 interface PatroniSuite {
   readonly binary: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
 }
 
-/** PostgreSQL does not run as root. This is the UID of `nobody` on Linux. */
-const nobody = 65534;
+/** PostgreSQL does not run as root. This is the UID of `nobodyUid` on Linux. */
+const nobodyUid = 65534;
 const isRoot = process.getuid?.() === 0;
 /** How long an unresponsive leader keeps the leader key. This is Patroni's minimum. */
 const leaderTtlSeconds = 20;
 
-export async function patroniChecks({ binary, folder: dir, report }: PatroniSuite): Promise<void> {
-  const programs = await patroniPrograms();
-  if (programs === undefined) {
+export async function patroniChecks({ binary, dir, report }: PatroniSuite): Promise<void> {
+  const installDir = await patroniInstallation();
+  if (installDir === undefined) {
     report.skipped("all", "micromamba, which downloads PostgreSQL, is not installed");
     return;
   }
@@ -39,32 +39,37 @@ export async function patroniChecks({ binary, folder: dir, report }: PatroniSuit
       const home = scratchDir("patroni");
       chmodSync(home, 0o755);
       const hosts = members.servers.map(({ clientPort }) => `127.0.0.1:${clientPort}`);
-      const start = (name: string) => Postgres.start({ programs, home, name, hosts });
-      await leads(members, binary, await start("one"), () => start("two"));
+      const start = (name: string) => Postgres.start({ installDir, home, name, hosts });
+      await checkFailover(members, binary, await start("one"), () => start("two"));
       await members.stop();
     },
     300_000,
   );
 }
 
-async function leads(
+async function checkFailover(
   members: ThreeMembers,
   binary: string,
   one: Postgres,
   startOther: () => Promise<Postgres>,
 ): Promise<void> {
-  await one.sees({ one: "leader running 1" });
+  await one.waitForCluster({ one: "leader running 1" });
   const two = await startOther();
-  await one.sees({ one: "leader running 1", two: "replica streaming 1" });
+  await one.waitForCluster({ one: "leader running 1", two: "replica streaming 1" });
   for (const at of [0, 1, 2]) await members.restart(at, binary);
-  await one.sees({ one: "leader running 1", two: "replica streaming 1" });
+  await one.waitForCluster({ one: "leader running 1", two: "replica streaming 1" });
 
-  const asked = await httpPost(one.restPort, "/switchover", `{"leader": "one", "candidate": "two"}`, 60_000);
-  assert.equal(asked.status, 200, asked.body);
-  await two.sees({ one: "replica streaming 2", two: "leader running 2" });
+  const switchover = await httpPost(
+    one.restPort,
+    "/switchover",
+    `{"leader": "one", "candidate": "two"}`,
+    60_000,
+  );
+  assert.equal(switchover.status, 200, switchover.body);
+  await two.waitForCluster({ one: "replica streaming 2", two: "leader running 2" });
 
   two.kill();
-  await one.sees({ one: "leader running 3" });
+  await one.waitForCluster({ one: "leader running 3" });
   await one.stop();
 }
 
@@ -78,7 +83,7 @@ async function startMembers(binary: string, dir: string): Promise<ThreeMembers> 
 
 interface PostgresOptions {
   /** Installation prefix with Patroni and PostgreSQL in `bin`. */
-  readonly programs: string;
+  readonly installDir: string;
   /** Parent directory for the data and logs of all instances. */
   readonly home: string;
   readonly name: string;
@@ -101,16 +106,16 @@ class Postgres {
   }
 
   static async start(options: PostgresOptions): Promise<Postgres> {
-    const { programs, home, name } = options;
+    const { installDir, home, name } = options;
     const dir = join(home, name);
     mkdirSync(dir);
-    if (isRoot) chownSync(dir, nobody, nobody);
+    if (isRoot) chownSync(dir, nobodyUid, nobodyUid);
     const restPort = await freePort();
     const config = join(home, `${name}.yml`);
-    const settings = settingsOf({ ...options, folder: dir, restPort, postgresPort: await freePort() });
+    const settings = settingsOf({ ...options, dir, restPort, postgresPort: await freePort() });
     writeFileSync(config, JSON.stringify(settings)); // JSON is valid YAML
-    const command = [join(programs, "bin", "python"), "-m", "patroni", config];
-    if (isRoot) command.unshift("setpriv", `--reuid=${nobody}`, `--regid=${nobody}`, "--clear-groups");
+    const command = [join(installDir, "bin", "python"), "-m", "patroni", config];
+    if (isRoot) command.unshift("setpriv", `--reuid=${nobodyUid}`, `--regid=${nobodyUid}`, "--clear-groups");
     const log = openSync(join(home, `${name}.log`), "a");
     const child = spawn(command[0]!, command.slice(1), {
       cwd: dir,
@@ -126,7 +131,7 @@ class Postgres {
    * Waits until Patroni reports exactly this cluster state. `expected` maps each name to "ROLE STATE
    * TIMELINE"; the timeline increases by one with every leader change.
    */
-  async sees(expected: Record<string, string>): Promise<void> {
+  async waitForCluster(expected: Record<string, string>): Promise<void> {
     let seen: object = {};
     const same = async () => {
       const members = await this.#members().catch(() => []);
@@ -162,14 +167,14 @@ class Postgres {
   }
 }
 
-interface Place extends PostgresOptions {
+interface InstanceOptions extends PostgresOptions {
   /** This instance's directory. */
-  readonly folder: string;
+  readonly dir: string;
   readonly restPort: number;
   readonly postgresPort: number;
 }
 
-function settingsOf({ programs, name, hosts, folder: dir, restPort, postgresPort }: Place): object {
+function settingsOf({ installDir, name, hosts, dir, restPort, postgresPort }: InstanceOptions): object {
   const rest = `127.0.0.1:${restPort}`;
   const postgres = `127.0.0.1:${postgresPort}`;
   return {
@@ -185,7 +190,7 @@ function settingsOf({ programs, name, hosts, folder: dir, restPort, postgresPort
       listen: postgres,
       connect_address: postgres,
       data_dir: join(dir, "data"),
-      bin_dir: join(programs, "bin"),
+      bin_dir: join(installDir, "bin"),
       pg_hba: [
         "local all all trust",
         "host all all 127.0.0.1/32 trust",

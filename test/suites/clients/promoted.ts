@@ -12,31 +12,31 @@ import { eventually } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
-import type { MoveSuite } from "./moves.ts";
+import type { MigrationSuite } from "./migration.ts";
 
-export async function promotedChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
+export async function promotedChecks({ binary, dir, report }: MigrationSuite): Promise<void> {
   await report.check(
     "a member promoted under etcd 3.5 votes and serves after migrating to etclite and to etcd 3.7",
-    () => movePromoted(binary, dir),
+    () => migratePromoted(binary, dir),
   );
 }
 
-async function movePromoted(binary: string, dir: string): Promise<void> {
+async function migratePromoted(binary: string, dir: string): Promise<void> {
   const [old, etcd, etcdctl] = await Promise.all([tool("etcd-3.5"), tool("etcd"), tool("etcdctl")]);
-  const places = await Promise.all(
+  const members = await Promise.all(
     ["first", "second"].map(async (name) => {
       const [clientPort, peerPort] = [await freePort(), await freePort()];
       return { name, clientPort, peerPort, dir: join(dir, name) };
     }),
   );
-  const ctls = places.map(({ clientPort }) => new Ctl(etcdctl, `127.0.0.1:${clientPort}`));
-  const urls = places.map(({ peerPort }) => `http://127.0.0.1:${peerPort}`);
-  const start = (by: string, at: 0 | 1) => {
-    const { name, ...place } = places[at]!;
-    const known = places.slice(0, at + 1).map((other, i) => `${other.name}=${urls[i]}`);
+  const ctls = members.map(({ clientPort }) => new Ctl(etcdctl, `127.0.0.1:${clientPort}`));
+  const urls = members.map(({ peerPort }) => `http://127.0.0.1:${peerPort}`);
+  const start = (serverBinary: string, at: 0 | 1) => {
+    const { name, ...member } = members[at]!;
+    const known = members.slice(0, at + 1).map((other, i) => `${other.name}=${urls[i]}`);
     const state = at === 0 ? "new" : "existing";
     const flags = [`--name=${name}`, `--initial-cluster=${known.join()}`, `--initial-cluster-state=${state}`];
-    return ServerProcess.start({ binary: by, ...place, flags });
+    return ServerProcess.start({ binary: serverBinary, ...member, flags });
   };
 
   const first = await start(old, 0);
@@ -50,9 +50,9 @@ async function movePromoted(binary: string, dir: string): Promise<void> {
   await second.ready();
   await Promise.all([first.stop(), second.stop()]);
 
-  for (const by of [binary, etcd]) {
-    if (by === etcd) await exportAll(binary, dir);
-    const servers = await Promise.all([start(by, 0), start(by, 1)]);
+  for (const serverBinary of [binary, etcd]) {
+    if (serverBinary === etcd) await exportAll(binary, dir);
+    const servers = await Promise.all([start(serverBinary, 0), start(serverBinary, 1)]);
     await Promise.all(servers.map((server) => server.ready()));
     for (const ctl of ctls) {
       assert.equal((await ctl.kvs(["a"])).length, 1);

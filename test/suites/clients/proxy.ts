@@ -14,30 +14,30 @@ import { kvChecks } from "./etcdctl/kv.ts";
 import { leaseChecks } from "./etcdctl/lease.ts";
 import { txnChecks } from "./etcdctl/txn.ts";
 import { watchChecks } from "./etcdctl/watch.ts";
-import { goClient } from "./programs.ts";
+import { goClient } from "./external-clients.ts";
 
 export interface ProxySuite {
   /** Runs the proxy, and the server in the first of the two rounds. */
   readonly binary: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly newReport: (prefix: string) => Report;
   /** Regular expression that selects checks by name. */
   readonly run: string | undefined;
 }
 
 export async function proxyChecks(suite: ProxySuite): Promise<void> {
-  await checksBefore("etclite", suite.binary, suite);
-  await checksBefore("etcd", await tool("etcd"), suite);
+  await checksAgainst("etclite", suite.binary, suite);
+  await checksAgainst("etcd", await tool("etcd"), suite);
 }
 
-async function checksBefore(name: string, serverProgram: string, suite: ProxySuite): Promise<void> {
+async function checksAgainst(name: string, serverBinary: string, suite: ProxySuite): Promise<void> {
   const { binary, newReport } = suite;
-  const dir = join(suite.folder, name);
+  const dir = join(suite.dir, name);
   const flags = ["--watch-progress-notify-interval=500ms"];
-  const server = await ServerProcess.ready({ binary: serverProgram, dir, flags });
+  const server = await ServerProcess.ready({ binary: serverBinary, dir, flags });
   // Raise the proxy's limit, so that the server is the one that rejects oversized requests.
   const proxy = await ProxyProcess.start(binary, dir, server, ["--max-send-bytes=4194304"]);
-  const inside = await ProxyProcess.start(binary, dir, server, ["--namespace=inside/"]);
+  const namespaced = await ProxyProcess.start(binary, dir, server, ["--namespace=inside/"]);
   try {
     const report = newReport(`proxy to ${name}:`);
     const etcdctl = await tool("etcdctl");
@@ -46,11 +46,11 @@ async function checksBefore(name: string, serverProgram: string, suite: ProxySui
     for (const checks of [kvChecks, txnChecks, watchChecks, leaseChecks]) await checks(context);
     await goChecks(proxy, report, suite.run);
     await sharingChecks(context, proxy);
-    await namespaceChecks(context, new Ctl(etcdctl, inside.address));
+    await namespaceChecks(context, new Ctl(etcdctl, namespaced.address));
     await authChecks(context);
     await report.check("the proxy exits on SIGTERM", async () => assert.equal(await proxy.stop(), 0), 10_000);
   } finally {
-    for (const one of [proxy, inside]) await one.stop();
+    for (const one of [proxy, namespaced]) await one.stop();
     await server.stop(5_000).catch(() => undefined);
   }
 }
@@ -62,14 +62,14 @@ interface ProxyContext {
 }
 
 /** Go client checks that need the real member list. */
-const notOfProxies = ["alarms and members"];
+const unsupportedByProxy = ["alarms and members"];
 
 async function goChecks(proxy: ProxyProcess, report: Report, run: string | undefined): Promise<void> {
   const { binary, args } = await goClient();
   let isDone = false;
   const onLine = (line: string): void => {
     if (line === "DONE") isDone = true;
-    else if (notOfProxies.some((name) => line.startsWith(`FAIL ${name}`))) {
+    else if (unsupportedByProxy.some((name) => line.startsWith(`FAIL ${name}`))) {
       report.skipped(line.slice(5).split(": ")[0] as string, "a proxy lists proxies as the members");
     } else report.countLine(line);
   };
@@ -97,7 +97,7 @@ async function sharingChecks({ ctl, server, report }: ProxyContext, proxy: Proxy
     };
     await eventually("all ten share a watch", sharing);
     await ctl.put("shared", "1");
-    for (const watch of watches) assert.deepEqual(await watch.has(3), ["PUT", "shared", "1"]);
+    for (const watch of watches) assert.deepEqual(await watch.waitForLines(3), ["PUT", "shared", "1"]);
     assert.equal(await watchers(), before + 1);
     for (const watch of watches) await watch.stop();
   });
@@ -109,27 +109,27 @@ async function sharingChecks({ ctl, server, report }: ProxyContext, proxy: Proxy
   });
 }
 
-async function namespaceChecks({ ctl, report }: ProxyContext, inside: Ctl): Promise<void> {
+async function namespaceChecks({ ctl, report }: ProxyContext, namespaced: Ctl): Promise<void> {
   await report.check("a namespace: put, get, del and txn", async () => {
-    await inside.put("n/a", "1");
+    await namespaced.put("n/a", "1");
     await ctl.put("n/a", "not seen inside");
-    assert.equal(await inside.ok(["get", "--prefix", "n/"]), "n/a\n1\n");
+    assert.equal(await namespaced.ok(["get", "--prefix", "n/"]), "n/a\n1\n");
     assert.equal(await ctl.ok(["get", "inside/n/a"]), "inside/n/a\n1\n");
     const input = 'value("n/a") = "1"\n\nput n/b 2\nget n/a\n\n\n';
-    assert.equal(await inside.ok(["txn"], { input }), "SUCCESS\n\nOK\n\nn/a\n1\n");
-    assert.equal(await inside.ok(["del", "", "--from-key"]), "2\n");
+    assert.equal(await namespaced.ok(["txn"], { input }), "SUCCESS\n\nOK\n\nn/a\n1\n");
+    assert.equal(await namespaced.ok(["del", "", "--from-key"]), "2\n");
     assert.equal(await ctl.ok(["get", "n/a"]), "n/a\nnot seen inside\n");
   });
   await report.check("a namespace: watch and lock", async () => {
-    const watch = inside.start(["watch", "--prefix", "w/"]);
+    const watch = namespaced.start(["watch", "--prefix", "w/"]);
     await eventually("the watch sees a key", async () => {
-      await inside.put("w/1", "x");
+      await namespaced.put("w/1", "x");
       return watch.lines.length >= 3;
     });
     assert.deepEqual(watch.lines.slice(0, 3), ["PUT", "w/1", "x"]);
     await watch.stop();
-    const holder = inside.start(["lock", "l"]);
-    assert.match((await holder.has(1))[0] as string, /^l\/[0-9a-f]+$/);
+    const holder = namespaced.start(["lock", "l"]);
+    assert.match((await holder.waitForLines(1))[0] as string, /^l\/[0-9a-f]+$/);
     assert.equal((await ctl.kvs(["--prefix", "inside/l/"])).length, 1);
     await holder.stop();
   });
@@ -165,9 +165,9 @@ async function authChecks({ ctl, report }: ProxyContext): Promise<void> {
         assert.deepEqual(watch.lines.slice(0, 3), ["PUT", "auth/k", "2"]);
         await watch.stop();
       }
-      const refused = ctl.start(["watch", "auth/other", "--user=ann:ann"]);
-      await refused.ended;
-      assert.match(refused.stderr, /permission denied/);
+      const denied = ctl.start(["watch", "auth/other", "--user=ann:ann"]);
+      await denied.exited;
+      assert.match(denied.stderr, /permission denied/);
     } finally {
       await ctl.ok(["auth", "disable", "--user=root:root"]);
     }
@@ -178,13 +178,13 @@ class ProxyProcess {
   readonly port: number;
   readonly address: string;
   readonly #child: ChildProcess;
-  readonly #ended: Promise<number | null>;
+  readonly #exited: Promise<number | null>;
 
   private constructor(child: ChildProcess, port: number) {
     this.port = port;
     this.address = `127.0.0.1:${port}`;
     this.#child = child;
-    this.#ended = new Promise((resolve) => child.once("exit", resolve));
+    this.#exited = new Promise((resolve) => child.once("exit", resolve));
   }
 
   /** Resolves once the proxy is healthy. Rejects with the end of its log otherwise. */
@@ -200,14 +200,14 @@ class ProxyProcess {
     const logFile = join(dir, `proxy-${port}.log`);
     const log = openSync(logFile, "a");
     const own = [`--endpoints=127.0.0.1:${server.clientPort}`, `--listen-addr=${address}`];
-    const words = ["grpc-proxy", "start", ...own, `--advertise-client-url=${address}`, ...flags];
-    const child = spawn(binary, words, { stdio: ["ignore", log, log], env: cleanEnvironment() });
+    const args = ["grpc-proxy", "start", ...own, `--advertise-client-url=${address}`, ...flags];
+    const child = spawn(binary, args, { stdio: ["ignore", log, log], env: cleanEnvironment() });
     closeSync(log);
     killOnExit(child);
     const proxy = new ProxyProcess(child, port);
     const isHealthy = async () => {
-      const answer = await httpGet(port, "/health").catch(() => undefined);
-      return answer?.status === 200;
+      const response = await httpGet(port, "/health").catch(() => undefined);
+      return response?.status === 200;
     };
     await eventually("the proxy is healthy", isHealthy).catch((error: Error) => {
       throw new Error(`${error.message}\n${readFileSync(logFile, "utf8").slice(-3000)}`);
@@ -218,6 +218,6 @@ class ProxyProcess {
   /** Resolves to the exit status. */
   stop(): Promise<number | null> {
     this.#child.kill("SIGTERM");
-    return this.#ended;
+    return this.#exited;
   }
 }

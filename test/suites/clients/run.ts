@@ -10,26 +10,26 @@ import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
+import { authTokenChecks } from "./auth-tokens.ts";
+import { dirChecks } from "./data-dirs.ts";
 import { documentChecks } from "./documents.ts";
 import { Ctl, type CtlContext } from "./etcdctl/ctl.ts";
 import { kvChecks } from "./etcdctl/kv.ts";
 import { leaseChecks } from "./etcdctl/lease.ts";
 import { maintenanceChecks } from "./etcdctl/maintenance.ts";
-import { makeTls, tlsChecks } from "./etcdctl/tls.ts";
+import { createTls, tlsChecks } from "./etcdctl/tls.ts";
 import { txnChecks } from "./etcdctl/txn.ts";
 import { watchChecks } from "./etcdctl/watch.ts";
-import { dirChecks } from "./folders.ts";
+import { type ClientCommand, goClient, javaClient, pythonClient } from "./external-clients.ts";
 import { httpChecks } from "./http.ts";
-import { journeyChecks } from "./journey.ts";
-import { later } from "./later.ts";
-import { loginChecks } from "./logins.ts";
-import { moveChecks } from "./moves.ts";
-import { neighbourChecks } from "./neighbours.ts";
+import { knownFailures } from "./known-failures.ts";
+import { migrationChecks } from "./migration.ts";
+import { mixedClusterChecks } from "./mixed-cluster.ts";
 import { patroniChecks } from "./patroni.ts";
-import { type ClientProgram, goClient, javaClient, pythonClient } from "./programs.ts";
 import { promotedChecks } from "./promoted.ts";
 import { proxyChecks } from "./proxy.ts";
 import { snapshotChecks } from "./snapshots.ts";
+import { upgradePathChecks } from "./upgrade-path.ts";
 import { utlChecks } from "./utl.ts";
 
 /** Standalone suites, each run in a separate process. */
@@ -81,7 +81,7 @@ if (only.includes("etcdctl")) {
 if (only.includes("etcdctl-tls")) {
   const report = newReport("etcdctl-tls");
   const clientPort = await freePort();
-  const tls = await makeTls(join(dir, "certificates"), clientPort);
+  const tls = await createTls(join(dir, "certificates"), clientPort);
   const from = { clientPort, flags: tls.server };
   await withServer(
     "etcdctl-tls",
@@ -94,36 +94,36 @@ if (only.includes("etcdctl-tls")) {
   );
 }
 if (only.includes("snapshots")) {
-  await snapshotChecks({ binary, folder: join(dir, "snapshots"), report: newReport("snapshots") });
+  await snapshotChecks({ binary, dir: join(dir, "snapshots"), report: newReport("snapshots") });
 }
 if (only.includes("utl")) {
   if (basename(binary) === "etcd") newReport("utl").skipped("all", "etcd has no utl subcommand");
-  else await utlChecks({ binary, folder: join(dir, "utl"), report: newReport("utl") });
+  else await utlChecks({ binary, dir: join(dir, "utl"), report: newReport("utl") });
 }
 if (only.includes("moves")) {
   const report = newReport("moves");
   // Built in advance, because building takes longer than a check's timeout.
   for (const name of ["etcd", "etcdctl", "etcd-3.4", "etcd-3.5", "etcd-3.6"] as const) await tool(name);
-  await moveChecks({ binary, folder: join(dir, "moves"), report });
-  await promotedChecks({ binary, folder: join(dir, "promoted"), report });
-  await dirChecks({ binary, folder: join(dir, "data-dirs"), report });
-  await neighbourChecks({ binary, folder: join(dir, "neighbours"), report });
-  await journeyChecks({ binary, folder: join(dir, "journey"), report });
+  await migrationChecks({ binary, dir: join(dir, "moves"), report });
+  await promotedChecks({ binary, dir: join(dir, "promoted"), report });
+  await dirChecks({ binary, dir: join(dir, "data-dirs"), report });
+  await mixedClusterChecks({ binary, dir: join(dir, "neighbours"), report });
+  await upgradePathChecks({ binary, dir: join(dir, "journey"), report });
 }
 if (only.includes("logins")) {
-  await loginChecks({ binary, folder: join(dir, "logins"), report: newReport("logins") });
+  await authTokenChecks({ binary, dir: join(dir, "logins"), report: newReport("logins") });
 }
 if (only.includes("docs")) {
-  await documentChecks({ binary, folder: join(dir, "docs"), report: newReport("docs") });
+  await documentChecks({ binary, dir: join(dir, "docs"), report: newReport("docs") });
 }
-if (only.includes("go")) await runProgram("go", goClient);
-if (only.includes("python")) await runProgram("python", pythonClient);
-if (only.includes("java")) await runProgram("java", javaClient);
+if (only.includes("go")) await runClient("go", goClient);
+if (only.includes("python")) await runClient("python", pythonClient);
+if (only.includes("java")) await runClient("java", javaClient);
 if (only.includes("patroni")) {
-  await patroniChecks({ binary, folder: join(dir, "patroni"), report: newReport("patroni") });
+  await patroniChecks({ binary, dir: join(dir, "patroni"), report: newReport("patroni") });
 }
 if (only.includes("proxy")) {
-  await proxyChecks({ binary, folder: join(dir, "proxy"), newReport, run: options.run });
+  await proxyChecks({ binary, dir: join(dir, "proxy"), newReport, run: options.run });
 }
 
 for (const name of suites) if (only.includes(name)) await runSuite(name);
@@ -133,7 +133,7 @@ total.addAll(reports);
 total.finish();
 
 function newReport(prefix: string): Report {
-  const report = new Report({ prefix, filter, mayFail: later });
+  const report = new Report({ prefix, filter, mayFail: knownFailures });
   reports.push(report);
   return report;
 }
@@ -158,7 +158,7 @@ async function withServer(
 }
 
 /** Runs an external client and counts its PASS and FAIL lines. Exiting without printing DONE is a failure. */
-async function runProgram(name: string, prepare: () => Promise<ClientProgram>): Promise<void> {
+async function runClient(name: string, prepare: () => Promise<ClientCommand>): Promise<void> {
   const client = await prepare();
   await withServer(name, async (server) => {
     const report = newReport(name);

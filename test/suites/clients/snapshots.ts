@@ -16,43 +16,43 @@ import { fill, hashKv, put, stateOf } from "./store-state.ts";
 export interface SnapshotSuite {
   /** The server binary under test. */
   readonly binary: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
 }
 
-interface Programs {
+interface Tools {
   readonly etcd: string;
   readonly etcdctl: string;
   readonly etcdutl: readonly string[];
   /** The command that runs the binary under test as etcdutl. */
-  readonly ours: readonly string[];
+  readonly etcliteUtl: readonly string[];
 }
 
 export async function snapshotChecks(suite: SnapshotSuite): Promise<void> {
   const etcdutl = await tool("etcdutl");
   const isEtcd = basename(suite.binary) === "etcd";
-  const programs: Programs = {
+  const tools: Tools = {
     etcd: await tool("etcd"),
     etcdctl: await tool("etcdctl"),
     etcdutl: [etcdutl],
-    ours: isEtcd ? [etcdutl] : [suite.binary, "utl"],
+    etcliteUtl: isEtcd ? [etcdutl] : [suite.binary, "utl"],
   };
-  await new Crossing(suite, programs).run();
+  await new SnapshotExchange(suite, tools).run();
 }
 
-class Crossing {
+class SnapshotExchange {
   readonly #suite: SnapshotSuite;
-  readonly #programs: Programs;
+  readonly #tools: Tools;
   #files = 0;
 
-  constructor(suite: SnapshotSuite, programs: Programs) {
+  constructor(suite: SnapshotSuite, tools: Tools) {
     this.#suite = suite;
-    this.#programs = programs;
+    this.#tools = tools;
   }
 
   async run(): Promise<void> {
-    const { binary, folder: dir, report } = this.#suite;
-    const { etcd, etcdutl, ours } = this.#programs;
+    const { binary, dir, report } = this.#suite;
+    const { etcd, etcdutl, etcliteUtl: etclite } = this.#tools;
     const server = await ServerProcess.ready({ binary, dir: join(dir, "source") });
     await fill(server, 1);
     const first = this.#newFile();
@@ -62,7 +62,7 @@ class Crossing {
       this.#sameHash(first, server),
     );
     await report.check("a snapshot saved during writes is consistent", () => this.#saveUnderWrites(server));
-    await report.check("an aborted save does not affect the server", () => this.#brokenSave(server));
+    await report.check("an aborted save does not affect the server", () => this.#abortedSave(server));
 
     const second = this.#newFile();
     await report.check("etcdutl restores the snapshot, and etcd serves the same state", async () => {
@@ -81,22 +81,22 @@ class Crossing {
       const expected = await this.#onRestored(etcdutl, etcd, second, [], (restored) =>
         this.#stateOf(restored),
       );
-      await this.#onRestored(ours, binary, second, [], async (restored) => {
+      await this.#onRestored(etclite, binary, second, [], async (restored) => {
         assert.deepEqual(await this.#stateOf(restored), expected);
         await fill(restored, 3);
       });
     });
     await report.check("etclite bumps revisions as etcdutl does", () => this.#sameBump(second));
-    await report.check("etclite rejects a corrupt snapshot", () => this.#refusesDamage(second));
+    await report.check("etclite rejects a corrupt snapshot", () => this.#rejectsCorruption(second));
     await server.stop();
   }
 
   #newFile(): string {
-    return join(this.#suite.folder, `snapshot-${this.#files++}.db`);
+    return join(this.#suite.dir, `snapshot-${this.#files++}.db`);
   }
 
   #ctl(server: ServerProcess): Ctl {
-    return new Ctl(this.#programs.etcdctl, `127.0.0.1:${server.clientPort}`);
+    return new Ctl(this.#tools.etcdctl, `127.0.0.1:${server.clientPort}`);
   }
 
   async #save(server: ServerProcess, path: string): Promise<void> {
@@ -106,10 +106,10 @@ class Crossing {
   }
 
   async #sameStatus(path: string): Promise<void> {
-    const { etcdutl, ours } = this.#programs;
+    const { etcdutl, etcliteUtl: etclite } = this.#tools;
     for (const format of ["json", "simple", "fields", "table"]) {
       const args = ["snapshot", "status", path, "-w", format];
-      assert.equal(await output(ours, args), await output(etcdutl, args));
+      assert.equal(await output(etclite, args), await output(etcdutl, args));
     }
   }
 
@@ -117,7 +117,7 @@ class Crossing {
     // etcdutl modifies the file that it hashes.
     const copy = this.#newFile();
     writeFileSync(copy, readFileSync(path));
-    const { etcdutl } = this.#programs;
+    const { etcdutl } = this.#tools;
     const found = JSON.parse(await output(etcdutl, ["hashkv", copy, "-w", "json"])) as {
       hash: number;
       hashRevision: number;
@@ -154,7 +154,7 @@ class Crossing {
     assert.ok(count > 100, `only ${count} writes`);
   }
 
-  async #brokenSave(server: ServerProcess): Promise<void> {
+  async #abortedSave(server: ServerProcess): Promise<void> {
     for (let i = 0; i < 5; i++) {
       const save = this.#ctl(server).start(["snapshot", "save", this.#newFile()]);
       await new Promise((resolve) => setTimeout(resolve, 10 * i));
@@ -172,7 +172,7 @@ class Crossing {
     flags: readonly string[],
     use: (server: ServerProcess) => Promise<T>,
   ): Promise<T> {
-    const dir = join(this.#suite.folder, `restored-${this.#files++}`);
+    const dir = join(this.#suite.dir, `restored-${this.#files++}`);
     const peerPort = await freePort();
     const peer = `http://127.0.0.1:${peerPort}`;
     const cluster = [
@@ -191,9 +191,9 @@ class Crossing {
 
   async #sameBump(path: string): Promise<void> {
     const { binary } = this.#suite;
-    const { etcd, etcdutl, ours } = this.#programs;
+    const { etcd, etcdutl, etcliteUtl: etclite } = this.#tools;
     const flags = ["--bump-revision=1000000", "--mark-compacted"];
-    const look = async (server: ServerProcess) => {
+    const inspect = async (server: ServerProcess) => {
       const ctl = this.#ctl(server);
       const { header } = await ctl.json(["get", "nothing"]);
       const watch = await ctl.run(["watch", "--rev=5", "a"], { timeoutMs: 5_000 });
@@ -211,19 +211,19 @@ class Crossing {
         next,
       };
     };
-    const theirs = await this.#onRestored(etcdutl, etcd, path, flags, look);
-    const mine = await this.#onRestored(ours, binary, path, flags, look);
-    assert.deepEqual(mine, theirs);
+    const expected = await this.#onRestored(etcdutl, etcd, path, flags, inspect);
+    const actual = await this.#onRestored(etclite, binary, path, flags, inspect);
+    assert.deepEqual(actual, expected);
   }
 
-  async #refusesDamage(path: string): Promise<void> {
+  async #rejectsCorruption(path: string): Promise<void> {
     const bytes = readFileSync(path);
     bytes[bytes.length >> 1]! ^= 1;
-    const damaged = this.#newFile();
-    writeFileSync(damaged, bytes);
-    const dir = join(this.#suite.folder, "never");
-    const [binary, ...words] = this.#programs.ours as [string, ...string[]];
-    const result = await exec(binary, [...words, "snapshot", "restore", damaged, `--data-dir=${dir}`]);
+    const corrupt = this.#newFile();
+    writeFileSync(corrupt, bytes);
+    const dir = join(this.#suite.dir, "never");
+    const [binary, ...args] = this.#tools.etcliteUtl as [string, ...string[]];
+    const result = await exec(binary, [...args, "snapshot", "restore", corrupt, `--data-dir=${dir}`]);
     assert.equal(result.status, 1);
     assert.match(result.stderr, /Error: expected sha256 \[\d/);
   }

@@ -9,9 +9,9 @@ export async function hashKv(ctl: Ctl, revision = 0) {
   interface JsonHash {
     readonly HashKV: { hash: number; hash_revision: number; compact_revision: number };
   }
-  const [answer] = await ctl.json<JsonHash[]>(["endpoint", "hashkv", `--rev=${revision}`]);
-  assert.ok(answer);
-  const { hash, hash_revision, compact_revision } = answer.HashKV;
+  const [response] = await ctl.json<JsonHash[]>(["endpoint", "hashkv", `--rev=${revision}`]);
+  assert.ok(response);
+  const { hash, hash_revision, compact_revision } = response.HashKV;
   return { hash, hash_revision, compact_revision };
 }
 
@@ -22,18 +22,18 @@ export async function stateOf(ctl: Ctl) {
   const { leases = [] } = await ctl.json<{ leases?: { id: number }[] }>(["lease", "list"]);
   const ids = (await ctl.lines(["lease", "list"])).slice(1).sort();
   assert.equal(ids.length, leases.length);
-  const terms: Record<string, unknown> = {};
+  const leaseStates: Record<string, unknown> = {};
   for (const id of ids) {
     const line = await ctl.ok(["lease", "timetolive", id, "--keys"]);
     const [, ttl, keys = ""] = /granted with TTL\((\d+s)\), .*attached keys\(\[(.*)\]\)/.exec(line) ?? [];
     // etcd returns the keys in no particular order.
-    terms[id] = { ttl, keys: keys.split(" ").sort() };
+    leaseStates[id] = { ttl, keys: keys.split(" ").sort() };
   }
   return {
     hash,
     now: await ctl.kvs(["--prefix", ""]),
     past: await ctl.kvs(["--prefix", "", `--rev=${past}`]),
-    terms,
+    terms: leaseStates,
     alarms: await ctl.ok(["alarm", "list"]),
   };
 }

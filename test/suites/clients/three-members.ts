@@ -7,7 +7,7 @@ import { tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 
 /** Interval between health checks. etcd 3.4 writes each one to its Raft log. */
-const lookEveryMs = 100;
+const pollIntervalMs = 100;
 
 export class ThreeMembers {
   readonly #servers: ServerProcess[];
@@ -31,25 +31,27 @@ export class ThreeMembers {
     dir: string,
     flagsFor: (binary: string) => readonly string[],
   ): Promise<ThreeMembers> {
-    const places = await Promise.all(
+    const members = await Promise.all(
       ["a", "b", "c"].map(async (name) => {
-        const place = {
+        const member = {
           dir: join(dir, name),
           clientPort: await freePort(),
           peerPort: await freePort(),
         };
-        mkdirSync(place.dir, { recursive: true });
-        return { name, place };
+        mkdirSync(member.dir, { recursive: true });
+        return { name, place: member };
       }),
     );
-    const initial = places.map(({ name, place }) => `${name}=http://127.0.0.1:${place.peerPort}`).join();
-    const start = (at: number, by: string) => {
-      const { name, place } = places[at]!;
-      const flags = [`--name=${name}`, `--initial-cluster=${initial}`, ...flagsFor(by)];
-      return ServerProcess.start({ binary: by, ...place, flags });
+    const initial = members
+      .map(({ name, place: member }) => `${name}=http://127.0.0.1:${member.peerPort}`)
+      .join();
+    const start = (at: number, serverBinary: string) => {
+      const { name, place: member } = members[at]!;
+      const flags = [`--name=${name}`, `--initial-cluster=${initial}`, ...flagsFor(serverBinary)];
+      return ServerProcess.start({ binary: serverBinary, ...member, flags });
     };
-    const servers = await Promise.all(places.map((_, at) => start(at, binary)));
-    await Promise.all(servers.map((server) => server.ready(undefined, lookEveryMs)));
+    const servers = await Promise.all(members.map((_, at) => start(at, binary)));
+    await Promise.all(servers.map((server) => server.ready(undefined, pollIntervalMs)));
     return new ThreeMembers(servers, start);
   }
 
@@ -67,7 +69,7 @@ export class ThreeMembers {
     const etcdctl = await tool("etcdctl");
     const endpoints = this.servers.map(({ url }) => url).join();
     const open = new Ctl(etcdctl, endpoints);
-    for (const words of [
+    for (const args of [
       "user add root:secret",
       "user grant-role root root",
       `user add ${name}:${password}`,
@@ -76,7 +78,7 @@ export class ThreeMembers {
       `user grant-role ${name} ${role}`,
       "auth enable",
     ]) {
-      await open.ok(words.split(" "));
+      await open.ok(args.split(" "));
     }
     return new Ctl(etcdctl, endpoints, ["--user=root:secret"]);
   }
@@ -91,7 +93,7 @@ export class ThreeMembers {
     await between(this.servers[at]!.dataDir);
     const server = await this.#start(at, binary);
     this.#servers[at] = server;
-    await server.ready(undefined, lookEveryMs);
+    await server.ready(undefined, pollIntervalMs);
     return server;
   }
 

@@ -14,19 +14,19 @@ import { fill, hashKv } from "./store-state.ts";
 
 export interface UtlSuite {
   readonly binary: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
 }
 
-export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Promise<void> {
+export async function utlChecks({ binary, dir, report }: UtlSuite): Promise<void> {
   mkdirSync(dir, { recursive: true });
   const etcdutl = await tool("etcdutl");
   const etcdctl = await tool("etcdctl");
-  const ours = (...args: string[]) => exec(binary, ["utl", ...args], { timeoutMs: 60_000 });
-  const theirs = (...args: string[]) => exec(etcdutl, args, { timeoutMs: 60_000 });
-  const same = async (...args: string[]): Promise<void> => {
-    const [mine, real] = [await ours(...args), await theirs(...args)];
-    assert.deepEqual(shown(mine), shown(real), args.join(" "));
+  const etclite = (...args: string[]) => exec(binary, ["utl", ...args], { timeoutMs: 60_000 });
+  const runEtcdutl = (...args: string[]) => exec(etcdutl, args, { timeoutMs: 60_000 });
+  const assertSameOutput = async (...args: string[]): Promise<void> => {
+    const [actual, expected] = [await etclite(...args), await runEtcdutl(...args)];
+    assert.deepEqual(outputOf(actual), outputOf(expected), args.join(" "));
   };
   const saved = await snapshots({ etcd: await tool("etcd"), program: binary }, etcdctl, dir);
 
@@ -37,13 +37,13 @@ export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Prom
         for (const format of ["simple", "json", "fields", "table", "protobuf", "yaml"]) {
           // etcdutl modifies the file that it hashes.
           copyFileSync(path, `${path}.copy`);
-          await same("hashkv", `${path}.copy`, "-w", format);
+          await assertSameOutput("hashkv", `${path}.copy`, "-w", format);
         }
         const first = Math.max(1, compactRevision);
         const middle = Math.floor((first + revision) / 2);
         for (const rev of [first - 1, first, first + 1, middle, revision - 1, revision, revision + 1, -5]) {
           copyFileSync(path, `${path}.copy`);
-          await same("hashkv", `${path}.copy`, `--rev=${rev}`);
+          await assertSameOutput("hashkv", `${path}.copy`, `--rev=${rev}`);
         }
       }
     },
@@ -54,15 +54,15 @@ export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Prom
     async () => {
       const { path } = saved[0]!;
       const before = readFileSync(path);
-      await ours("hashkv", path);
+      await etclite("hashkv", path);
       assert.ok(readFileSync(path).equals(before));
       writeFileSync(join(dir, "garbage"), Buffer.alloc(20_000, 7));
-      const { status, stderr } = await ours("hashkv", join(dir, "garbage"));
+      const { status, stderr } = await etclite("hashkv", join(dir, "garbage"));
       assert.deepEqual([status, stderr.startsWith("Error: ")], [1, true], stderr);
     },
   );
   await report.check("errors and help texts match etcdutl", async () => {
-    for (const words of [
+    for (const args of [
       "hashkv",
       "hashkv a b",
       "hashkv /nowhere/at/all",
@@ -76,14 +76,14 @@ export async function utlChecks({ binary, folder: dir, report }: UtlSuite): Prom
       "snapshot --help",
       "version",
     ]) {
-      await same(...words.split(" "));
+      await assertSameOutput(...args.split(" "));
     }
   });
-  await dirChecks({ binary, folder: join(dir, "server"), report }, ours, etcdctl);
+  await dirChecks({ binary, dir: join(dir, "server"), report }, etclite, etcdctl);
 }
 
 /** The fields to compare. stderr is included, because both tools print the same usage after an error. */
-const shown = ({ status, stdout, stderr }: ExecResult) => ({ status, stdout, stderr });
+const outputOf = ({ status, stdout, stderr }: ExecResult) => ({ status, stdout, stderr });
 
 interface Saved {
   readonly path: string;
@@ -96,12 +96,12 @@ interface Saved {
  * keys deleted.
  */
 async function snapshots(
-  programs: Readonly<Record<string, string>>,
+  binaries: Readonly<Record<string, string>>,
   etcdctl: string,
   dir: string,
 ): Promise<Saved[]> {
   const saved: Saved[] = [];
-  for (const [name, binary] of Object.entries(programs)) {
+  for (const [name, binary] of Object.entries(binaries)) {
     const server = await ServerProcess.ready({ binary, dir: join(dir, name) });
     const ctl = new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
     const save = async (): Promise<void> => {
@@ -128,8 +128,8 @@ async function snapshots(
 }
 
 async function dirChecks(
-  { binary, folder: dir, report }: UtlSuite,
-  ours: (...args: string[]) => Promise<ExecResult>,
+  { binary, dir, report }: UtlSuite,
+  etclite: (...args: string[]) => Promise<ExecResult>,
   etcdctl: string,
 ): Promise<void> {
   const server = await ServerProcess.ready({ binary, dir });
@@ -139,13 +139,13 @@ async function dirChecks(
   const dataDir = ["--data-dir", server.dataDir];
 
   await report.check("commands reject the data directory of a running server", async () => {
-    for (const words of [
+    for (const args of [
       ["check", ...dataDir],
       ["defrag", ...dataDir],
       ["hashkv", server.dataDir],
     ]) {
-      const { status, stdout, stderr } = await ours(...words, "--timeout=100ms");
-      assert.deepEqual([status, stdout], [1, ""], words.join(" "));
+      const { status, stdout, stderr } = await etclite(...args, "--timeout=100ms");
+      assert.deepEqual([status, stdout], [1, ""], args.join(" "));
       assert.match(stderr, /in use by another server/);
     }
     await ctl.put("still", "writable");
@@ -153,7 +153,7 @@ async function dirChecks(
   });
   await report.check("check finds no problems in the data directory of a killed server", async () => {
     await server.kill();
-    const { status, stdout } = await ours("check", ...dataDir);
+    const { status, stdout } = await etclite("check", ...dataDir);
     assert.equal(status, 0, stdout);
     assert.match(stdout, /no problems found\n$/);
   });
@@ -165,11 +165,11 @@ async function dirChecks(
       assert.notEqual(before.hash, hash, "two revisions were written since");
       await again.stop();
       const wanted = `${before.hash}, ${before.hash_revision}, ${before.compact_revision}\n`;
-      assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
-      const { status, stderr } = await ours("defrag", ...dataDir);
+      assert.equal((await etclite("hashkv", server.dataDir)).stdout, wanted);
+      const { status, stderr } = await etclite("defrag", ...dataDir);
       assert.equal(status, 0, stderr);
-      assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
-      const { status: checked, stdout } = await ours("check", ...dataDir);
+      assert.equal((await etclite("hashkv", server.dataDir)).stdout, wanted);
+      const { status: checked, stdout } = await etclite("check", ...dataDir);
       assert.equal(checked, 0, stdout);
       const last = await ServerProcess.ready({ binary, dir });
       assert.deepEqual(await hashKv(new Ctl(etcdctl, `127.0.0.1:${last.clientPort}`)), before);
@@ -182,7 +182,7 @@ async function dirChecks(
     const bytes = readFileSync(path);
     bytes[5000]! ^= 1;
     writeFileSync(path, bytes);
-    const { status, stdout } = await ours("check", ...dataDir);
+    const { status, stdout } = await etclite("check", ...dataDir);
     assert.equal(status, 1, stdout);
     assert.match(stdout, /^problem: wal: .* in \S+ at offset \d+$/m);
   });

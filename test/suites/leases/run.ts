@@ -11,7 +11,7 @@ import { freePort } from "../../support/ports.ts";
 import { Report } from "../../support/report.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
-import { goClient } from "../clients/programs.ts";
+import { goClient } from "../clients/external-clients.ts";
 
 interface Scenario {
   readonly leases: number;

@@ -34,14 +34,14 @@ export interface JsonKv {
 }
 
 export class Ctl {
-  readonly #program: string;
+  readonly #binary: string;
   readonly #endpoint: string;
 
   readonly #flags: readonly string[];
 
   /** `flags`, such as the TLS flags, are added to every call. */
   constructor(binary: string, endpoint: string, flags: readonly string[] = []) {
-    this.#program = binary;
+    this.#binary = binary;
     this.#endpoint = endpoint;
     this.#flags = [`--endpoints=${endpoint}`, ...flags];
   }
@@ -52,7 +52,7 @@ export class Ctl {
 
   /** Runs etcdctl and returns the result regardless of its exit status. */
   run(args: readonly string[], options: { input?: string; timeoutMs?: number } = {}): Promise<ExecResult> {
-    return exec(this.#program, [...this.#flags, ...args], {
+    return exec(this.#binary, [...this.#flags, ...args], {
       env: cleanEnvironment(),
       timeoutMs: options.timeoutMs ?? 20_000,
       ...(options.input === undefined ? {} : { input: options.input }),
@@ -96,8 +96,8 @@ export class Ctl {
 
   /** Puts a key and returns the new revision. */
   async put(key: string, value: string, ...options: string[]): Promise<number> {
-    const answer = await this.json(["put", ...options, "--", key, value]);
-    return answer.header.revision as number;
+    const response = await this.json(["put", ...options, "--", key, value]);
+    return response.header.revision as number;
   }
 
   async kvs(args: readonly string[]): Promise<JsonKv[]> {
@@ -106,7 +106,7 @@ export class Ctl {
 
   /** Starts a long-running command, such as a watch. */
   start(args: readonly string[]): RunningCtl {
-    return new RunningCtl(this.#program, [...this.#flags, ...args]);
+    return new RunningCtl(this.#binary, [...this.#flags, ...args]);
   }
 }
 
@@ -114,7 +114,7 @@ export class Ctl {
 export class RunningCtl {
   readonly lines: string[] = [];
   stderr = "";
-  readonly ended: Promise<number | null>;
+  readonly exited: Promise<number | null>;
   readonly #child: ChildProcessWithoutNullStreams;
 
   constructor(binary: string, args: readonly string[]) {
@@ -125,7 +125,7 @@ export class RunningCtl {
     this.#child.stderr.on("data", (chunk: Buffer) => {
       this.stderr += chunk.toString();
     });
-    this.ended = new Promise((resolve) => this.#child.once("close", resolve));
+    this.exited = new Promise((resolve) => this.#child.once("close", resolve));
   }
 
   type(text: string): void {
@@ -133,7 +133,7 @@ export class RunningCtl {
   }
 
   /** Waits until at least `count` lines have been printed in total. */
-  async has(count: number): Promise<string[]> {
+  async waitForLines(count: number): Promise<string[]> {
     await eventually(`etcdctl printed ${count} lines`, () => this.lines.length >= count).catch((error) => {
       throw new Error(`${error.message}; it printed ${JSON.stringify(this.lines)} and ${this.stderr}`);
     });
@@ -142,7 +142,7 @@ export class RunningCtl {
 
   async stop(signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
     this.#child.kill(signal);
-    await this.ended;
+    await this.exited;
   }
 }
 

@@ -77,8 +77,8 @@ async function getChecks({ ctl, report }: CtlContext): Promise<void> {
       ...["get", "--prefix", "get/", "--limit=2"],
     ]);
     assert.deepEqual([page.kvs.length, page.more, page.count], [2, true, all.length]);
-    const whole = await ctl.json<{ more?: boolean }>(["get", "--prefix", "get/", `--limit=${all.length}`]);
-    assert.equal(whole.more ?? false, false);
+    const complete = await ctl.json<{ more?: boolean }>(["get", "--prefix", "get/", `--limit=${all.length}`]);
+    assert.equal(complete.more ?? false, false);
   });
   await report.check("get --keys-only, --print-value-only", async () => {
     assert.equal(await ctl.ok(["get", "--keys-only", "get/a", "get/b1"]), "get/a\n\nget/b\n\n");
@@ -140,12 +140,14 @@ async function orderChecks({ ctl, report }: CtlContext): Promise<void> {
 async function formatChecks({ ctl, report }: CtlContext): Promise<void> {
   const revision = await ctl.put("fmt/a", "one");
   await report.check("get -w json", async () => {
-    const answer = await ctl.json<JsonHeader & { kvs: JsonKv[]; count: number }>(["get", "fmt/a"]);
-    assert.ok(answer.header.cluster_id > 0 && answer.header.member_id > 0 && answer.header.raft_term > 0);
-    assert.equal(answer.header.revision, revision);
+    const response = await ctl.json<JsonHeader & { kvs: JsonKv[]; count: number }>(["get", "fmt/a"]);
+    assert.ok(
+      response.header.cluster_id > 0 && response.header.member_id > 0 && response.header.raft_term > 0,
+    );
+    assert.equal(response.header.revision, revision);
     const kv = { key: base64("fmt/a"), create_revision: revision, mod_revision: revision, version: 1 };
-    assert.deepEqual(answer.kvs, [{ ...kv, value: base64("one") }]);
-    assert.equal(answer.count, 1);
+    assert.deepEqual(response.kvs, [{ ...kv, value: base64("one") }]);
+    assert.equal(response.count, 1);
   });
   await report.check("get -w fields", async () => {
     const lines = await ctl.lines(["get", "fmt/a", "-w", "fields"]);
@@ -164,9 +166,9 @@ async function formatChecks({ ctl, report }: CtlContext): Promise<void> {
   });
   await report.check("get -w protobuf", async () => {
     const { bytes } = await ctl.run(["get", "fmt/a", "-w", "protobuf"]);
-    const answer = fromBinary(RangeResponseSchema, bytes);
-    assert.equal(new TextDecoder().decode(answer.kvs[0]?.value), "one");
-    assert.equal(answer.header?.revision, BigInt(revision));
+    const response = fromBinary(RangeResponseSchema, bytes);
+    assert.equal(new TextDecoder().decode(response.kvs[0]?.value), "one");
+    assert.equal(response.header?.revision, BigInt(revision));
   });
   await report.check("get -w table is rejected, --hex", async () => {
     await ctl.fails(["get", "fmt/a", "-w", "table"], "table not supported as output format");

@@ -19,12 +19,12 @@ interface JsonTtl {
 }
 
 export async function leaseChecks(context: CtlContext): Promise<void> {
-  await lifeChecks(context);
-  await refusalChecks(context);
+  await lifecycleChecks(context);
+  await errorChecks(context);
   await lockChecks(context);
 }
 
-async function lifeChecks({ ctl, report }: CtlContext): Promise<void> {
+async function lifecycleChecks({ ctl, report }: CtlContext): Promise<void> {
   await report.check("lease grant, list, timetolive", async () => {
     const id = await grant(ctl, 500);
     assert.ok((await ctl.lines(["lease", "list"])).includes(id));
@@ -37,9 +37,9 @@ async function lifeChecks({ ctl, report }: CtlContext): Promise<void> {
     const id = await grant(ctl, 500);
     await ctl.put("lease/b", "1", `--lease=${id}`);
     await ctl.put("lease/a", "1", `--lease=${id}`);
-    const answer = await ctl.json<JsonTtl>(["lease", "timetolive", "--keys", id]);
-    assert.deepEqual([...(answer.keys ?? [])].sort(), ["lease/a", "lease/b"].map(base64));
-    assert.equal(answer["granted-ttl"], 500);
+    const response = await ctl.json<JsonTtl>(["lease", "timetolive", "--keys", id]);
+    assert.deepEqual([...(response.keys ?? [])].sort(), ["lease/a", "lease/b"].map(base64));
+    assert.equal(response["granted-ttl"], 500);
     const [kv] = await ctl.kvs(["lease/a"]);
     assert.ok(kv?.lease !== undefined && kv.lease > 0);
   });
@@ -86,7 +86,7 @@ async function lifeChecks({ ctl, report }: CtlContext): Promise<void> {
     const running = ctl.start(["lease", "keep-alive", id]);
     try {
       const started = performance.now();
-      const lines = await running.has(5); // one renewal per second, until two seconds past the TTL
+      const lines = await running.waitForLines(5); // one renewal per second, until two seconds past the TTL
       assert.deepEqual(new Set(lines), new Set([`lease ${id} keepalived with TTL(3)`]));
       assert.ok(performance.now() - started > 3_000);
       assert.match(await ctl.ok(["lease", "timetolive", id]), /remaining\([123]s\)/);
@@ -96,7 +96,7 @@ async function lifeChecks({ ctl, report }: CtlContext): Promise<void> {
   });
 }
 
-async function refusalChecks({ ctl, report }: CtlContext): Promise<void> {
+async function errorChecks({ ctl, report }: CtlContext): Promise<void> {
   const notFound = "etcdserver: requested lease not found";
   await report.check("an unknown lease is rejected", async () => {
     await ctl.fails(["put", "--lease=1234", "lease/u", "1"], notFound, 1);
@@ -115,7 +115,7 @@ async function refusalChecks({ ctl, report }: CtlContext): Promise<void> {
 async function lockChecks({ ctl, report }: CtlContext): Promise<void> {
   await report.check("lock admits one holder at a time", async () => {
     const holder = ctl.start(["lock", "lock/a"]);
-    const [key] = await holder.has(1);
+    const [key] = await holder.waitForLines(1);
     assert.match(key as string, /^lock\/a\/[0-9a-f]+$/);
     const waiter = ctl.start(["lock", "lock/a", "--", "sh", "-c", 'echo "in $ETCD_LOCK_KEY"']);
     await eventually(
@@ -124,23 +124,23 @@ async function lockChecks({ ctl, report }: CtlContext): Promise<void> {
     );
     assert.equal(waiter.lines.length, 0);
     await holder.stop();
-    assert.equal(await waiter.ended, 0);
+    assert.equal(await waiter.exited, 0);
     assert.match(waiter.lines[0] as string, /^in lock\/a\//);
     assert.deepEqual(await ctl.kvs(["--prefix", "lock/a/"]), []);
   });
   await report.check("elect", async () => {
     const first = ctl.start(["elect", "elect/a", "one"]);
-    const elected = await first.has(2);
+    const elected = await first.waitForLines(2);
     const observer = ctl.start(["elect", "-l", "elect/a"]);
-    assert.deepEqual(await observer.has(2), [elected[0], "one"]);
+    assert.deepEqual(await observer.waitForLines(2), [elected[0], "one"]);
     const second = ctl.start(["elect", "elect/a", "two"]);
     await eventually(
       "the second candidate is campaigning",
       async () => (await ctl.kvs(["--prefix", "elect/a/"])).length === 2,
     );
     await first.stop();
-    assert.equal((await second.has(2))[1], "two");
-    assert.equal((await observer.has(4))[3], "two");
+    assert.equal((await second.waitForLines(2))[1], "two");
+    assert.equal((await observer.waitForLines(4))[3], "two");
     await second.stop();
     await observer.stop();
   });

@@ -85,10 +85,10 @@ async function endpointChecks({ ctl, report }: CtlContext): Promise<void> {
   });
   await report.check("endpoint status in other formats", async () => {
     const line = await ctl.ok(["endpoint", "status"]);
-    const words = line.trim().split(", ");
-    assert.deepEqual([words[0], words[2], words[3]], [ctl.endpoint, "3.7.5", "3.7.0"]);
-    assert.match(words[1] as string, /^[0-9a-f]{1,16}$/);
-    assert.deepEqual(words.slice(8, 10), ["true", "false"]); // leader, learner
+    const args = line.trim().split(", ");
+    assert.deepEqual([args[0], args[2], args[3]], [ctl.endpoint, "3.7.5", "3.7.0"]);
+    assert.match(args[1] as string, /^[0-9a-f]{1,16}$/);
+    assert.deepEqual(args.slice(8, 10), ["true", "false"]); // leader, learner
     assert.match(await ctl.ok(["endpoint", "status", "-w", "table"]), /STORAGE VERSION/);
     assert.ok((await ctl.lines(["endpoint", "status", "-w", "fields"])).includes('"Version" : "3.7.5"'));
   });
@@ -103,8 +103,8 @@ async function endpointChecks({ ctl, report }: CtlContext): Promise<void> {
     assert.equal(now?.hash_revision, revision);
     assert.ok((now?.hash ?? 0) > 0);
     await ctl.put("hash/a", "2");
-    const later = await hash();
-    assert.notEqual(later?.hash, now?.hash);
+    const knownFailures = await hash();
+    assert.notEqual(knownFailures?.hash, now?.hash);
     assert.equal(
       (await hash(`--rev=${revision}`))?.hash,
       now?.hash,
@@ -125,15 +125,15 @@ async function memberChecks({ ctl, report, server }: CtlContext): Promise<void> 
     const [id, ...rest] = line.split(", ");
     assert.match(id as string, /^[0-9a-f]{1,16}$/);
     assert.deepEqual(rest, ["started", "suite", peer, server.url, "false"]);
-    const answer = await ctl.json<JsonHeader & { members: { ID: number; name: string }[] }>([
+    const response = await ctl.json<JsonHeader & { members: { ID: number; name: string }[] }>([
       "member",
       "list",
     ]);
     assert.deepEqual(
-      answer.members.map((member) => member.name),
+      response.members.map((member) => member.name),
       ["suite"],
     );
-    assert.equal(answer.members[0]?.ID, answer.header.member_id);
+    assert.equal(response.members[0]?.ID, response.header.member_id);
     assert.match(await ctl.ok(["member", "list", "-w", "table"]), /CLIENT ADDRS/);
   });
   await report.check("alarm list and disarm without alarms", async () => {

@@ -17,21 +17,21 @@ export interface Tls {
   /** etcdctl flags with a trusted client certificate. */
   readonly client: readonly string[];
   /** etcdctl flags with a client certificate from another CA. */
-  readonly stranger: readonly string[];
+  readonly untrustedClient: readonly string[];
 }
 
-export async function makeTls(dir: string, clientPort: number): Promise<Tls> {
+export async function createTls(dir: string, clientPort: number): Promise<Tls> {
   mkdirSync(dir, { recursive: true });
-  const [authority, other] = [await TestAuthority.make(), await TestAuthority.make("another authority")];
+  const [testCa, other] = [await TestAuthority.make(), await TestAuthority.make("another authority")];
   const put = (name: string, contents: string): string => {
     writeFileSync(join(dir, name), contents);
     return join(dir, name);
   };
   const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
-  const server = await authority.issue({ commonName: "server", ...host });
-  const client = await authority.issue({ commonName: "client", usage: "client" });
-  const stranger = await other.issue({ commonName: "client", usage: "client" });
-  const ca = put("ca.crt", authority.cert);
+  const server = await testCa.issue({ commonName: "server", ...host });
+  const client = await testCa.issue({ commonName: "client", usage: "client" });
+  const untrustedClient = await other.issue({ commonName: "client", usage: "client" });
+  const ca = put("ca.crt", testCa.cert);
   const flagsOf = (name: string, { cert, key }: typeof client): string[] => [
     `--cacert=${ca}`,
     `--cert=${put(`${name}.crt`, cert)}`,
@@ -46,7 +46,7 @@ export async function makeTls(dir: string, clientPort: number): Promise<Tls> {
       "--client-cert-auth",
     ],
     client: flagsOf("client", client),
-    stranger: flagsOf("stranger", stranger),
+    untrustedClient: flagsOf("stranger", untrustedClient),
   };
 }
 
@@ -62,6 +62,6 @@ export async function tlsChecks({ clientPort }: ServerProcess, tls: Tls, report:
   await report.check("a client certificate signed by the trusted CA is required", async () => {
     assert.equal((await get(tls.client)).status, 0);
     assert.notEqual((await get(tls.client.slice(0, 1))).status, 0, "without a certificate");
-    assert.notEqual((await get(tls.stranger)).status, 0, "with a certificate from another CA");
+    assert.notEqual((await get(tls.untrustedClient)).status, 0, "with a certificate from another CA");
   });
 }

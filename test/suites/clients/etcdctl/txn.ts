@@ -53,8 +53,8 @@ export async function txnChecks({ ctl, report }: CtlContext): Promise<void> {
   await report.check("txn creates one revision", async () => {
     const before = await ctl.put("txn/e", "1");
     const input = script([], ["put txn/f 1", "put txn/g 1", "del txn/e"], []);
-    const answer = await ctl.json<JsonHeader>(["txn"], { input });
-    assert.equal(answer.header.revision, before + 1);
+    const response = await ctl.json<JsonHeader>(["txn"], { input });
+    assert.equal(response.header.revision, before + 1);
     const kvs: JsonKv[] = await ctl.kvs(["txn/f", "txn/h"]);
     assert.deepEqual(new Set(kvs.map((kv) => kv.mod_revision)), new Set([before + 1]));
   });

@@ -10,23 +10,23 @@ import { eventually } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { type ToolName, tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
-import { exportInPlace } from "./journey.ts";
-import type { MoveSuite } from "./moves.ts";
+import type { MigrationSuite } from "./migration.ts";
 import { put } from "./store-state.ts";
 import { ThreeMembers } from "./three-members.ts";
+import { exportInPlace } from "./upgrade-path.ts";
 
 /** More entries than a leader retains for lagging followers. */
 const manyWrites = 60;
 
-export async function neighbourChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
-  const olds = [
+export async function mixedClusterChecks({ binary, dir, report }: MigrationSuite): Promise<void> {
+  const oldVersions = [
     ["etcd-3.5", "--experimental-snapshot-catchup-entries=5"],
     ["etcd-3.6", "--snapshot-catchup-entries=5"],
   ] as const;
-  for (const [name, keepFew] of olds) {
+  for (const [name, catchUpFlag] of oldVersions) {
     await report.check(
       `etclite and ${name} exchange snapshots, and etclite rolls back to ${name}`,
-      () => exchange({ binary, folder: join(dir, name), name, keepFew }),
+      () => exchange({ binary, dir: join(dir, name), name, catchUpFlag }),
       120_000,
     );
     await report.check(
@@ -45,8 +45,8 @@ async function shareTokens(binary: string, old: ToolName, dir: string): Promise<
   const { servers } = members;
   await members.restart(2, binary);
   const ctl = new Ctl(await tool("etcdctl"), `127.0.0.1:${servers[2]!.clientPort}`);
-  for (const words of ["user add root:pass", "user grant-role root root", "auth enable"]) {
-    await ctl.ok(words.split(" "));
+  for (const args of ["user add root:pass", "user grant-role root root", "auth enable"]) {
+    await ctl.ok(args.split(" "));
   }
   for (const { clientPort: from } of servers) {
     const login = { name: "root", password: "pass" };
@@ -68,22 +68,22 @@ async function shareTokens(binary: string, old: ToolName, dir: string): Promise<
 
 interface Exchange {
   readonly binary: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly name: ToolName;
   /** The older etcd's flag for retaining few entries after a snapshot. */
-  readonly keepFew: string;
+  readonly catchUpFlag: string;
 }
 
-async function exchange({ binary, folder: dir, name, keepFew }: Exchange): Promise<void> {
+async function exchange({ binary, dir, name, catchUpFlag }: Exchange): Promise<void> {
   const [old, etcdctl] = await Promise.all([tool(name), tool("etcdctl")]);
   const members = await ThreeMembers.start(old, dir, (by) => [
     "--snapshot-count=10",
-    by === old ? keepFew : "--snapshot-catchup-entries=5",
+    by === old ? catchUpFlag : "--snapshot-catchup-entries=5",
   ]);
   const { servers } = members;
   const ctl = (server: ServerProcess) => new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
-  const writeMany = async (by: ServerProcess) => {
-    for (let i = 0; i < manyWrites; i++) await put(by, `${i}`, by.url);
+  const writeMany = async (server: ServerProcess) => {
+    for (let i = 0; i < manyWrites; i++) await put(server, `${i}`, server.url);
   };
   const assertSame = async () => {
     const all = await Promise.all(servers.map((server) => ctl(server).kvs(["--prefix", ""])));
@@ -96,9 +96,9 @@ async function exchange({ binary, folder: dir, name, keepFew }: Exchange): Promi
   await ctl(servers[0]!).ok(["member", "update", line!.split(",")[0]!, `--peer-urls=${moved}`]);
 
   await members.restart(2, binary);
-  const ours = await members.restart(2, binary, () => writeMany(servers[0]!));
-  assert.match(ours.log(), /received database snapshot/);
-  assert.match(await ctl(ours).ok(["member", "list"]), new RegExp(`, b, ${moved}, ${servers[1]!.url}, `));
+  const etclite = await members.restart(2, binary, () => writeMany(servers[0]!));
+  assert.match(etclite.log(), /received database snapshot/);
+  assert.match(await ctl(etclite).ok(["member", "list"]), new RegExp(`, b, ${moved}, ${servers[1]!.url}, `));
   await assertSame();
 
   await members.restart(0, binary);

@@ -10,17 +10,21 @@ import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
-import type { MoveSuite } from "./moves.ts";
+import type { MigrationSuite } from "./migration.ts";
 import { fill, stateOf } from "./store-state.ts";
 
-export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
+export async function dirChecks({ binary, dir, report }: MigrationSuite): Promise<void> {
   const [etcd, etcdctl, etcdutl] = [await tool("etcd"), await tool("etcdctl"), await tool("etcdutl")];
   const etcds = [etcd, await tool("etcd-3.5")];
   const ports = { clientPort: await freePort(), peerPort: await freePort() };
-  const start = (by: string, name: string, flags: readonly string[] = []): Promise<ServerProcess> =>
-    ServerProcess.start({ binary: by, dir: join(dir, name), flags, ...ports });
-  const ready = async (by: string, name: string, flags?: readonly string[]): Promise<ServerProcess> => {
-    const server = await start(by, name, flags);
+  const start = (serverBinary: string, name: string, flags: readonly string[] = []): Promise<ServerProcess> =>
+    ServerProcess.start({ binary: serverBinary, dir: join(dir, name), flags, ...ports });
+  const ready = async (
+    serverBinary: string,
+    name: string,
+    flags?: readonly string[],
+  ): Promise<ServerProcess> => {
+    const server = await start(serverBinary, name, flags);
     await server.ready();
     return server;
   };
@@ -31,15 +35,15 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
    * Asserts that every etcd version fails to start on the directory, and that etclite then still serves the
    * same state.
    */
-  const turnsEtcdAway = async (name: string, flags: readonly string[] = []): Promise<void> => {
+  const assertEtcdRejects = async (name: string, flags: readonly string[] = []): Promise<void> => {
     const server = await ready(binary, name, flags);
     const expected = await state(server);
     await server.stop();
     const before = filesIn(join(dir, name));
     for (const more of [[], ["--force-new-cluster"], [`--wal-dir=${join(dir, name, "other-wal")}`]]) {
-      for (const by of etcds) {
-        const exit = await (await start(by, name, [...flags, ...more])).exited;
-        assert.notEqual(exit.status, 0, `${by} ${more} exited with status 0`);
+      for (const serverBinary of etcds) {
+        const exit = await (await start(serverBinary, name, [...flags, ...more])).exited;
+        assert.notEqual(exit.status, 0, `${serverBinary} ${more} exited with status 0`);
         assert.deepEqual(filesIn(join(dir, name)), before);
       }
     }
@@ -52,14 +56,14 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
     const server = await ready(binary, "fresh");
     await fill(server, 1);
     await server.stop();
-    await turnsEtcdAway("fresh");
+    await assertEtcdRejects("fresh");
   });
 
   await report.check("etcdutl rejects a data directory that etclite created", async () => {
     const before = filesIn(data("fresh"));
-    for (const words of [["defrag"], ["migrate", "--target-version=3.6", "--force"]]) {
-      const { status } = await exec(etcdutl, [...words, `--data-dir=${data("fresh")}`]);
-      assert.notEqual(status, 0, words.join(" "));
+    for (const args of [["defrag"], ["migrate", "--target-version=3.6", "--force"]]) {
+      const { status } = await exec(etcdutl, [...args, `--data-dir=${data("fresh")}`]);
+      assert.notEqual(status, 0, args.join(" "));
       assert.deepEqual(filesIn(data("fresh")), before);
     }
   });
@@ -67,11 +71,11 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
   await report.check(
     "etcd rejects a data directory that etclite took over, and can be rolled back to its own data",
     async () => {
-      const theirs = await ready(etcd, "taken");
-      await fill(theirs, 2);
-      const expected = await state(theirs);
-      await theirs.stop();
-      await turnsEtcdAway("taken");
+      const etcdServer = await ready(etcd, "taken");
+      await fill(etcdServer, 2);
+      const expected = await state(etcdServer);
+      await etcdServer.stop();
+      await assertEtcdRejects("taken");
       const member = join(data("taken"), "member");
       for (const name of ["store", "log"]) rmSync(join(member, name), { recursive: true });
       renameSync(join(member, "snap", "db.etcd"), join(member, "snap", "db"));
@@ -84,9 +88,9 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
   await report.check(
     "a symlinked WAL and database stay at their targets, and can be exported to etcd",
     async () => {
-      const theirs = await ready(etcd, "linked");
-      await fill(theirs, 3);
-      await theirs.stop();
+      const etcdServer = await ready(etcd, "linked");
+      await fill(etcdServer, 3);
+      await etcdServer.stop();
       const disk = join(dir, "linked", "disk");
       mkdirSync(disk);
       for (const name of ["snap", "wal"]) {
@@ -94,7 +98,7 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
         renameSync(path, join(disk, name));
         symlinkSync(join(disk, name), path);
       }
-      await turnsEtcdAway("linked");
+      await assertEtcdRejects("linked");
       for (const name of ["snap", "wal"]) assert.ok(statSync(join(disk, name, "etclite")).isDirectory());
       assert.deepEqual(readdirSync(join(data("linked"), "member")).sort(), ["lock", "snap", "wal"]);
       const to = data("linked-back");
@@ -108,10 +112,10 @@ export async function dirChecks({ binary, folder: dir, report }: MoveSuite): Pro
   await report.check("a WAL in a separate --wal-dir stays there", async () => {
     const walDir = join(dir, "own", "wal");
     const flags = [`--wal-dir=${walDir}`];
-    const theirs = await ready(etcd, "own", flags);
-    await fill(theirs, 4);
-    await theirs.stop();
-    await turnsEtcdAway("own", flags);
+    const etcdServer = await ready(etcd, "own", flags);
+    await fill(etcdServer, 4);
+    await etcdServer.stop();
+    await assertEtcdRejects("own", flags);
     assert.ok(readdirSync(join(walDir, "etclite")).length > 0);
     assert.deepEqual(readdirSync(join(data("own"), "member")).sort(), [
       "id",

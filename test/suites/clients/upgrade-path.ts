@@ -9,7 +9,7 @@ import { postJson } from "../../support/http.ts";
 import { eventually } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
-import type { MoveSuite } from "./moves.ts";
+import type { MigrationSuite } from "./migration.ts";
 import { ThreeMembers } from "./three-members.ts";
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
@@ -22,7 +22,7 @@ const everyMs = 5;
  */
 const snapshotCount = 100;
 
-export async function journeyChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
+export async function upgradePathChecks({ binary, dir, report }: MigrationSuite): Promise<void> {
   await report.check(
     "an etcd 3.4 cluster upgrades through 3.5, 3.6 and etclite to 3.7 without losing acknowledged writes",
     async () => {
@@ -31,11 +31,11 @@ export async function journeyChecks({ binary, folder: dir, report }: MoveSuite):
       );
       const flags = () => [`--snapshot-count=${snapshotCount}`];
       const members = await ThreeMembers.start(old[0]!, dir, flags);
-      const journey = new Journey(members);
-      for (const by of [...old.slice(1), binary]) await journey.moveTo(by);
+      const upgrade = new RollingUpgrade(members);
+      for (const serverBinary of [...old.slice(1), binary]) await upgrade.moveTo(serverBinary);
       // etcd 3.7 needs the WAL and database in its own format.
-      await journey.moveTo(await tool("etcd"), (data) => exportInPlace(binary, data));
-      await journey.end();
+      await upgrade.moveTo(await tool("etcd"), (data) => exportInPlace(binary, data));
+      await upgrade.end();
     },
     300_000,
   );
@@ -48,11 +48,11 @@ export async function exportInPlace(binary: string, data: string): Promise<void>
   renameSync(`${data}.back`, data);
 }
 
-class Journey {
+class RollingUpgrade {
   readonly #members: ThreeMembers;
   readonly #acknowledged: string[] = [];
   readonly #load: Promise<void>;
-  #isOver = false;
+  #isStopped = false;
 
   constructor(members: ThreeMembers) {
     this.#members = members;
@@ -72,7 +72,7 @@ class Journey {
   }
 
   async end(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await this.#load;
     await this.#checkAll();
     await this.#members.stop();
@@ -80,7 +80,7 @@ class Journey {
 
   /** Writes each key once, rotating through the members. */
   async #write(): Promise<void> {
-    for (let i = 0; !this.#isOver; i++) {
+    for (let i = 0; !this.#isStopped; i++) {
       const key = `key ${i}`;
       const { servers } = this.#members;
       const { clientPort } = servers[i % servers.length]!;

@@ -13,25 +13,25 @@ import { tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import { fill, put, stateOf } from "./store-state.ts";
 
-export interface MoveSuite {
+export interface MigrationSuite {
   readonly binary: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
 }
 
 /** The directory and ports of a member that is restarted with either binary. */
-interface Place {
+interface MemberConfig {
   readonly dir: string;
   readonly clientPort: number;
   readonly peerPort: number;
   readonly flags?: readonly string[];
 }
 
-export async function moveChecks({ binary, folder: dir, report }: MoveSuite): Promise<void> {
+export async function migrationChecks({ binary, dir, report }: MigrationSuite): Promise<void> {
   const etcd = await tool("etcd");
   const etcdctl = await tool("etcdctl");
   const ctl = (server: ServerProcess) => new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
-  const place: Place = {
+  const member: MemberConfig = {
     dir: join(dir, "one"),
     clientPort: await freePort(),
     peerPort: await freePort(),
@@ -39,20 +39,20 @@ export async function moveChecks({ binary, folder: dir, report }: MoveSuite): Pr
   let state: unknown;
 
   await report.check("etclite starts on the data directory of a killed etcd", async () => {
-    const theirs = await ServerProcess.ready({ binary: etcd, ...place });
-    await fill(theirs, 1);
-    state = await stateOf(ctl(theirs));
-    const ours = await exec(binary, [
+    const etcdServer = await ServerProcess.ready({ binary: etcd, ...member });
+    await fill(etcdServer, 1);
+    state = await stateOf(ctl(etcdServer));
+    const etclite = await exec(binary, [
       "utl",
       "import",
-      `--from-etcd=${theirs.dataDir}`,
+      `--from-etcd=${etcdServer.dataDir}`,
       `--data-dir=${dir}/no`,
     ]);
-    assert.equal(ours.status, 1);
-    assert.match(ours.stderr, /is in use: stop the etcd that runs on it first/);
-    await theirs.kill();
-    cpSync(join(place.dir, "data"), join(dir, "copy"), { recursive: true });
-    const server = await ServerProcess.ready({ binary, ...place });
+    assert.equal(etclite.status, 1);
+    assert.match(etclite.stderr, /is in use: stop the etcd that runs on it first/);
+    await etcdServer.kill();
+    cpSync(join(member.dir, "data"), join(dir, "copy"), { recursive: true });
+    const server = await ServerProcess.ready({ binary, ...member });
     assert.match(server.log(), /imported the data of an etcd/);
     assert.deepEqual(await stateOf(ctl(server)), state);
     assert.ok(existsSync(join(server.dataDir, "member/snap/db.etcd")));
@@ -63,65 +63,71 @@ export async function moveChecks({ binary, folder: dir, report }: MoveSuite): Pr
 
   await report.check("etcd starts on an exported data directory", async () => {
     const to = join(dir, "exported", "data");
-    await mustExec(binary, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${place.dir}/data`], {});
-    const theirs = await ServerProcess.ready({ binary: etcd, ...place, dir: join(dir, "exported") });
-    assert.deepEqual(await stateOf(ctl(theirs)), state);
-    await fill(theirs, 3);
-    await theirs.stop();
-    const again = await ServerProcess.ready({ binary: etcd, ...place, dir: join(dir, "exported") });
+    await mustExec(binary, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${member.dir}/data`], {});
+    const etcdServer = await ServerProcess.ready({ binary: etcd, ...member, dir: join(dir, "exported") });
+    assert.deepEqual(await stateOf(ctl(etcdServer)), state);
+    await fill(etcdServer, 3);
+    await etcdServer.stop();
+    const again = await ServerProcess.ready({ binary: etcd, ...member, dir: join(dir, "exported") });
     await again.stop();
   });
 
   await report.check("utl import leaves etcd's data directory unchanged", async () => {
     const to = join(dir, "imported", "data");
-    const arguments_ = ["utl", "import", `--from-etcd=${dir}/copy`, `--data-dir=${to}`];
-    await mustExec(binary, arguments_, {});
+    const args = ["utl", "import", `--from-etcd=${dir}/copy`, `--data-dir=${to}`];
+    await mustExec(binary, args, {});
     assert.ok(existsSync(join(dir, "copy/member/snap/db")));
-    const server = await ServerProcess.ready({ binary, ...place, dir: join(dir, "imported") });
+    const server = await ServerProcess.ready({ binary, ...member, dir: join(dir, "imported") });
     await server.stop();
-    const second = await exec(binary, arguments_);
+    const second = await exec(binary, args);
     assert.equal(second.status, 1);
     assert.match(second.stderr, /exists already/);
   });
 
   await report.check(
     "a three-member cluster migrates one member at a time, and back, while serving",
-    () => moveCluster({ binary, etcd, folder: join(dir, "three"), ctl }),
+    () => migrateCluster({ binary, etcd, dir: join(dir, "three"), ctl }),
     180_000,
   );
 }
 
-interface ClusterMove {
+interface ClusterMigration {
   readonly binary: string;
   readonly etcd: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly ctl: (server: ServerProcess) => Ctl;
 }
 
-async function moveCluster({ binary, etcd, folder: dir, ctl }: ClusterMove): Promise<void> {
+async function migrateCluster({ binary, etcd, dir, ctl }: ClusterMigration): Promise<void> {
   const ports = await Promise.all(Array.from({ length: 6 }, () => freePort()));
   const peer = (at: number) => `http://127.0.0.1:${ports[at + 3]}`;
   const initial = [0, 1, 2].map((at) => `m${at}=${peer(at)}`).join(",");
-  const places = [0, 1, 2].map((at): Place => {
+  const members = [0, 1, 2].map((at): MemberConfig => {
     mkdirSync(join(dir, `m${at}`), { recursive: true });
     const flags = [`--name=m${at}`, `--initial-cluster=${initial}`];
     return { dir: join(dir, `m${at}`), clientPort: ports[at]!, peerPort: ports[at + 3]!, flags };
   });
-  const servers = await Promise.all(places.map((place) => ServerProcess.start({ binary: etcd, ...place })));
+  const servers = await Promise.all(
+    members.map((member) => ServerProcess.start({ binary: etcd, ...member })),
+  );
   await Promise.all(servers.map((server) => server.ready()));
   await fill(servers[0]!, 4);
-  const restart = async (at: number, by: string, between = () => Promise.resolve()): Promise<void> => {
+  const restart = async (
+    at: number,
+    serverBinary: string,
+    between = () => Promise.resolve(),
+  ): Promise<void> => {
     await servers[at]!.stop();
-    await put(servers[(at + 1) % 3]!, `while ${at} moves`, by);
+    await put(servers[(at + 1) % 3]!, `while ${at} moves`, serverBinary);
     await between();
-    servers[at] = await ServerProcess.ready({ binary: by, ...places[at]! });
-    await put(servers[at]!, `after ${at} moved`, by);
-    await agree(servers, ctl);
+    servers[at] = await ServerProcess.ready({ binary: serverBinary, ...members[at]! });
+    await put(servers[at]!, `after ${at} moved`, serverBinary);
+    await waitForSameState(servers, ctl);
   };
   for (const at of [0, 1, 2]) await restart(at, binary);
   await fill(servers[1]!, 5);
   for (const at of [0, 1, 2]) {
-    const data = join(places[at]!.dir, "data");
+    const data = join(members[at]!.dir, "data");
     await restart(at, etcd, async () => {
       await mustExec(binary, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
       await mustExec("mv", [data, `${data}.etclite`], {});
@@ -132,7 +138,10 @@ async function moveCluster({ binary, etcd, folder: dir, ctl }: ClusterMove): Pro
 }
 
 /** Waits until all members have the same state. */
-async function agree(servers: readonly ServerProcess[], ctl: (server: ServerProcess) => Ctl): Promise<void> {
+async function waitForSameState(
+  servers: readonly ServerProcess[],
+  ctl: (server: ServerProcess) => Ctl,
+): Promise<void> {
   const endMs = performance.now() + 20_000;
   for (;;) {
     const states = await Promise.all(servers.map((server) => stateOf(ctl(server))));

@@ -12,28 +12,28 @@ import type { Report } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
 import { type Ctl, RunningCtl } from "./etcdctl/ctl.ts";
-import { goClient } from "./programs.ts";
+import { goClient } from "./external-clients.ts";
 import { ThreeMembers } from "./three-members.ts";
 
-interface LoginSuite {
+interface AuthTokenSuite {
   readonly binary: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
 }
 
-export async function loginChecks({ binary, folder: dir, report }: LoginSuite): Promise<void> {
+export async function authTokenChecks({ binary, dir, report }: AuthTokenSuite): Promise<void> {
   if (basename(binary) === "etcd") {
     report.skipped("all", "tests an etclite-only flag");
     return;
   }
   await report.check(
     "a token survives restarts and unrelated auth changes, and is invalidated by a password change",
-    async () => outlives(binary, await startMembers(binary, join(dir, "outlives"))),
+    async () => checkTokenLifetime(binary, await startMembers(binary, join(dir, "outlives"))),
     120_000,
   );
   await report.check(
     "etclite and etcd accept each other's tokens when they share the signing key",
-    async () => besideEtcd(binary, await startMembers(await tool("etcd"), join(dir, "beside"))),
+    async () => checkMixedCluster(binary, await startMembers(await tool("etcd"), join(dir, "beside"))),
     120_000,
   );
 }
@@ -49,10 +49,10 @@ async function startMembers(binary: string, dir: string): Promise<Secured> {
   mkdirSync(dir, { recursive: true });
   const key = join(dir, "token.key");
   writeFileSync(key, randomBytes(32), { mode: 0o600 });
-  const members = await ThreeMembers.start(binary, dir, (by) => [
+  const members = await ThreeMembers.start(binary, dir, (serverBinary) => [
     `--auth-token=jwt,sign-method=HS256,priv-key=${key}`,
     "--bcrypt-cost=4",
-    ...(basename(by) === "etcd" ? [] : ["--auth-token-persistent"]),
+    ...(basename(serverBinary) === "etcd" ? [] : ["--auth-token-persistent"]),
   ]);
   return {
     members,
@@ -60,42 +60,45 @@ async function startMembers(binary: string, dir: string): Promise<Secured> {
   };
 }
 
-async function outlives(binary: string, { members, ctl }: Secured): Promise<void> {
+async function checkTokenLifetime(binary: string, { members, ctl }: Secured): Promise<void> {
   const endpoints = members.servers.map(({ url }) => url).join();
   const { binary: client } = await goClient();
   const login = new RunningCtl(client, ["login", endpoints, "alice", "hers"]);
-  await login.has(1);
+  await login.waitForLines(1);
   for (const at of [0, 1, 2]) {
     await ctl.ok(["user", "add", `other${at}`, "--no-password"]);
     await members.restart(at, binary);
     await ctl.ok(["role", "grant-permission", "writer", "readwrite", `more${at}`]);
   }
   login.type("\n");
-  assert.match((await login.has(2))[1]!, /^KEPT [1-9]\d* writes, [1-9]\d* renewals$/);
+  assert.match((await login.waitForLines(2))[1]!, /^KEPT [1-9]\d* writes, [1-9]\d* renewals$/);
   await ctl.ok(["user", "passwd", "alice", "--interactive=false"], { input: "new\n" });
   login.type("\n");
-  assert.deepEqual((await login.has(3))[2], "ENDED");
+  assert.deepEqual((await login.waitForLines(3))[2], "ENDED");
   await members.stop();
 }
 
-async function besideEtcd(binary: string, { members, ctl }: Secured): Promise<void> {
+async function checkMixedCluster(binary: string, { members, ctl }: Secured): Promise<void> {
   await members.restart(1, binary);
-  const ours = await members.restart(0, binary);
+  const etclite = await members.restart(0, binary);
   const etcd = members.servers[2]!;
-  const [mine, its] = [await tokenOf(ours), await tokenOf(etcd)];
-  for (const token of [mine, its]) {
+  const [etcliteToken, etcdToken] = [await tokenOf(etclite), await tokenOf(etcd)];
+  for (const token of [etcliteToken, etcdToken]) {
     for (const server of members.servers) assert.equal(await put(server, token), "ok");
   }
   await ctl.ok(["role", "add", "other"]);
   // Any auth change invalidates the tokens that etcd issued, and etcd rejects every older token.
   const old = "etcdserver: revision of auth store is old";
-  assert.deepEqual(await Promise.all([put(ours, mine), put(ours, its), put(etcd, mine), put(etcd, its)]), [
-    "ok",
-    old,
-    old,
-    old,
-  ]);
-  assert.equal(await put(ours, await tokenOf(etcd)), "ok");
+  assert.deepEqual(
+    await Promise.all([
+      put(etclite, etcliteToken),
+      put(etclite, etcdToken),
+      put(etcd, etcliteToken),
+      put(etcd, etcdToken),
+    ]),
+    ["ok", old, old, old],
+  );
+  assert.equal(await put(etclite, await tokenOf(etcd)), "ok");
   const hashes = await ctl.json<{ HashKV: { hash: number } }[]>(["endpoint", "hashkv"]);
   assert.equal(new Set(hashes.map(({ HashKV }) => HashKV.hash)).size, 1);
   await members.stop();
@@ -103,17 +106,17 @@ async function besideEtcd(binary: string, { members, ctl }: Secured): Promise<vo
 
 async function post(server: ServerProcess, path: string, body: object, token?: string): Promise<object> {
   const headers = token === undefined ? [] : [`Authorization: ${token}`];
-  const answer = await httpPost(server.clientPort, path, JSON.stringify(body), undefined, headers);
-  return JSON.parse(answer.body) as object;
+  const response = await httpPost(server.clientPort, path, JSON.stringify(body), undefined, headers);
+  return JSON.parse(response.body) as object;
 }
 
 async function tokenOf(server: ServerProcess): Promise<string> {
-  const answer = await post(server, "/v3/auth/authenticate", { name: "alice", password: "hers" });
-  return (answer as { token: string }).token;
+  const response = await post(server, "/v3/auth/authenticate", { name: "alice", password: "hers" });
+  return (response as { token: string }).token;
 }
 
 /** Returns "ok" or the error message. */
 async function put(server: ServerProcess, token: string): Promise<string> {
-  const answer = await post(server, "/v3/kv/put", { key: btoa("login/a"), value: btoa("1") }, token);
-  return (answer as { message?: string }).message ?? "ok";
+  const response = await post(server, "/v3/kv/put", { key: btoa("login/a"), value: btoa("1") }, token);
+  return (response as { message?: string }).message ?? "ok";
 }

@@ -5,18 +5,18 @@ import { exec, mustExec } from "../../support/exec.ts";
 import { repository, toolsDir } from "../../support/paths.ts";
 import { buildGoBinary, hashOf, prepareOnce, pythonEnvironment } from "../../support/tools.ts";
 
-export interface ClientProgram {
+export interface ClientCommand {
   readonly binary: string;
   /** Arguments that precede the endpoint and the check pattern. */
   readonly args: readonly string[];
 }
 
-export async function goClient(): Promise<ClientProgram> {
+export async function goClient(): Promise<ClientCommand> {
   return { binary: await buildGoBinary("test/suites/clients/go"), args: [] };
 }
 
 /** Runs checks.py in a virtual environment with the packages pinned in requirements.txt. */
-export async function pythonClient(): Promise<ClientProgram> {
+export async function pythonClient(): Promise<ClientCommand> {
   const source = join(repository, "test", "suites", "clients", "python");
   const python = await pythonEnvironment("clients-python", source);
   return { binary: python, args: ["-u", join(source, "checks.py")] };
@@ -26,7 +26,7 @@ export async function pythonClient(): Promise<ClientProgram> {
  * Returns a prefix with Patroni, PostgreSQL and Python in `bin`, or undefined if `micromamba` is not
  * installed.
  */
-export async function patroniPrograms(): Promise<string | undefined> {
+export async function patroniInstallation(): Promise<string | undefined> {
   const dir = join(toolsDir, "patroni-4.1.5");
   const installed = await exec("micromamba", ["--version"]).catch(() => undefined);
   if (installed === undefined) return undefined;
@@ -41,7 +41,7 @@ export async function patroniPrograms(): Promise<string | undefined> {
 }
 
 /** Builds the Java checks and downloads jetcd with its dependencies. */
-export async function javaClient(): Promise<ClientProgram> {
+export async function javaClient(): Promise<ClientCommand> {
   const source = join(repository, "test", "suites", "clients", "java");
   const dir = join(toolsDir, `clients-java-${hashOf(source)}`);
   if (!existsSync(dir)) {
