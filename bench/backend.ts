@@ -152,7 +152,7 @@ time("versionAt fixed historical revision, hot keys", 5000, () =>
   backend.versionAt(name(random.below(1000)), fixedRevision),
 );
 const range = { from: name(Math.floor(keyCount / 2)), to: undefined };
-time("scan 1,000 rows (a row)", 100, () =>
+time("scan 1,000 rows (per scan)", 100, () =>
   backend.scan(range, { atRevision: latestRevision(), limit: 1000 }),
 );
 time("scan 1,000 keys only (per scan)", 100, () =>

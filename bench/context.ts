@@ -37,24 +37,24 @@ export function orderForRound(context: Context, round: number): readonly Subject
 export async function withServer<T>(
   context: Context,
   subject: Subject,
-  body: (server: ServerProcess, dir: string) => Promise<T>,
+  body: (server: ServerProcess, dataDir: string) => Promise<T>,
   flags: readonly string[] = [],
   clientPort?: number,
 ): Promise<T> {
-  const folder = join(context.dir, subject.name);
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
+  const dataDir = join(context.dir, subject.name);
+  rmSync(dataDir, { recursive: true, force: true });
+  mkdirSync(dataDir, { recursive: true });
   const server = await ServerProcess.ready({
     binary: subject.binary,
-    dir: folder,
+    dir: dataDir,
     flags,
     ...(clientPort !== undefined && { clientPort }),
   });
   try {
-    return await body(server, folder);
+    return await body(server, dataDir);
   } finally {
     await server.kill();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dataDir, { recursive: true, force: true });
   }
 }
 

@@ -27,7 +27,7 @@ function entriesAfter(last: number, count: number): Entry[] {
 function measureEncoding(): void {
   const entries = entriesAfter(1_000_000, 1000);
   const frame = new FrameBuffer();
-  const position = { position: 4096, salt: 1, chain: 2, durable: true, sectorStart: new Uint8Array() };
+  const position = { position: 4096, salt: 1, chain: 2, durable: true, sectorPrefix: new Uint8Array() };
   let bestUs = Number.POSITIVE_INFINITY;
   for (let round = 0; round < 500; round++) {
     const startedMs = performance.now();

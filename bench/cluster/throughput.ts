@@ -58,7 +58,7 @@ async function run(
 
   async function load(url: string, clients: number): Promise<number> {
     const path = "/etcdserverpb.KV/Put";
-    const options = { url, path, message, connections: clients, streams, folder: dir, seconds };
+    const options = { url, path, message, connections: clients, streams, dir, seconds };
     return (await h2loadFor(options)).perSecond;
   }
 }

@@ -11,17 +11,17 @@ export async function withCluster<T>(
   context: Context,
   subject: Subject,
   size: number,
-  body: (cluster: ProcessCluster, dir: string) => Promise<T>,
+  body: (cluster: ProcessCluster, dataDir: string) => Promise<T>,
   settings: Settings = {},
 ): Promise<T> {
-  const folder = join(context.dir, subject.name);
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(folder, { recursive: true });
-  const cluster = await ProcessCluster.start({ binary: subject.binary, dir: folder, size, settings });
+  const dataDir = join(context.dir, subject.name);
+  rmSync(dataDir, { recursive: true, force: true });
+  mkdirSync(dataDir, { recursive: true });
+  const cluster = await ProcessCluster.start({ binary: subject.binary, dir: dataDir, size, settings });
   try {
-    return await body(cluster, folder);
+    return await body(cluster, dataDir);
   } finally {
     await cluster.close();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dataDir, { recursive: true, force: true });
   }
 }

@@ -13,15 +13,15 @@ type createsResult struct {
 	CreatesPerSec float64 `json:"createsPerSecond"`
 }
 
-// creates makes new keys as Kubernetes makes its objects: a transaction that puts the key if it does not exist.
+// creates creates keys the way Kubernetes creates objects: with a transaction that puts the key if it does not exist.
 func creates(args []string) (*createsResult, error) {
 	set := flag.NewFlagSet("creates", flag.ExitOnError)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
-	callers := set.Int("callers", 100, "creates under way")
-	connections := set.Int("connections", 10, "connections that the callers share")
-	valueBytes := set.Int("value-bytes", 1000, "length of a value")
-	lasts := set.Duration("for", 5*time.Second, "how long")
-	prefix := set.String("prefix", "/registry/pods/", "what the names begin with")
+	callers := set.Int("callers", 100, "number of concurrent creates")
+	connections := set.Int("connections", 10, "number of connections shared by the callers")
+	valueBytes := set.Int("value-bytes", 1000, "value size in bytes")
+	duration := set.Duration("for", 5*time.Second, "duration of the run")
+	prefix := set.String("prefix", "/registry/pods/", "key prefix")
 	set.Parse(args)
 	data := dataSet{valueBytes: *valueBytes}
 	ctx := context.Background()
@@ -31,7 +31,7 @@ func creates(args []string) (*createsResult, error) {
 		return nil, err
 	}
 	defer closeAll()
-	perSecond, err := callAll(*callers, *lasts, func(caller, n int) (int, error) {
+	perSecond, err := callAll(*callers, *duration, func(caller, n int) (int, error) {
 		key := fmt.Appendf(nil, "%snamespace-%02d/pod-%07d", *prefix, caller, n)
 		_, err := putIfUnchanged(ctx, clients[caller%len(clients)], &mvccpb.KeyValue{Key: key, Value: data.value(n)})
 		return 1, err

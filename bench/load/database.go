@@ -9,15 +9,15 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// rowsOfCommit is how many rows a transaction has: bbolt keeps the pages that it changes in memory until then.
-const rowsOfCommit = 100_000
+// rowsPerCommit limits the size of a transaction, because bbolt keeps dirty pages in memory until the commit.
+const rowsPerCommit = 100_000
 
 type databaseResult struct {
 	Keys int `json:"keys"`
 }
 
-// database writes the file that etcd keeps its keys in, as if each key had been put once: a server that would take hours to fill
-// is restored from it in minutes.
+// database writes an etcd database file in which each key has been put once. Restoring from it takes minutes, whereas filling
+// a server through the API would take hours.
 func database(args []string) (*databaseResult, error) {
 	var data dataSet
 	set := flag.NewFlagSet("database", flag.ExitOnError)
@@ -28,9 +28,9 @@ func database(args []string) (*databaseResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	for n := 0; n < data.keys; n += rowsOfCommit {
+	for n := 0; n < data.keys; n += rowsPerCommit {
 		if err := db.Update(func(tx *bbolt.Tx) error {
-			return addRows(tx, &data, n, min(n+rowsOfCommit, data.keys))
+			return addRows(tx, &data, n, min(n+rowsPerCommit, data.keys))
 		}); err != nil {
 			return nil, err
 		}
@@ -51,7 +51,7 @@ func addRows(tx *bbolt.Tx, data *dataSet, from, to int) error {
 	if err != nil {
 		return err
 	}
-	rows.FillPercent = 0.9 // as etcd does for rows that come in order
+	rows.FillPercent = 0.9 // etcd's setting for sequential inserts
 	for n := from; n < to; n++ {
 		index := data.at(n)
 		revision := int64(n) + 2 // the first revision of a new store is 1
@@ -70,7 +70,7 @@ func addRows(tx *bbolt.Tx, data *dataSet, from, to int) error {
 	return nil
 }
 
-// revisionKey is what a row of the first change of a revision is called.
+// revisionKey returns the bbolt key of the first change (sub-revision 0) in a revision.
 func revisionKey(revision int64) []byte {
 	key := make([]byte, 17)
 	binary.BigEndian.PutUint64(key, uint64(revision))

@@ -25,7 +25,7 @@ func fill(args []string) (*fillResult, error) {
 	data.flags(set)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
 	connections := set.Int("connections", 10, "connections")
-	streams := set.Int("streams", 100, "puts under way on each connection")
+	streams := set.Int("streams", 100, "concurrent puts per connection")
 	set.Parse(args)
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	defer cancel()
@@ -72,7 +72,7 @@ func fill(args []string) (*fillResult, error) {
 	return &fillResult{data.keys, seconds, float64(data.keys) / seconds, countMs}, nil
 }
 
-// verify counts the keys, reads every thousandth and gives the milliseconds that the count took.
+// verify checks the key count and the value of every thousandth key. It returns the duration of the count in milliseconds.
 func verify(ctx context.Context, endpoint string, data *dataSet) (float64, error) {
 	connection, err := dial(endpoint)
 	if err != nil {
@@ -85,9 +85,9 @@ func verify(ctx context.Context, endpoint string, data *dataSet) (float64, error
 	if err != nil {
 		return 0, err
 	}
-	took := time.Since(started)
+	elapsed := time.Since(started)
 	if found != int64(data.keys) {
-		return 0, fmt.Errorf("%d keys after %d puts", found, data.keys)
+		return 0, fmt.Errorf("found %d keys after %d puts", found, data.keys)
 	}
 	for index := 0; index < data.keys; index += 1000 {
 		response, err := kv.Range(ctx, &pb.RangeRequest{Key: data.key(index)})
@@ -95,8 +95,8 @@ func verify(ctx context.Context, endpoint string, data *dataSet) (float64, error
 			return 0, err
 		}
 		if len(response.Kvs) != 1 || !bytes.Equal(response.Kvs[0].Value, data.value(index)) {
-			return 0, fmt.Errorf("key %s has not the value that was put", data.key(index))
+			return 0, fmt.Errorf("key %s is missing or has the wrong value", data.key(index))
 		}
 	}
-	return float64(took.Microseconds()) / 1000, nil
+	return float64(elapsed.Microseconds()) / 1000, nil
 }

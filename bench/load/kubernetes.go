@@ -16,20 +16,20 @@ type kubernetesResult struct {
 	GetsPerSec    float64 `json:"getsPerSecond"`
 	ListedPerSec  float64 `json:"listedPerSecond"`
 	UpdatesPerSec float64 `json:"updatesPerSecond"`
-	// From the start of an update to its event at the last of the watchers.
+	// Latency from the start of an update until the last watcher receives its event.
 	Event percentiles `json:"event"`
 }
 
-// kubernetes reads, lists, updates and watches the keys that `creates` made, with the few forms of requests that
-// kube-apiserver has and that servers which stand in for etcd know.
+// kubernetes reads, lists, updates and watches the keys written by `creates`. It uses only the request forms that
+// kube-apiserver sends, which etcd substitutes such as kine also support.
 func kubernetes(args []string) (*kubernetesResult, error) {
 	set := flag.NewFlagSet("kubernetes", flag.ExitOnError)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
-	callers := set.Int("callers", 100, "gets and updates under way")
-	connections := set.Int("connections", 10, "connections that the callers share")
-	watchers := set.Int("watchers", 10, "watches of all keys")
-	lasts := set.Duration("for", 5*time.Second, "how long each of the three takes")
-	prefix := set.String("prefix", "/registry/pods/", "what the names begin with")
+	callers := set.Int("callers", 100, "number of concurrent gets or updates")
+	connections := set.Int("connections", 10, "number of connections shared by the callers")
+	watchers := set.Int("watchers", 10, "number of watchers on the prefix")
+	duration := set.Duration("for", 5*time.Second, "duration of each phase (gets, lists, updates)")
+	prefix := set.String("prefix", "/registry/pods/", "key prefix")
 	set.Parse(args)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -50,13 +50,13 @@ func kubernetes(args []string) (*kubernetesResult, error) {
 		return nil, err
 	}
 	if len(objects) < *callers {
-		return nil, fmt.Errorf("%d keys below %s, fewer than callers", len(objects), *prefix)
+		return nil, fmt.Errorf("found %d keys under %s, need at sizeMin one per caller", len(objects), *prefix)
 	}
 	result := &kubernetesResult{}
-	result.GetsPerSec, err = callAll(*callers, *lasts, func(caller, n int) (int, error) {
+	result.GetsPerSec, err = callAll(*callers, *duration, func(caller, n int) (int, error) {
 		key := objects[(n**callers+caller)%len(objects)].Key
-		answer, err := clients[caller%len(clients)].Range(ctx, &pb.RangeRequest{Key: key})
-		if err == nil && (len(answer.Kvs) != 1 || len(answer.Kvs[0].Value) == 0) {
+		response, err := clients[caller%len(clients)].Range(ctx, &pb.RangeRequest{Key: key})
+		if err == nil && (len(response.Kvs) != 1 || len(response.Kvs[0].Value) == 0) {
 			err = fmt.Errorf("%s was not found", key)
 		}
 		return 1, err
@@ -64,10 +64,10 @@ func kubernetes(args []string) (*kubernetesResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	result.ListedPerSec, err = callAll(len(clients), *lasts, func(caller, _ int) (int, error) {
+	result.ListedPerSec, err = callAll(len(clients), *duration, func(caller, _ int) (int, error) {
 		found, _, err := list(ctx, clients[caller], *prefix)
 		if err == nil && len(found) != len(objects) {
-			err = fmt.Errorf("%d keys listed of %d", len(found), len(objects))
+			err = fmt.Errorf("listed %d keys, expected %d", len(found), len(objects))
 		}
 		return len(found), err
 	})
@@ -81,8 +81,8 @@ func kubernetes(args []string) (*kubernetesResult, error) {
 		}
 	}
 	var startedAt sync.Map
-	result.UpdatesPerSec, err = callAll(*callers, *lasts, func(caller, n int) (int, error) {
-		object := objects[caller] // each caller has one of its own, so that no update comes too late
+	result.UpdatesPerSec, err = callAll(*callers, *duration, func(caller, n int) (int, error) {
+		object := objects[caller] // one object per caller, so that updates never conflict
 		started := time.Now()
 		revision, err := putIfUnchanged(ctx, clients[caller%len(clients)], object)
 		object.ModRevision = revision
@@ -96,15 +96,15 @@ func kubernetes(args []string) (*kubernetesResult, error) {
 	return result, err
 }
 
-// callAll has so many callers call again and again, and gives the sum of what the calls return a second.
-func callAll(callers int, lasts time.Duration, call func(caller, n int) (int, error)) (float64, error) {
+// callAll runs call in a loop on `callers` goroutines and returns the sum of the results per second.
+func callAll(callers int, duration time.Duration, call func(caller, n int) (int, error)) (float64, error) {
 	var sum atomic.Int64
 	var workers sync.WaitGroup
 	failed := make(chan error, callers)
 	started := time.Now()
 	for caller := range callers {
 		workers.Go(func() {
-			for n := 0; time.Since(started) < lasts; n++ {
+			for n := 0; time.Since(started) < duration; n++ {
 				count, err := call(caller, n)
 				if err != nil {
 					failed <- err
@@ -124,34 +124,34 @@ func callAll(callers int, lasts time.Duration, call func(caller, n int) (int, er
 	}
 }
 
-// pageKeys is how many keys kube-apiserver asks for at a time.
+// pageKeys is the page size that kube-apiserver uses.
 const pageKeys = 500
 
-// list reads all keys below a prefix in pages, all of the revision of the first page.
+// list reads all keys with a prefix, page by page, at the revision of the first page.
 func list(ctx context.Context, kv pb.KVClient, prefix string) ([]*mvccpb.KeyValue, int64, error) {
 	end := []byte(prefix)
 	end[len(end)-1]++
 	request := &pb.RangeRequest{Key: []byte(prefix), RangeEnd: end, Limit: pageKeys}
 	var objects []*mvccpb.KeyValue
 	for {
-		answer, err := kv.Range(ctx, request)
+		response, err := kv.Range(ctx, request)
 		if err != nil {
 			return nil, 0, err
 		}
-		objects = append(objects, answer.Kvs...)
+		objects = append(objects, response.Kvs...)
 		if request.Revision == 0 {
-			request.Revision = answer.Header.Revision
+			request.Revision = response.Header.Revision
 		}
-		if !answer.More {
+		if !response.More {
 			return objects, request.Revision, nil
 		}
 		request.Key = append(objects[len(objects)-1].Key, 0)
 	}
 }
 
-// putIfUnchanged puts a key if its revision is still that of `object`, 0 for one that is to be new, and gives the new revision.
+// putIfUnchanged puts a key if its mod revision equals that of `object` (0 for a new key) and returns the new revision.
 func putIfUnchanged(ctx context.Context, kv pb.KVClient, object *mvccpb.KeyValue) (int64, error) {
-	answer, err := kv.Txn(ctx, &pb.TxnRequest{
+	response, err := kv.Txn(ctx, &pb.TxnRequest{
 		Compare: []*pb.Compare{{
 			Key: object.Key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: object.ModRevision},
 		}},
@@ -165,13 +165,13 @@ func putIfUnchanged(ctx context.Context, kv pb.KVClient, object *mvccpb.KeyValue
 	if err != nil {
 		return 0, err
 	}
-	if !answer.Succeeded {
-		return 0, fmt.Errorf("%s was changed by somebody else", object.Key)
+	if !response.Succeeded {
+		return 0, fmt.Errorf("%s was modified concurrently", object.Key)
 	}
-	return answer.Header.Revision, nil
+	return response.Header.Revision, nil
 }
 
-// eventTimes keeps, for each revision, how many watchers have seen it and when the last of them did.
+// eventTimes records, for each revision, how many watchers have received it and when the last one did.
 type eventTimes struct {
 	mutex    sync.Mutex
 	watchers int
@@ -194,12 +194,12 @@ func (e *eventTimes) watch(ctx context.Context, client pb.WatchClient, prefix st
 	if err := stream.Send(request); err != nil {
 		return err
 	}
-	if answer, err := stream.Recv(); err != nil || !answer.Created {
-		return fmt.Errorf("a watch was not created: %v %w", answer, err)
+	if response, err := stream.Recv(); err != nil || !response.Created {
+		return fmt.Errorf("failed to create watch: %v %w", response, err)
 	}
 	go func() {
 		for {
-			answer, err := stream.Recv()
+			response, err := stream.Recv()
 			now := time.Now()
 			e.mutex.Lock()
 			if err != nil {
@@ -207,7 +207,7 @@ func (e *eventTimes) watch(ctx context.Context, client pb.WatchClient, prefix st
 				e.mutex.Unlock()
 				return
 			}
-			for _, event := range answer.Events {
+			for _, event := range response.Events {
 				e.seen[event.Kv.ModRevision]++
 				e.last[event.Kv.ModRevision] = now
 			}
@@ -217,7 +217,7 @@ func (e *eventTimes) watch(ctx context.Context, client pb.WatchClient, prefix st
 	return nil
 }
 
-// since waits until every watcher has seen every update, and says how long the last of them took each time.
+// since waits until every watcher has received every update and returns the latency to the last watcher.
 func (e *eventTimes) since(startedAt *sync.Map) (percentiles, error) {
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		var times []time.Duration

@@ -15,23 +15,23 @@ import (
 )
 
 type latencyResult struct {
-	Alone   percentiles `json:"alone"`
-	During  percentiles `json:"during"`
-	RangeMs []float64   `json:"rangeMs"`
-	Bytes   int         `json:"rangeBytes"`
+	Baseline percentiles `json:"alone"`
+	During   percentiles `json:"during"`
+	RangeMs  []float64   `json:"rangeMs"`
+	Bytes    int         `json:"rangeBytes"`
 }
 
-// latency measures puts on one connection, first alone and then while another connection reads all keys (or takes a
-// backup), again and again. A put starts every `every`, whether the one before it is answered or not, and its time counts from when it
-// should have started: a server that stops for a second shows it in every put of that second.
+// latency measures put latency on one connection, first with no other load and then while another connection repeatedly reads
+// all keys (or takes a backup). Puts start at a fixed interval without waiting for earlier responses, and latency is measured from
+// the scheduled start. A one-second stall therefore shows up in every put scheduled during that second.
 func latency(args []string) (*latencyResult, error) {
 	var data dataSet
 	set := flag.NewFlagSet("latency", flag.ExitOnError)
 	data.flags(set)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
-	every := set.Duration("every", 5*time.Millisecond, "between the starts of two puts")
-	alone := set.Duration("alone", 3*time.Second, "how long puts run alone first")
-	rounds := set.Int("ranges", 3, "how many ranges of all keys")
+	interval := set.Duration("every", 5*time.Millisecond, "interval between puts")
+	baseline := set.Duration("alone", 3*time.Second, "duration of the baseline phase")
+	rounds := set.Int("ranges", 3, "number of reads of all keys")
 	stream := set.Bool("stream", false, "read with RangeStream")
 	backup := set.Bool("backup", false, "take a backup instead of each range")
 	tidy := set.Bool("tidy", false, "compact all history and then defragment, instead of each range")
@@ -39,7 +39,7 @@ func latency(args []string) (*latencyResult, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 
-	puts, err := startPuts(ctx, *endpoint, &data, *every)
+	puts, err := startPuts(ctx, *endpoint, &data, *interval)
 	if err != nil {
 		return nil, err
 	}
@@ -48,12 +48,12 @@ func latency(args []string) (*latencyResult, error) {
 		return nil, err
 	}
 	defer connection.Close()
-	if _, err := count(ctx, pb.NewKVClient(connection), &data); err != nil { // connects
+	if _, err := count(ctx, pb.NewKVClient(connection), &data); err != nil { // establishes the connection
 		return nil, err
 	}
-	time.Sleep(*alone)
+	time.Sleep(*baseline)
 	result := &latencyResult{}
-	result.Alone, err = puts.take()
+	result.Baseline, err = puts.take()
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +81,8 @@ func latency(args []string) (*latencyResult, error) {
 			return nil, err
 		}
 		during = append(during, times...)
-		if least := data.keys * (data.keyBytes + data.valueBytes); size < least && !*tidy {
-			return nil, fmt.Errorf("the range had %d bytes, fewer than the %d of its keys and values", size, least)
+		if sizeMin := data.keys * (data.keyBytes + data.valueBytes); size < sizeMin && !*tidy {
+			return nil, fmt.Errorf("range returned %d bytes, expected at sizeMin %d", size, sizeMin)
 		}
 		result.Bytes = size
 		time.Sleep(500 * time.Millisecond)
@@ -91,7 +91,7 @@ func latency(args []string) (*latencyResult, error) {
 	return result, nil
 }
 
-// pacedPuts collects the times of puts that it starts at a steady pace.
+// pacedPuts starts puts at a fixed rate and records their latencies.
 type pacedPuts struct {
 	mutex   sync.Mutex
 	done    []time.Duration
@@ -99,7 +99,7 @@ type pacedPuts struct {
 	err     error
 }
 
-func startPuts(ctx context.Context, endpoint string, data *dataSet, every time.Duration) (*pacedPuts, error) {
+func startPuts(ctx context.Context, endpoint string, data *dataSet, interval time.Duration) (*pacedPuts, error) {
 	connection, err := dial(endpoint)
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func startPuts(ctx context.Context, endpoint string, data *dataSet, every time.D
 	kv := pb.NewKVClient(connection)
 	go func() {
 		defer connection.Close()
-		for at := time.Now().Add(every); ctx.Err() == nil; at = at.Add(every) {
+		for at := time.Now().Add(interval); ctx.Err() == nil; at = at.Add(interval) {
 			time.Sleep(time.Until(at))
 			p.mutex.Lock()
 			p.waiting[at] = struct{}{}
@@ -117,7 +117,7 @@ func startPuts(ctx context.Context, endpoint string, data *dataSet, every time.D
 				_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("paced"), Value: data.value(0)})
 				p.mutex.Lock()
 				defer p.mutex.Unlock()
-				if _, mine := p.waiting[at]; mine {
+				if _, pending := p.waiting[at]; pending {
 					delete(p.waiting, at)
 					p.done = append(p.done, time.Since(at))
 				}
@@ -130,14 +130,14 @@ func startPuts(ctx context.Context, endpoint string, data *dataSet, every time.D
 	return p, nil
 }
 
-// reset forgets the puts that were answered before.
+// reset discards the latencies recorded so far.
 func (p *pacedPuts) reset() {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
 	p.done = nil
 }
 
-// times are those of the puts answered since the reset and, with the time so far, of those that still wait.
+// times returns the latencies of the puts completed since the last reset, plus the elapsed time of those still in flight.
 func (p *pacedPuts) times() ([]time.Duration, error) {
 	p.mutex.Lock()
 	defer p.mutex.Unlock()
@@ -155,8 +155,8 @@ func (p *pacedPuts) take() (percentiles, error) {
 	return percentilesOf(times), err
 }
 
-// sizeCodec does not decode answers: it only counts their bytes. Decoding hundreds of megabytes would take the
-// processor from the server that is measured.
+// sizeCodec counts the bytes of responses instead of decoding them. Decoding hundreds of megabytes would take
+// CPU time away from the server under test.
 type sizeCodec struct{}
 
 func (sizeCodec) Name() string { return "proto" }
@@ -198,7 +198,7 @@ func compactAndDefragment(ctx context.Context, c *grpc.ClientConn, _ *pb.RangeRe
 	return 0, err
 }
 
-// readAll returns the bytes of all the answers to one request.
+// readAll returns the total size in bytes of the responses to a server-streaming call.
 func readAll(ctx context.Context, c *grpc.ClientConn, method string, request proto.Message) (int, error) {
 	description := &grpc.StreamDesc{ServerStreams: true}
 	stream, err := c.NewStream(ctx, description, method, grpc.ForceCodecV2(sizeCodec{}))

@@ -16,42 +16,42 @@ import (
 )
 
 type loginsResult struct {
-	Alone  percentiles `json:"alone"`
-	During percentiles `json:"during"`
-	// Wrong passwords that were looked at, and those that were turned away because too many waited.
-	Wrong      int64 `json:"wrong"`
-	TurnedAway int64 `json:"turnedAway"`
-	// Another user's logins with the right password, one after the other.
+	Baseline percentiles `json:"alone"`
+	During   percentiles `json:"during"`
+	// Wrong counts wrong passwords that the server checked. Throttled counts attempts rejected with "too many requests".
+	Wrong     int64 `json:"wrong"`
+	Throttled int64 `json:"turnedAway"`
+	// Latency of another user's sequential Authenticate calls with the correct password.
 	Right percentiles `json:"right"`
 }
 
-// logins measures puts at a steady pace, first alone and then while many callers try one wrong password after the other.
+// logins measures the latency of paced puts, first with no other load and then while many callers try wrong passwords.
 func logins(args []string) (*loginsResult, error) {
 	var data dataSet
 	set := flag.NewFlagSet("logins", flag.ExitOnError)
 	data.flags(set)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
-	every := set.Duration("every", 5*time.Millisecond, "between the starts of two puts")
-	alone := set.Duration("alone", 3*time.Second, "how long puts run alone first")
-	during := set.Duration("during", 10*time.Second, "how long wrong passwords are tried")
-	callers := set.Int("logins", 1000, "how many try at the same time")
-	connections := set.Int("connections", 10, "over so many connections")
-	token := set.String("token", "", "of who puts")
-	victim := set.String("victim", "root", "whose password is guessed")
-	user := set.String("user", "", "who logs in with the right password")
-	password := set.String("password", "", "the right password")
+	interval := set.Duration("every", 5*time.Millisecond, "interval between puts")
+	baseline := set.Duration("alone", 3*time.Second, "duration of the baseline phase")
+	during := set.Duration("during", 10*time.Second, "duration of the flood")
+	callers := set.Int("logins", 1000, "number of concurrent callers that try wrong passwords")
+	connections := set.Int("connections", 10, "number of connections shared by the callers")
+	token := set.String("token", "", "auth token for the puts")
+	victim := set.String("victim", "root", "user whose password is guessed")
+	user := set.String("user", "", "user who authenticates with the correct password")
+	password := set.String("password", "", "password of -user")
 	set.Parse(args)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	puts, err := startPuts(metadata.AppendToOutgoingContext(ctx, "token", *token), *endpoint, &data, *every)
+	puts, err := startPuts(metadata.AppendToOutgoingContext(ctx, "token", *token), *endpoint, &data, *interval)
 	if err != nil {
 		return nil, err
 	}
-	time.Sleep(time.Second) // connects
+	time.Sleep(time.Second) // establishes the connection
 	puts.reset()
-	time.Sleep(*alone)
+	time.Sleep(*baseline)
 	result := &loginsResult{}
-	if result.Alone, err = puts.take(); err != nil {
+	if result.Baseline, err = puts.take(); err != nil {
 		return nil, err
 	}
 	flood, stop := context.WithTimeout(ctx, *during)
@@ -68,13 +68,13 @@ func logins(args []string) (*loginsResult, error) {
 			wait.Go(func() { guess(flood, connection, *victim, caller, result, &accepted) })
 		}
 	}
-	result.Right = rightLogins(flood, *endpoint, *user, *password)
+	result.Right = validLogins(flood, *endpoint, *user, *password)
 	wait.Wait()
 	if result.During, err = puts.take(); err != nil {
 		return nil, err
 	}
 	if accepted.Load() > 0 {
-		return nil, errors.New("a wrong password was taken for the right one")
+		return nil, errors.New("server accepted a wrong password")
 	}
 	return result, nil
 }
@@ -89,7 +89,7 @@ func guess(ctx context.Context, connection *grpc.ClientConn, victim string, call
 			accepted.Add(1)
 		case ctx.Err() != nil:
 		case status.Convert(err).Message() == "etcdserver: too many requests":
-			atomic.AddInt64(&result.TurnedAway, 1)
+			atomic.AddInt64(&result.Throttled, 1)
 			time.Sleep(50 * time.Millisecond)
 		default:
 			atomic.AddInt64(&result.Wrong, 1)
@@ -97,7 +97,7 @@ func guess(ctx context.Context, connection *grpc.ClientConn, victim string, call
 	}
 }
 
-func rightLogins(ctx context.Context, endpoint, user, password string) percentiles {
+func validLogins(ctx context.Context, endpoint, user, password string) percentiles {
 	connection, err := dial(endpoint)
 	if err != nil {
 		return percentiles{}

@@ -1,15 +1,15 @@
-// Command load puts load on an etcd server for the benchmark and prints what it measured as one line of JSON.
+// Command load generates benchmark load against an etcd server and prints its measurements as one line of JSON.
 //
-//	load fill    -endpoint 127.0.0.1:2379 -keys 1000000      many distinct keys, then checks that they are there
-//	load database -file snapshot.db -keys 20000000           the same keys as a file of etcd's, for a restore
-//	load overwrite -endpoint 127.0.0.1:2379 -keys 1000000    puts at random places of these keys
-//	load latency -endpoint 127.0.0.1:2379 -keys 1000000      puts at a steady pace while ranges of all keys run
-//	load reads   -endpoint 127.0.0.1:2379 -keys 1000000      ranges and counts at random places while keys change
-//	load stream  -endpoint 127.0.0.1:2379 -keys 1000000      all keys with RangeStream
-//	load creates -endpoint 127.0.0.1:2379                    new keys as Kubernetes makes them
-//	load kubernetes -endpoint 127.0.0.1:2379                 gets, lists, updates and watches of these keys
-//	load logins  -endpoint 127.0.0.1:2379 -logins 1000       puts at a steady pace while wrong passwords are tried
-//	load steady  -endpoint 127.0.0.1:2379 -rate 5000         puts and gets at a steady rate, watched and compacted
+//	load fill    -endpoint 127.0.0.1:2379 -keys 1000000      puts distinct keys, then verifies them
+//	load database -file snapshot.db -keys 20000000           writes the same keys to an etcd database file, for a restore
+//	load overwrite -endpoint 127.0.0.1:2379 -keys 1000000    overwrites random existing keys
+//	load latency -endpoint 127.0.0.1:2379 -keys 1000000      paced puts during reads of all keys
+//	load reads   -endpoint 127.0.0.1:2379 -keys 1000000      random ranges and counts under concurrent writes
+//	load stream  -endpoint 127.0.0.1:2379 -keys 1000000      reads all keys with RangeStream
+//	load creates -endpoint 127.0.0.1:2379                    Kubernetes-style creates
+//	load kubernetes -endpoint 127.0.0.1:2379                 gets, lists, updates and watches of the created keys
+//	load logins  -endpoint 127.0.0.1:2379 -logins 1000       paced puts during a flood of wrong passwords
+//	load steady  -endpoint 127.0.0.1:2379 -rate 5000         puts and gets at a fixed rate, with watches and compaction
 package main
 
 import (
@@ -55,7 +55,7 @@ func main() {
 	case "steady":
 		result, err = steady(os.Args[2:])
 	default:
-		fail("no command " + os.Args[1])
+		fail("unknown command " + os.Args[1])
 	}
 	if err != nil {
 		fail(err.Error())
@@ -70,8 +70,8 @@ func fail(text string) {
 	os.Exit(1)
 }
 
-// dataSet says which keys and values there are. Values are pseudo-random, so that nothing can compress them, and
-// follow from the index, so that they can be checked.
+// dataSet defines the keys and values. Values are pseudo-random, so that they are incompressible, and are
+// derived from the index, so that they can be verified.
 type dataSet struct {
 	keys, keyBytes, valueBytes int
 	sequential                 bool
@@ -79,25 +79,25 @@ type dataSet struct {
 
 func (d *dataSet) flags(set *flag.FlagSet) {
 	set.IntVar(&d.keys, "keys", 1_000_000, "number of keys")
-	set.IntVar(&d.keyBytes, "key-bytes", 30, "length of a key")
-	set.IntVar(&d.valueBytes, "value-bytes", 256, "length of a value")
-	set.BoolVar(&d.sequential, "sequential", false, "in key order, not shuffled")
+	set.IntVar(&d.keyBytes, "key-bytes", 30, "key size in bytes")
+	set.IntVar(&d.valueBytes, "value-bytes", 256, "value size in bytes")
+	set.BoolVar(&d.sequential, "sequential", false, "put keys in order instead of shuffled")
 }
 
 func (d *dataSet) key(index int) []byte {
 	return fmt.Appendf(nil, "bench/%0*d", d.keyBytes-len("bench/"), index)
 }
 
-// at is the index of the n-th key to put: a permutation of all of them.
+// at returns the index of the n-th key to put. The mapping is a permutation.
 func (d *dataSet) at(n int) int {
 	if d.sequential {
 		return n
 	}
-	const prime = 2_147_483_647 // has no factor in common with any number of keys below it
+	const prime = 2_147_483_647 // coprime with every smaller key count
 	return int(uint64(n) * prime % uint64(d.keys))
 }
 
-// any is the index of some key for each n, in no order: as many clients together ask for keys.
+// any hashes n to a key index, which models the random access pattern of many clients.
 func (d *dataSet) any(n int) int {
 	mixed := uint64(n+1) * 0x9e3779b97f4a7c15
 	mixed = (mixed ^ mixed>>32) * 0xd6e8feb86659fd93
@@ -116,7 +116,7 @@ func (d *dataSet) value(index int) []byte {
 	return value
 }
 
-// all is the range of all its keys.
+// all returns a request for all keys of the data set.
 func (d *dataSet) all() *pb.RangeRequest {
 	return &pb.RangeRequest{Key: []byte("bench/"), RangeEnd: []byte("bench0")}
 }
@@ -125,12 +125,12 @@ func dial(endpoint string, options ...grpc.DialOption) (*grpc.ClientConn, error)
 	options = append(options,
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
-		// Wide windows: the server is measured, not the time between two window updates.
+		// Large windows keep HTTP/2 flow control from limiting the measurement.
 		grpc.WithInitialWindowSize(16<<20), grpc.WithInitialConnWindowSize(16<<20))
 	return grpc.NewClient("passthrough:///"+endpoint, options...)
 }
 
-// dialAll gives a client for each of so many connections, and what closes them.
+// dialAll opens `connections` connections and returns a client for each, plus a function that closes them all.
 func dialAll(endpoint string, connections int) (clients []pb.KVClient, closeAll func(), err error) {
 	var open []*grpc.ClientConn
 	closeAll = func() {

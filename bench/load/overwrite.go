@@ -15,17 +15,17 @@ type overwriteResult struct {
 	Puts       percentiles `json:"puts"`
 }
 
-// overwrite puts keys that `fill` or `database` made, at random places of the first `among`.
+// overwrite puts keys chosen at random from the first `among` keys written by `fill` or `database`.
 func overwrite(args []string) (*overwriteResult, error) {
 	var data dataSet
 	set := flag.NewFlagSet("overwrite", flag.ExitOnError)
 	data.flags(set)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
-	among := set.Int("among", 0, "how many of the keys, the first in their order; 0 is all")
+	among := set.Int("among", 0, "overwrite only the first N keys; 0 means all")
 	connections := set.Int("connections", 10, "connections")
-	streams := set.Int("streams", 100, "puts under way on each connection")
-	lasts := set.Duration("for", 10*time.Second, "how long")
-	seed := set.Uint64("seed", 1, "of the random places")
+	streams := set.Int("streams", 100, "concurrent puts per connection")
+	duration := set.Duration("for", 10*time.Second, "duration of the run")
+	seed := set.Uint64("seed", 1, "seed for key selection")
 	set.Parse(args)
 	if *among == 0 {
 		*among = data.keys
@@ -36,13 +36,13 @@ func overwrite(args []string) (*overwriteResult, error) {
 	}
 	defer closeAll()
 	callers := *connections * *streams
-	places := make([]*rand.Rand, callers)
+	generators := make([]*rand.Rand, callers)
 	times := make([][]time.Duration, callers)
-	for caller := range places {
-		places[caller] = rand.New(rand.NewPCG(*seed, uint64(caller)))
+	for caller := range generators {
+		generators[caller] = rand.New(rand.NewPCG(*seed, uint64(caller)))
 	}
-	perSecond, err := callAll(callers, *lasts, func(caller, _ int) (int, error) {
-		index := places[caller].IntN(*among)
+	perSecond, err := callAll(callers, *duration, func(caller, _ int) (int, error) {
+		index := generators[caller].IntN(*among)
 		put := &pb.PutRequest{Key: data.key(index), Value: data.value(index)}
 		started := time.Now()
 		_, err := clients[caller%len(clients)].Put(context.Background(), put)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// pause waits as time.Sleep does, but is not up to a millisecond late. A signal may end it early.
+// pause is a more precise time.Sleep, which can be up to a millisecond late. A signal may interrupt it.
 func pause(d time.Duration) {
 	wait := syscall.NsecToTimespec(d.Nanoseconds())
 	syscall.Nanosleep(&wait, nil)

@@ -21,22 +21,22 @@ type readsResult struct {
 	KeysPerSec  float64 `json:"keysPerSecond"`
 }
 
-// reads asks for ranges of `rows` keys, or for their number, at random places of the keys that `fill` made, while others
-// of these keys are put at a steady pace. Each answer is decoded, as clients do, and checked.
+// reads reads or counts random ranges of `rows` keys in the data set written by `fill`, while random keys
+// are overwritten at a fixed rate. Each response is decoded, as a real client would do, and verified.
 func reads(args []string) (*readsResult, error) {
 	var data dataSet
 	set := flag.NewFlagSet("reads", flag.ExitOnError)
 	data.flags(set)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
-	rows := set.Int("rows", 1000, "keys in a range")
-	countOnly := set.Bool("count", false, "ask for the number of keys only")
-	callers := set.Int("callers", 10, "ranges under way, each on a connection of its own")
-	puts := set.Int("puts", 500, "puts a second")
-	lasts := set.Duration("for", 5*time.Second, "how long")
-	seed := set.Uint64("seed", 1, "of the random places")
+	rows := set.Int("rows", 1000, "keys per range")
+	countOnly := set.Bool("count", false, "send count-only requests")
+	callers := set.Int("callers", 10, "number of concurrent ranges, each on its own connection")
+	puts := set.Int("puts", 500, "puts per second")
+	duration := set.Duration("for", 5*time.Second, "duration of the run")
+	seed := set.Uint64("seed", 1, "seed for key selection")
 	set.Parse(args)
 	if *rows > data.keys {
-		return nil, fmt.Errorf("%d rows of %d keys", *rows, data.keys)
+		return nil, fmt.Errorf("-rows %d exceeds -keys %d", *rows, data.keys)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -53,7 +53,7 @@ func reads(args []string) (*readsResult, error) {
 		defer connection.Close()
 		random := rand.New(rand.NewPCG(*seed, uint64(caller)))
 		workers.Go(func() {
-			for time.Since(started) < *lasts {
+			for time.Since(started) < *duration {
 				from := random.IntN(data.keys - *rows + 1)
 				if err := readOnce(ctx, pb.NewKVClient(connection), &data, from, *rows, *countOnly); err != nil {
 					failed <- err
@@ -63,9 +63,9 @@ func reads(args []string) (*readsResult, error) {
 			}
 		})
 	}
-	putsEnded := make(chan struct{})
+	putsDone := make(chan struct{})
 	go func() {
-		defer close(putsEnded)
+		defer close(putsDone)
 		if err := changeKeys(ctx, *endpoint, &data, *puts, rand.New(rand.NewPCG(*seed, 1<<32))); err != nil {
 			failed <- err
 		}
@@ -73,7 +73,7 @@ func reads(args []string) (*readsResult, error) {
 	workers.Wait()
 	seconds := time.Since(started).Seconds()
 	cancel()
-	<-putsEnded
+	<-putsDone
 	select {
 	case err := <-failed:
 		return nil, err
@@ -93,22 +93,22 @@ func readOnce(ctx context.Context, kv pb.KVClient, data *dataSet, from, rows int
 		return err
 	}
 	if response.Count != int64(rows) {
-		return fmt.Errorf("count %d of %d keys from %s", response.Count, rows, request.Key)
+		return fmt.Errorf("count is %d, expected %d, in the range starting at %s", response.Count, rows, request.Key)
 	}
 	if countOnly {
 		return nil
 	}
 	if len(response.Kvs) != rows {
-		return fmt.Errorf("%d rows of %d keys from %s", len(response.Kvs), rows, request.Key)
+		return fmt.Errorf("received %d rows, expected %d, in the range starting at %s", len(response.Kvs), rows, request.Key)
 	}
 	last := response.Kvs[rows-1]
 	if string(last.Key) != string(data.key(from+rows-1)) || len(last.Value) != data.valueBytes {
-		return fmt.Errorf("the last of %d rows from %s is %s with %d bytes", rows, request.Key, last.Key, len(last.Value))
+		return fmt.Errorf("range of %d rows starting at %s has an unexpected last row: %s with %d bytes", rows, request.Key, last.Key, len(last.Value))
 	}
 	return nil
 }
 
-// changeKeys puts random keys, `perSecond` of them, until the context ends. A put does not wait for the one before.
+// changeKeys puts `perSecond` random keys per second until the context is canceled, without waiting for earlier puts.
 func changeKeys(ctx context.Context, endpoint string, data *dataSet, perSecond int, random *rand.Rand) error {
 	if perSecond == 0 {
 		return nil
@@ -122,8 +122,8 @@ func changeKeys(ctx context.Context, endpoint string, data *dataSet, perSecond i
 	var first atomic.Pointer[error]
 	var puts sync.WaitGroup
 	defer puts.Wait()
-	every := time.Second / time.Duration(perSecond)
-	for at := time.Now(); ctx.Err() == nil && first.Load() == nil; at = at.Add(every) {
+	interval := time.Second / time.Duration(perSecond)
+	for at := time.Now(); ctx.Err() == nil && first.Load() == nil; at = at.Add(interval) {
 		time.Sleep(time.Until(at))
 		index := random.IntN(data.keys)
 		puts.Go(func() {
@@ -150,7 +150,7 @@ func stream(args []string) (*streamResult, error) {
 	set := flag.NewFlagSet("stream", flag.ExitOnError)
 	data.flags(set)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
-	rounds := set.Int("rounds", 3, "how often")
+	rounds := set.Int("rounds", 3, "number of rounds")
 	set.Parse(args)
 	connection, err := dial(*endpoint)
 	if err != nil {
@@ -161,23 +161,23 @@ func stream(args []string) (*streamResult, error) {
 	result := &streamResult{}
 	for range *rounds {
 		started := time.Now()
-		answers, err := kv.RangeStream(context.Background(), data.all())
+		responses, err := kv.RangeStream(context.Background(), data.all())
 		if err != nil {
 			return nil, err
 		}
 		rows := 0
 		for {
-			answer, err := answers.Recv()
+			response, err := responses.Recv()
 			if errors.Is(err, io.EOF) {
 				break
 			}
 			if err != nil {
 				return nil, err
 			}
-			rows += len(answer.RangeResponse.GetKvs())
+			rows += len(response.RangeResponse.GetKvs())
 		}
 		if rows != data.keys {
-			return nil, fmt.Errorf("%d rows of %d keys", rows, data.keys)
+			return nil, fmt.Errorf("received %d rows, expected %d", rows, data.keys)
 		}
 		seconds := time.Since(started).Seconds()
 		result.Seconds = append(result.Seconds, seconds)

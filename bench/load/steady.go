@@ -21,28 +21,28 @@ type steadyResult struct {
 	PerSecond float64     `json:"perSecond"`
 	Puts      percentiles `json:"puts"`
 	Gets      percentiles `json:"gets"`
-	// How late the requests left here: what of their times is not the server's.
+	// Delay between the scheduled and the actual send time: the share of the latency caused by the load generator.
 	Late percentiles `json:"late"`
-	// Puts that the server refused because it was behind. Their times count too.
-	Refused int64 `json:"refused"`
+	// Puts that the server rejected with "too many requests". Their latencies are included.
+	Rejected int64 `json:"refused"`
 }
 
-// steady puts and gets keys in turn while every key is watched and the history is compacted again and again. With a
-// rate, a request starts when it is due, whether those before it are answered or not, and its time counts from then.
-// Without one, as many requests as `connections` x `streams` are always under way: the highest throughput.
+// steady alternates puts and gets while every key is watched and the history is compacted periodically. With a rate, requests
+// start on schedule without waiting for earlier responses, and latency is measured from the scheduled start.
+// Without a rate, `connections` x `streams` requests are kept in flight to measure peak throughput.
 func steady(args []string) (*steadyResult, error) {
 	data := &dataSet{}
 	set := flag.NewFlagSet("steady", flag.ExitOnError)
 	data.flags(set)
 	endpoint := set.String("endpoint", "127.0.0.1:2379", "host:port")
 	connections := set.Int("connections", 10, "connections")
-	streams := set.Int("streams", 100, "requests under way on each connection, without a rate")
-	rate := set.Float64("rate", 0, "requests a second")
-	during := set.Duration("during", time.Minute, "how long")
-	compact := set.Duration("compact", 10*time.Second, "between two compactions, each of what is older than the one before")
-	slow := set.Duration("slow", 0, "print when requests took longer than this")
+	streams := set.Int("streams", 100, "concurrent requests per connection when -rate is 0")
+	rate := set.Float64("rate", 0, "requests per second")
+	during := set.Duration("during", time.Minute, "duration of the run")
+	compact := set.Duration("compact", 10*time.Second, "compaction interval; each compaction retains one interval of history")
+	slow := set.Duration("slow", 0, "report requests slower than this")
 	set.Parse(args)
-	debug.SetGCPercent(1000) // this program shares the processors with the server
+	debug.SetGCPercent(1000) // the load generator shares CPUs with the server
 	ctx, cancel := context.WithTimeout(context.Background(), *during+10*time.Minute)
 	defer cancel()
 
@@ -66,9 +66,9 @@ func steady(args []string) (*steadyResult, error) {
 	if *rate > 0 {
 		load.times = make([]time.Duration, int(*rate*during.Seconds()))
 		load.late = make([]time.Duration, len(load.times))
-		load.atRate(ctx, *rate)
+		load.openLoop(ctx, *rate)
 	} else {
-		load.atOnce(ctx, *streams, *during)
+		load.closedLoop(ctx, *streams, *during)
 	}
 	seconds := time.Since(started).Seconds()
 	if err := load.failure(); err != nil {
@@ -77,15 +77,15 @@ func steady(args []string) (*steadyResult, error) {
 	if err := events.await(load.puts.Load()); err != nil {
 		return nil, err
 	}
-	result := &steadyResult{PerSecond: float64(load.done.Load()) / seconds, Refused: load.refused.Load()}
+	result := &steadyResult{PerSecond: float64(load.done.Load()) / seconds, Rejected: load.rejected.Load()}
 	if *rate > 0 {
 		printSlow(load.times, *rate, *slow)
 		var puts, gets []time.Duration
-		for n, took := range load.times {
+		for n, elapsed := range load.times {
 			if n%2 == 0 {
-				puts = append(puts, took)
+				puts = append(puts, elapsed)
 			} else {
-				gets = append(gets, took)
+				gets = append(gets, elapsed)
 			}
 		}
 		result.Puts, result.Gets, result.Late = percentilesOf(puts), percentilesOf(gets), percentilesOf(load.late)
@@ -93,16 +93,16 @@ func steady(args []string) (*steadyResult, error) {
 	return result, nil
 }
 
-// underWay is how many requests may wait before the server counts as one that does not keep up.
-const underWay = 200_000
+// inFlightMax is the number of in-flight requests above which the server is considered overloaded.
+const inFlightMax = 200_000
 
 type steadyLoad struct {
 	data    *dataSet
 	clients []pb.KVClient
-	// Of each request by its number, with a rate.
+	// Latency and send delay by request number. Recorded only with a rate.
 	times, late []time.Duration
 	puts, done  atomic.Int64
-	refused     atomic.Int64
+	rejected    atomic.Int64
 	revision    atomic.Int64
 	failed      atomic.Pointer[error]
 }
@@ -127,7 +127,7 @@ func (l *steadyLoad) prepare(ctx context.Context) error {
 		})
 	}
 	wait.Wait()
-	l.puts.Store(0) // nobody watches yet
+	l.puts.Store(0) // these puts precede the watches and produce no events
 	return l.failure()
 }
 
@@ -135,7 +135,7 @@ func (l *steadyLoad) put(ctx context.Context, n, index int) {
 	put := &pb.PutRequest{Key: l.data.key(index), Value: l.data.value(index)}
 	response, err := l.clients[n%len(l.clients)].Put(ctx, put)
 	if err != nil && strings.Contains(err.Error(), "too many requests") {
-		l.refused.Add(1)
+		l.rejected.Add(1)
 		return
 	}
 	if err != nil {
@@ -146,7 +146,7 @@ func (l *steadyLoad) put(ctx context.Context, n, index int) {
 	l.revision.Store(response.Header.Revision)
 }
 
-// request is the n-th: a put or a get of some key.
+// request sends the n-th request, on a pseudo-random key: a put if n is even, otherwise a get.
 func (l *steadyLoad) request(ctx context.Context, n int) {
 	index := l.data.any(n)
 	if n%2 == 0 {
@@ -156,13 +156,13 @@ func (l *steadyLoad) request(ctx context.Context, n int) {
 		if err != nil {
 			l.fail(fmt.Errorf("get: %w", err))
 		} else if len(response.Kvs) != 1 || len(response.Kvs[0].Value) != l.data.valueBytes {
-			l.fail(fmt.Errorf("a get of %s gave %d keys", l.data.key(index), len(response.Kvs)))
+			l.fail(fmt.Errorf("unexpected response to get %s: %d keys", l.data.key(index), len(response.Kvs)))
 		}
 	}
 	l.done.Add(1)
 }
 
-func (l *steadyLoad) atOnce(ctx context.Context, streams int, during time.Duration) {
+func (l *steadyLoad) closedLoop(ctx context.Context, streams int, during time.Duration) {
 	end := time.Now().Add(during)
 	var next atomic.Int64
 	var wait sync.WaitGroup
@@ -176,7 +176,7 @@ func (l *steadyLoad) atOnce(ctx context.Context, streams int, during time.Durati
 	wait.Wait()
 }
 
-func (l *steadyLoad) atRate(ctx context.Context, rate float64) {
+func (l *steadyLoad) openLoop(ctx context.Context, rate float64) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var wait sync.WaitGroup
@@ -186,8 +186,8 @@ func (l *steadyLoad) atRate(ctx context.Context, rate float64) {
 		for early := time.Until(due); early > 0; early = time.Until(due) {
 			pause(early)
 		}
-		if int64(n)-l.done.Load() > underWay {
-			l.fail(fmt.Errorf("%d requests wait: the server does not keep up with %.0f a second", underWay, rate))
+		if int64(n)-l.done.Load() > inFlightMax {
+			l.fail(fmt.Errorf("%d requests in flight: the server cannot sustain %.0f requests/s", inFlightMax, rate))
 		}
 		wait.Go(func() {
 			l.late[n] = time.Since(due)
@@ -198,10 +198,10 @@ func (l *steadyLoad) atRate(ctx context.Context, rate float64) {
 	wait.Wait()
 }
 
-// compact removes, again and again, the history from before the last time, as Kubernetes does.
-func (l *steadyLoad) compact(ctx context.Context, every time.Duration) {
+// compact periodically compacts to the revision seen at the previous tick, as Kubernetes does.
+func (l *steadyLoad) compact(ctx context.Context, interval time.Duration) {
 	revision := l.revision.Load()
-	for ticks := time.Tick(every); ; {
+	for ticks := time.Tick(interval); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -214,13 +214,13 @@ func (l *steadyLoad) compact(ctx context.Context, every time.Duration) {
 	}
 }
 
-// eventCount counts what the watches bring.
+// eventCount counts the events received by all watches.
 type eventCount struct {
 	count atomic.Int64
 	ended chan error
 }
 
-// watches is how many there are: each key belongs to one of them.
+// watches is the number of watches. Each key is covered by exactly one.
 const watches = 100
 
 func watchAll(ctx context.Context, endpoint string, data *dataSet) (*eventCount, error) {
@@ -242,7 +242,7 @@ func watchAll(ctx context.Context, endpoint string, data *dataSet) (*eventCount,
 			return nil, err
 		}
 		if response, err := stream.Recv(); err != nil || !response.Created {
-			return nil, fmt.Errorf("a watch was not created: %v %w", response, err)
+			return nil, fmt.Errorf("failed to create watch: %v %w", response, err)
 		}
 	}
 	events := &eventCount{ended: make(chan error, 1)}
@@ -260,7 +260,7 @@ func watchAll(ctx context.Context, endpoint string, data *dataSet) (*eventCount,
 	return events, nil
 }
 
-// await waits until as many events came as there were puts.
+// await waits until the number of events equals the number of puts.
 func (e *eventCount) await(puts int64) error {
 	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		switch count := e.count.Load(); {
@@ -271,13 +271,13 @@ func (e *eventCount) await(puts int64) error {
 		}
 		select {
 		case err := <-e.ended:
-			return errors.Join(errors.New("a watch ended"), err)
+			return errors.Join(errors.New("watch stream closed"), err)
 		default:
 		}
 	}
 }
 
-// printSlow says when requests took longer than `slow`: those due within 100 ms of each other in one line.
+// printSlow reports requests slower than `slow`. Requests scheduled within 100 ms of each other share a line.
 func printSlow(times []time.Duration, rate float64, slow time.Duration) {
 	if slow == 0 {
 		return
@@ -289,15 +289,15 @@ func printSlow(times []time.Duration, rate float64, slow time.Duration) {
 			fmt.Fprintf(os.Stderr, "%9.3f s to %9.3f s: %5d requests, up to %v\n", at(first), at(last), count, longest)
 		}
 	}
-	for n, took := range times {
-		if took <= slow {
+	for n, elapsed := range times {
+		if elapsed <= slow {
 			continue
 		}
 		if first < 0 || at(n)-at(last) > 0.1 {
 			line()
 			first, count, longest = n, 0, 0
 		}
-		last, count, longest = n, count+1, max(longest, took)
+		last, count, longest = n, count+1, max(longest, elapsed)
 	}
 	line()
 }
