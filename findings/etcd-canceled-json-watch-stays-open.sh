@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# etcd 3.7.4: a watch through the JSON gateway that the server has canceled (here because it begins at a compacted revision) says so in one
-# line, and its answer does not end. A program that reads lines of events and begins anew when they end waits forever. It has to
-# look for "canceled" in each line.
-# Seen: "canceled":true; 10 s later the answer is open
+# etcd 3.7.4: when the server cancels a JSON gateway watch (here because it starts at a compacted revision), it reports
+# the cancellation in one line but leaves the response open. A client that reads event lines and reconnects at the end
+# of the stream waits forever. Clients must check each line for "canceled".
+#
+# Observed: "canceled":true; 10 s later the response is open
 set -euo pipefail
 dir=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
@@ -30,9 +31,9 @@ for _ in $(seq 100); do
   sleep 0.1
 done
 sleep 10
-state=ended
+state=closed
 if kill -0 "$watch" 2>/dev/null; then state=open; fi
-seen="$(grep -o '"canceled":true' watch.log); 10 s later the answer is $state"
-expected='"canceled":true; 10 s later the answer is open'
-echo "seen: $seen"
-[ "$seen" = "$expected" ] || { echo "this has changed; it was: $expected"; exit 1; }
+observed="$(grep -o '"canceled":true' watch.log); 10 s later the response is $state"
+expected='"canceled":true; 10 s later the response is open'
+echo "observed: $observed"
+[ "$observed" = "$expected" ] || { echo "behavior has changed; expected: $expected"; exit 1; }

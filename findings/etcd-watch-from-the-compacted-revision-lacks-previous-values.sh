@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# etcd 3.7.4: after a compaction at revision R, a watch may still begin at R, but the event of R comes without the previous value,
-# even if it was asked for, and nothing says that there was one: an update looks like one of a key without history. From R+1 on
-# previous values are there. Whoever follows differences has to begin above the compacted revision.
-# Seen: two puts of one key, compacted at the second: version 2, no previous value; the next put has one
+# etcd 3.7.4: after a compaction at revision R, a watch can still start at R, but the event for R has no previous value
+# even if prev_kv was requested, and nothing indicates the omission. The update looks as if the key had no history.
+# Events from R+1 onward include previous values. A client that computes diffs must start above the compacted revision.
+#
+# Observed: two puts of one key, compacted at the second: version 2, no previous value; the next put has one
 set -euo pipefail
 dir=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
@@ -15,8 +16,8 @@ require (
   go.etcd.io/etcd/etcdctl/v3 v3.7.4
 )
 MOD
-for program in server etcdctl; do
-  go build -mod=mod -o "$program" "go.etcd.io/etcd/$program/v3" 2>build.log || { cat build.log; exit 1; }
+for module in server etcdctl; do
+  go build -mod=mod -o "$module" "go.etcd.io/etcd/$module/v3" 2>build.log || { cat build.log; exit 1; }
 done
 
 port=$((20000 + RANDOM % 10000 * 2))
@@ -36,13 +37,13 @@ for _ in $(seq 100); do
   [ "$(grep -o mod_revision events | wc -l)" -ge 2 ] && break
   sleep 0.1
 done
-seen=$(python3 - <<'PY'
+observed=$(python3 - <<'PY'
 import base64, json
 text = lambda kv: base64.b64decode(kv["value"]).decode()
 events = [event for line in open("events") for event in json.loads(line)["Events"]]
-print("; ".join(f"version {e['kv']['version']}, before it {text(e['prev_kv']) if 'prev_kv' in e else None}" for e in events))
+print("; ".join(f"version {e['kv']['version']}, previous value {text(e['prev_kv']) if 'prev_kv' in e else None}" for e in events))
 PY
 )
-expected="version 2, before it None; version 3, before it two"
-echo "seen: $seen"
-[ "$seen" = "$expected" ] || { echo "this has changed; it was: $expected"; exit 1; }
+expected="version 2, previous value None; version 3, previous value two"
+echo "observed: $observed"
+[ "$observed" = "$expected" ] || { echo "behavior has changed; expected: $expected"; exit 1; }

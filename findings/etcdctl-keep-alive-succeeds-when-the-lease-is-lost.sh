@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# etcdctl 3.7.4: `etcdctl lease keep-alive ID` ends when the lease is gone, and its status is 0. `etcdctl lease keep-alive $id || stop_working`
-# therefore never stops. With `--once` the same lease is an error, so a loop of those notices it.
-# Seen, after the lease was revoked: keep-alive: status 0; keep-alive --once: status 2
+# etcdctl 3.7.4: `etcdctl lease keep-alive ID` exits with status 0 when the lease is lost, so `etcdctl lease keep-alive
+# $id || stop_working` never runs stop_working. With `--once`, a lost lease is an error, so a loop around that form
+# detects it.
+#
+# Observed, after the lease was revoked: keep-alive: status 0; keep-alive --once: status 2
 set -euo pipefail
 dir=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
@@ -14,8 +16,8 @@ require (
   go.etcd.io/etcd/etcdctl/v3 v3.7.4
 )
 MOD
-for program in server etcdctl; do
-  go build -mod=mod -o "$program" "go.etcd.io/etcd/$program/v3" 2>build.log || { cat build.log; exit 1; }
+for module in server etcdctl; do
+  go build -mod=mod -o "$module" "go.etcd.io/etcd/$module/v3" 2>build.log || { cat build.log; exit 1; }
 done
 
 port=$((20000 + RANDOM % 10000 * 2))
@@ -33,11 +35,11 @@ status_of() {
 }
 id=$(./etcdctl lease grant 3 | cut -d' ' -f2)
 status_of lease keep-alive "$id" >status &
-keeper=$!
+keepalive_pid=$!
 until grep -q keepalived etcdctl.log 2>/dev/null; do sleep 0.1; done
 ./etcdctl lease revoke "$id" >revoke.log
-wait "$keeper"
-seen="keep-alive: status $(cat status); keep-alive --once: status $(status_of lease keep-alive --once "$id")"
+wait "$keepalive_pid"
+observed="keep-alive: status $(cat status); keep-alive --once: status $(status_of lease keep-alive --once "$id")"
 expected="keep-alive: status 0; keep-alive --once: status 2"
-echo "seen: $seen"
-[ "$seen" = "$expected" ] || { echo "this has changed; it was: $expected"; exit 1; }
+echo "observed: $observed"
+[ "$observed" = "$expected" ] || { echo "behavior has changed; expected: $expected"; exit 1; }

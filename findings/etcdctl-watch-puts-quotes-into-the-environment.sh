@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# etcdctl 3.7.4: `etcdctl watch KEY -- COMMAND` hands the event to the command in ETCD_WATCH_KEY and ETCD_WATCH_VALUE, and
-# the quotes around them are part of the value, as is the escaping of a Go string. `[ "$ETCD_WATCH_KEY" = foo ]` is never
-# true, and a value of two lines arrives as one with a backslash and an n.
-# Seen: key "foo" (5 characters), value "two\nlines" (12 characters)
+# etcdctl 3.7.4: `etcdctl watch KEY -- COMMAND` passes the event to the command in ETCD_WATCH_KEY and ETCD_WATCH_VALUE
+# as Go string literals, including the quotes and escapes. `[ "$ETCD_WATCH_KEY" = foo ]` is never true, and a newline in
+# a value arrives as a backslash followed by n.
+#
+# Observed: key "foo" (5 characters), value "two\nlines" (12 characters)
 set -euo pipefail
 dir=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
@@ -20,7 +21,7 @@ go build -mod=mod -o etcdctl go.etcd.io/etcd/etcdctl/v3 2>build.log || { cat bui
 
 port=$((20000 + RANDOM % 10000 * 2))
 export ETCDCTL_ENDPOINTS=127.0.0.1:$port
-serve() { # FOLDER FLAGS...: one member, until it answers
+serve() { # DATA_DIR FLAGS...: starts a single member and waits until it responds
   ./etcd --data-dir "$1" --listen-client-urls "http://127.0.0.1:$port" --advertise-client-urls "http://127.0.0.1:$port" \
     --listen-peer-urls "http://127.0.0.1:$((port + 1))" --initial-advertise-peer-urls "http://127.0.0.1:$((port + 1))" \
     --initial-cluster "default=http://127.0.0.1:$((port + 1))" "${@:2}" >>etcd.log 2>&1 &
@@ -29,10 +30,10 @@ serve() { # FOLDER FLAGS...: one member, until it answers
 serve data
 
 ./etcdctl put foo $'two\nlines' >/dev/null
-# The watch begins at the revision of the put, so that nothing has to be waited for.
+# Start the watch at the revision of the put, so that there is no need to wait for the watch to be established.
 ./etcdctl watch foo --rev=2 -- sh -c 'printf "key %s, value %s\n" "$ETCD_WATCH_KEY" "$ETCD_WATCH_VALUE" >out.part; mv out.part out' >/dev/null &
 for _ in $(seq 300); do [ -f out ] && break; sleep 0.1; done
-seen=$(cat out)
+observed=$(cat out)
 expected='key "foo", value "two\nlines"'
-echo "seen: $seen"
-[ "$seen" = "$expected" ] || { echo "this has changed; it was: $expected"; exit 1; }
+echo "observed: $observed"
+[ "$observed" = "$expected" ] || { echo "behavior has changed; expected: $expected"; exit 1; }

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# `node --test --test-force-exit` ends a test file's process when its tests are over, also if their results have not reached the
-# runner yet. The summary then counts fewer tests than ran, with status 0 and no warning. How many are missing changes from run
-# to run, so this script tries up to ten times.
+# `node --test --test-force-exit` terminates a test file's process when its tests finish, even if their results have not
+# yet reached the runner. The summary then counts fewer tests than ran, with status 0 and no warning. The number of
+# missing results varies between runs, so this script tries up to ten times.
 #
-# Needs npm. Seen on 2026-12-25 with Node 24.21.0 on Linux:
+# Requires npm. Observed on 2026-12-25 with Node 24.21.0 on Linux:
 #   without the flag: 3000 ran, all counted
 #   with the flag: 3000 ran, fewer counted
 set -euo pipefail
@@ -30,8 +30,8 @@ count() {
   done
   echo "$(cat ran) ran, all counted"
 }
-seen="without the flag: $(count)
+observed="without the flag: $(count)
 with the flag: $(count --test-force-exit)"
-echo "$seen"
-[ "$seen" = "without the flag: 3000 ran, all counted
+echo "$observed"
+[ "$observed" = "without the flag: 3000 ran, all counted
 with the flag: 3000 ran, fewer counted" ]
