@@ -1,4 +1,4 @@
-// Whose custom resources the Helm chart can make. Their definitions are files in these modules; no program is built here.
+// Pins the modules that contain the CRDs for the Helm chart's custom resources. Nothing is built from this module.
 module etclite.test/tools/crds
 
 go 1.26.0

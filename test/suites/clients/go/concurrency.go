@@ -17,7 +17,7 @@ func session(t *T, ttl int) *concurrency.Session {
 }
 
 var concurrencyChecks = []check{
-	{"mutex lets in one at a time", func(t *T) {
+	{"mutex admits one holder at a time", func(t *T) {
 		var inside, most, entered atomic.Int32
 		errs := make(chan error)
 		for range 5 {
@@ -43,9 +43,9 @@ var concurrencyChecks = []check{
 		for range 5 {
 			t.must(<-errs)
 		}
-		t.equal("most at once, entered", []int32{most.Load(), entered.Load()}, []int32{1, 25})
+		t.equal("maximum concurrent holders, acquisitions", []int32{most.Load(), entered.Load()}, []int32{1, 25})
 	}},
-	{"mutex tried and freed by an ended session", func(t *T) {
+	{"mutex TryLock and release by a closed session", func(t *T) {
 		one, two := session(t, 10), session(t, 10)
 		first, second := concurrency.NewMutex(one, t.key()), concurrency.NewMutex(two, t.key())
 		t.must(first.TryLock(t))
@@ -61,13 +61,13 @@ var concurrencyChecks = []check{
 		t.must(<-locked)
 		t.must(second.Unlock(t))
 	}},
-	{"mutex of a session that is lost", func(t *T) {
+	{"mutex of an orphaned session", func(t *T) {
 		lost := session(t, 2)
 		t.must(concurrency.NewMutex(lost, t.key()).Lock(t))
 		lost.Orphan() // no more keep-alives
 		started := time.Now()
 		t.must(concurrency.NewMutex(session(t, 10), t.key()).Lock(t))
-		t.is(fmt.Sprint("after the time to live: ", time.Since(started)), time.Since(started) > time.Second)
+		t.is(fmt.Sprint("acquired after the TTL: ", time.Since(started)), time.Since(started) > time.Second)
 	}},
 	{"election", electionCheck},
 	{"software transactional memory", func(t *T) {
@@ -140,7 +140,7 @@ func electionCheck(t *T) {
 	t.equal("leader", leader(), "two")
 	response, err := two.Leader(t)
 	t.must(err)
-	t.equal("leader by asking", string(response.Kvs[0].Value), "two")
+	t.equal("result of Leader", string(response.Kvs[0].Value), "two")
 	t.fails(one.Proclaim(t, "too late"), concurrency.ErrElectionNotLeader)
 	t.must(two.Resign(t))
 }

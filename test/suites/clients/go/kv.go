@@ -22,7 +22,7 @@ var kvChecks = []check{
 		kv := response.Kvs[0]
 		t.equal("value", string(kv.Value), "2")
 		t.equal("revisions", []int64{kv.CreateRevision, kv.ModRevision, kv.Version}, []int64{first, first + 1, 2})
-		t.is("the header names cluster, member and term",
+		t.is("the header has cluster ID, member ID and term",
 			response.Header.ClusterId != 0 && response.Header.MemberId != 0 && response.Header.RaftTerm != 0)
 		t.equal("count", response.Count, int64(1))
 	}},
@@ -41,7 +41,7 @@ var kvChecks = []check{
 		_, err = kv.Put(t, &pb.PutRequest{Key: []byte("a"), Lease: 1, IgnoreLease: true})
 		t.fails(err, rpctypes.ErrGRPCLeaseProvided)
 	}},
-	{"an empty key is refused", func(t *T) {
+	{"an empty key is rejected", func(t *T) {
 		_, err := t.Put(t, "", "v")
 		t.fails(err, rpctypes.ErrEmptyKey)
 		_, err = t.Get(t, "")
@@ -83,7 +83,7 @@ var kvChecks = []check{
 		for i := range 300 {
 			t.put(t.key(fmt.Sprintf("%03d", i)), strings.Repeat("v", 10_000))
 		}
-		whole, err := t.Get(t, t.key(), clientv3.WithPrefix())
+		unary, err := t.Get(t, t.key(), clientv3.WithPrefix())
 		t.must(err)
 		stream, err := t.GetStream(t, t.key(), clientv3.WithPrefix())
 		t.must(err)
@@ -91,8 +91,8 @@ var kvChecks = []check{
 		t.must(err)
 		t.equal("keys", len(joined.Kvs), 300)
 		for i, kv := range joined.Kvs {
-			t.equal("key", string(kv.Key), string(whole.Kvs[i].Key))
-			t.equal("value", string(kv.Value), string(whole.Kvs[i].Value))
+			t.equal("key", string(kv.Key), string(unary.Kvs[i].Key))
+			t.equal("value", string(kv.Value), string(unary.Kvs[i].Value))
 		}
 		t.equal("count", joined.Count, int64(300))
 	}},
@@ -166,13 +166,13 @@ var kvChecks = []check{
 		t.must(err)
 		t.equal("value", t.value(t.key("a")), "3")
 	}},
-	{"a deadline that has passed", func(t *T) {
+	{"an expired deadline", func(t *T) {
 		short, cancel := context.WithTimeout(t, time.Microsecond)
 		defer cancel()
 		_, err := t.Get(short, t.key("a"))
 		t.is("deadline exceeded: "+fmt.Sprint(err), err == context.DeadlineExceeded || status.Code(err) == codes.DeadlineExceeded)
 	}},
-	{"a method that is not there", func(t *T) {
+	{"an unknown method", func(t *T) {
 		err := t.connection().Invoke(t, "/etcdserverpb.KV/Nothing", &pb.RangeRequest{}, &pb.RangeResponse{})
 		t.equal("code", status.Code(err), codes.Unimplemented)
 		err = t.connection().Invoke(t, "/nothing.Here/Range", &pb.RangeRequest{}, &pb.RangeResponse{})
@@ -245,23 +245,23 @@ func orderCheck(t *T) {
 		{clientv3.SortByVersion, "a b c"},
 		{clientv3.SortByValue, "c b a"},
 	} {
-		words := strings.Fields(c.ascend)
-		descend := words[2] + " " + words[1] + " " + words[0]
+		keys := strings.Fields(c.ascend)
+		descend := keys[2] + " " + keys[1] + " " + keys[0]
 		t.equal("ascending", keysOf(t, t.key(), prefix, clientv3.WithSort(c.target, clientv3.SortAscend)), c.ascend)
 		t.equal("descending", keysOf(t, t.key(), prefix, clientv3.WithSort(c.target, clientv3.SortDescend)), descend)
 		one := keysOf(t, t.key(), prefix, clientv3.WithSort(c.target, clientv3.SortDescend), clientv3.WithLimit(1))
-		t.equal("the last one", one, words[2])
+		t.equal("the last one", one, keys[2])
 	}
-	t.equal("at least", keysOf(t, t.key(), prefix, clientv3.WithMinModRev(first+3)), "b c")
-	t.equal("at most", keysOf(t, t.key(), prefix, clientv3.WithMaxModRev(first+3)), "a b")
-	t.equal("created at least", keysOf(t, t.key(), prefix, clientv3.WithMinCreateRev(first+1)), "a b")
-	t.equal("created at most", keysOf(t, t.key(), prefix, clientv3.WithMaxCreateRev(first+1)), "a c")
+	t.equal("min mod revision", keysOf(t, t.key(), prefix, clientv3.WithMinModRev(first+3)), "b c")
+	t.equal("max mod revision", keysOf(t, t.key(), prefix, clientv3.WithMaxModRev(first+3)), "a b")
+	t.equal("min create revision", keysOf(t, t.key(), prefix, clientv3.WithMinCreateRev(first+1)), "a b")
+	t.equal("max create revision", keysOf(t, t.key(), prefix, clientv3.WithMaxCreateRev(first+1)), "a c")
 	request := &pb.RangeRequest{Key: []byte(t.key()), SortOrder: 7}
 	_, err := pb.NewKVClient(t.connection()).Range(t, request)
 	t.fails(err, rpctypes.ErrGRPCInvalidSortOption)
 }
 
-// keysOf are the last parts of the keys found.
+// keysOf runs a range request and returns the keys without the check's prefix, separated by spaces.
 func keysOf(t *T, key string, options ...clientv3.OpOption) string {
 	response, err := t.Get(t, key, options...)
 	t.must(err)

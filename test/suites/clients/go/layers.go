@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/client/v3/ordering"
 )
 
-// layerChecks are of what clientv3 builds on top of the API.
+// layerChecks cover the packages that clientv3 layers on top of the API.
 var layerChecks = []check{
 	{"namespace", func(t *T) {
 		prefix := t.key() + "/"
@@ -25,7 +25,7 @@ var layerChecks = []check{
 		t.equal("the real key", t.value(prefix+"a"), "1")
 		response, err := kv.Get(t, "", clientv3.WithPrefix())
 		t.must(err)
-		t.equal("the key as it sees it", string(response.Kvs[0].Key), "a")
+		t.equal("the key inside the namespace", string(response.Kvs[0].Key), "a")
 		t.equal("events", take(t, watch, 1), []string{"PUT a=1"})
 		txn, err := kv.Txn(t).If(clientv3.Compare(clientv3.Value("a"), "=", "1")).Then(clientv3.OpDelete("a")).Commit()
 		t.must(err)
@@ -41,7 +41,7 @@ var layerChecks = []check{
 		t.equal("keys", []string{string(ttl.Keys[0])}, []string{"b"})
 	}},
 	{"mirror", func(t *T) {
-		for i := range 1500 { // more than one page of its sync
+		for i := range 1500 { // more than one page of SyncBase
 			t.put(t.key(fmt.Sprintf("%04d", i)), fmt.Sprint(i))
 		}
 		syncer := mirror.NewSyncer(t.Client, t.key()+"/", 0)
@@ -62,7 +62,7 @@ var layerChecks = []check{
 		defer stop()
 		_, err = kv.Put(t, t.key("a"), "1")
 		t.must(err)
-		for range 3 { // from its cache from the second time on
+		for range 3 { // cached after the first read
 			response, err := kv.Get(t, t.key("a"))
 			t.must(err)
 			t.equal("value", string(response.Kvs[0].Value), "1")
@@ -70,7 +70,7 @@ var layerChecks = []check{
 		other, stopOther, err := leasing.NewKV(t.another(), t.key("leases")+"/")
 		t.must(err)
 		defer stopOther()
-		_, err = other.Put(t, t.key("a"), "2") // takes the lease away
+		_, err = other.Put(t, t.key("a"), "2") // revokes the first client's ownership
 		t.must(err)
 		response, err := kv.Get(t, t.key("a"))
 		t.must(err)
@@ -86,7 +86,7 @@ var layerChecks = []check{
 			t.equal("value", string(response.Kvs[0].Value), fmt.Sprint(i))
 		}
 	}},
-	{"a client that closes and one that comes back", func(t *T) {
+	{"clients connect and close repeatedly", func(t *T) {
 		for range 20 {
 			client := t.another()
 			_, err := client.Put(t, t.key("a"), time.Now().String())

@@ -14,7 +14,7 @@ import (
 func grant(t *T, seconds int64) clientv3.LeaseID {
 	response, err := t.Grant(t, seconds)
 	t.must(err)
-	t.is("the time to live is at least what was asked for", response.TTL >= seconds)
+	t.is("the TTL is at least the requested one", response.TTL >= seconds)
 	return response.ID
 }
 
@@ -89,34 +89,34 @@ var leaseChecks = []check{
 		id := grant(t, 2)
 		t.put(t.key("a"), "1", clientv3.WithLease(id))
 		ctx, cancel := context.WithCancel(t)
-		answers, err := t.KeepAlive(ctx, id)
+		responses, err := t.KeepAlive(ctx, id)
 		t.must(err)
 		for range 6 {
-			answer, open := <-answers
+			response, open := <-responses
 			t.is("the channel is open", open)
-			t.equal("time to live", answer.TTL, int64(2))
+			t.equal("time to live", response.TTL, int64(2))
 		}
 		t.equal("value", t.value(t.key("a")), "1")
 		cancel()
 		t.eventually("the key is gone", func() bool { return t.value(t.key("a")) == "(none)" })
 	}},
-	{"lease keep-alive of a revoked lease ends", func(t *T) {
+	{"lease keep-alive of a revoked lease stops", func(t *T) {
 		id := grant(t, 5)
-		answers, err := t.KeepAlive(t, id)
+		responses, err := t.KeepAlive(t, id)
 		t.must(err)
-		<-answers
+		<-responses
 		_, err = t.Revoke(t, id)
 		t.must(err)
 		t.eventually("the channel is closed", func() bool {
 			select {
-			case _, open := <-answers:
+			case _, open := <-responses:
 				return !open
 			default:
 				return false
 			}
 		})
 	}},
-	{"a lease of another client's key", func(t *T) {
+	{"a key moves between leases", func(t *T) {
 		one, two := grant(t, 300), grant(t, 300)
 		t.put(t.key("a"), "1", clientv3.WithLease(one))
 		t.put(t.key("a"), "2", clientv3.WithLease(two))
@@ -145,15 +145,15 @@ var leaseChecks = []check{
 			t.must(stream.Send(&pb.LeaseKeepAliveRequest{ID: id}))
 		}
 		for range 200 {
-			answer, err := stream.Recv()
+			response, err := stream.Recv()
 			t.must(err)
-			t.equal("time to live", answer.TTL, int64(60))
-			t.is("an id once", ids[answer.ID])
-			delete(ids, answer.ID)
+			t.equal("time to live", response.TTL, int64(60))
+			t.is("one response per ID", ids[response.ID])
+			delete(ids, response.ID)
 		}
 		t.must(stream.Send(&pb.LeaseKeepAliveRequest{ID: 12345}))
-		answer, err := stream.Recv()
+		response, err := stream.Recv()
 		t.must(err)
-		t.equal("an unknown lease", []int64{answer.ID, answer.TTL}, []int64{12345, 0})
+		t.equal("an unknown lease", []int64{response.ID, response.TTL}, []int64{12345, 0})
 	}},
 }

@@ -42,7 +42,7 @@ var limitChecks = []check{
 		t.is(text, strings.Contains(text, "received message larger than max (") && strings.Contains(text, " vs. 2097152)"))
 		t.equal("the connection still works", t.value(t.key("a")), "(none)")
 	}},
-	{"large answers", func(t *T) {
+	{"large responses", func(t *T) {
 		value := strings.Repeat("x", 1_000_000)
 		for i := range 20 {
 			t.put(t.key(fmt.Sprint(i)), value)
@@ -65,7 +65,7 @@ var limitChecks = []check{
 		t.must(err)
 	}},
 	{"a compressed request", func(t *T) {
-		// What etcd does with it is the measure: it has gzip, because its own code imports it, or refuses.
+		// Like etcd, the server may either support gzip (if the codec is linked in) or reject the request.
 		put := &pb.PutRequest{Key: []byte(t.key("a")), Value: []byte("1")}
 		_, err := pb.NewKVClient(t.connection()).Put(t, put, grpc.UseCompressor(gzip.Name))
 		if err != nil {

@@ -17,9 +17,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// keepLogin logs in once and never again: it knows its token and no password. Until a line comes in it writes, watches what
-// it writes and keeps a lease alive; then it tells how that went. After the next line its login must have ended.
-func keepLogin(endpoints []string, user, password string) error {
+// reuseToken authenticates once and then uses a client that has only the token. Until a line arrives on standard input,
+// it writes, watches its writes and keeps a lease alive; then it prints the result. After a second line, the token must
+// be invalid.
+func reuseToken(endpoints []string, user, password string) error {
 	config := clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop()}
 	open, err := clientv3.New(config)
 	if err != nil {
@@ -88,9 +89,9 @@ writing:
 		case <-lines:
 			break writing
 		case err := <-watchEnded:
-			return fmt.Errorf("the watch ended: %w", err)
+			return fmt.Errorf("the watch closed: %w", err)
 		case <-leaseEnded:
-			return errors.New("the lease's renewals ended")
+			return errors.New("the keep-alive channel closed")
 		case <-time.After(10 * time.Millisecond):
 		}
 		value := fmt.Sprint(written + 1)
@@ -101,8 +102,8 @@ writing:
 			if err == nil {
 				break
 			}
-			// A member that stops is no matter of logins.
-			if !isAway(err) {
+			// Errors from a stopping member are unrelated to authentication, so retry.
+			if !isUnavailable(err) {
 				return fmt.Errorf("put: %w", err)
 			}
 		}
@@ -113,18 +114,18 @@ writing:
 		case value := <-seen:
 			if value == fmt.Sprint(next) {
 				next++
-			} else if value != fmt.Sprint(next-1) { // once more, after an answer that was lost
-				return fmt.Errorf("the watch told %s, want %d", value, next)
+			} else if value != fmt.Sprint(next-1) { // a duplicate is a retry after a lost response
+				return fmt.Errorf("the watch returned %s, want %d", value, next)
 			}
 		case err := <-watchEnded:
-			return fmt.Errorf("the watch ended: %w", err)
+			return fmt.Errorf("the watch closed: %w", err)
 		case <-time.After(10 * time.Second):
-			return fmt.Errorf("the watch told nothing of %d", next)
+			return fmt.Errorf("the watch returned no event for value %d", next)
 		}
 	}
 	left, err := client.TimeToLive(ctx, lease.ID, clientv3.WithAttachedKeys())
 	if err != nil || left.TTL <= 0 || len(left.Keys) != 1 {
-		return fmt.Errorf("the lease is %v, %w", left, err)
+		return fmt.Errorf("unexpected lease state %v: %w", left, err)
 	}
 	fmt.Printf("KEPT %d writes, %d renewals\n", written, renewed.Load())
 
@@ -137,14 +138,14 @@ writing:
 		}
 		defer one.Close()
 		if _, err := one.Put(ctx, "login/value", "late"); !errors.Is(err, rpctypes.ErrInvalidAuthToken) {
-			return fmt.Errorf("%s: the login is over, and a put ended with: %v", endpoint, err)
+			return fmt.Errorf("%s: put with an invalidated token returned %v, want ErrInvalidAuthToken", endpoint, err)
 		}
 	}
 	fmt.Println("ENDED")
 	return nil
 }
 
-func isAway(err error) bool {
+func isUnavailable(err error) bool {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return true
 	}
@@ -157,7 +158,7 @@ func isAway(err error) bool {
 }
 
 func login(args []string) {
-	if err := keepLogin(strings.Split(args[0], ","), args[1], args[2]); err != nil {
+	if err := reuseToken(strings.Split(args[0], ","), args[1], args[2]); err != nil {
 		fmt.Println("FAIL", err)
 		os.Exit(1)
 	}

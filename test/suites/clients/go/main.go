@@ -1,5 +1,5 @@
 // Command go checks a server with etcd's own Go client, clientv3: go ENDPOINT [REGEX].
-// It prints PASS or FAIL for each check and DONE at its end. For go login ENDPOINT,... USER PASSWORD see login.go,
+// It prints PASS or FAIL for each check and then DONE. For go login ENDPOINT,... USER PASSWORD see login.go,
 // and for go leases see manyleases.go.
 package main
 
@@ -19,13 +19,13 @@ import (
 	"google.golang.org/grpc"
 )
 
-// check is one named check. Keys of a check start with its name, so that checks do not meet.
+// check is one named check. Its keys are prefixed with its name, so that checks do not interfere.
 type check struct {
 	name string
 	body func(t *T)
 }
 
-// T is what a check is given: a client of its own and a context that ends with the time it may take.
+// T gives a check its own client and a context that expires at the check's timeout.
 type T struct {
 	context.Context
 	*clientv3.Client
@@ -43,7 +43,7 @@ func (t *T) must(err error) {
 	}
 }
 
-// fails wants the error want.
+// fails asserts that err matches want.
 func (t *T) fails(err, want error) {
 	if err == nil {
 		t.fatalf("no error, want %v", want)
@@ -61,23 +61,23 @@ func (t *T) equal(what string, got, want any) {
 
 func (t *T) is(what string, holds bool) {
 	if !holds {
-		t.fatalf("not so: %s", what)
+		t.fatalf("assertion failed: %s", what)
 	}
 }
 
-// key is a key of this check alone.
+// key returns a key under this check's prefix.
 func (t *T) key(parts ...string) string {
 	return strings.Join(append([]string{strings.ReplaceAll(t.name, " ", "-")}, parts...), "/")
 }
 
-// put puts and gives the revision.
+// put writes a key and returns the new revision.
 func (t *T) put(key, value string, options ...clientv3.OpOption) int64 {
 	response, err := t.Put(t, key, value, options...)
 	t.must(err)
 	return response.Header.Revision
 }
 
-// value is the value of a key, "(none)" without one.
+// value returns the value of a key, or "(none)" if the key does not exist.
 func (t *T) value(key string) string {
 	response, err := t.Get(t, key)
 	t.must(err)
@@ -148,7 +148,7 @@ func main() {
 			}
 		}
 	}
-	fmt.Println("DONE") // a failed check is told by its line, and not by the status
+	fmt.Println("DONE") // failures are reported by FAIL lines, not by the exit status
 }
 
 func run(c check, endpoint string) (reason string) {
@@ -172,7 +172,7 @@ func run(c check, endpoint string) (reason string) {
 	return ""
 }
 
-// callers are the lines of the checks that are on the stack.
+// callers returns the source locations of the checks on the stack.
 func callers() string {
 	var lines []string
 	for line := range strings.Lines(string(debug.Stack())) {

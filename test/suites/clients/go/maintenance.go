@@ -33,14 +33,14 @@ var maintenanceChecks = []check{
 		t.is("the hash changes", first.Hash != second.Hash)
 		past, err := t.HashKV(t, t.endpoint, revision)
 		t.must(err)
-		t.equal("the hash of the past", past.Hash, first.Hash)
+		t.equal("the hash of a past revision", past.Hash, first.Hash)
 		_, err = t.HashKV(t, t.endpoint, revision+1000)
-		t.is("none of the future", err != nil)
-		whole, err := pb.NewMaintenanceClient(t.connection()).Hash(t, &pb.HashRequest{})
+		t.is("a future revision is rejected", err != nil)
+		backend, err := pb.NewMaintenanceClient(t.connection()).Hash(t, &pb.HashRequest{})
 		t.must(err)
-		t.is("hash of the whole store", whole.Hash != 0)
+		t.is("hash of the entire backend", backend.Hash != 0)
 	}},
-	{"defragment while puts go on", func(t *T) {
+	{"defragment during puts", func(t *T) {
 		stop, done := make(chan struct{}), make(chan int)
 		go func() {
 			puts := 0
@@ -61,7 +61,7 @@ var maintenanceChecks = []check{
 			t.must(err)
 		}
 		close(stop)
-		t.is("puts were answered", <-done > 0)
+		t.is("some puts succeeded", <-done > 0)
 	}},
 	{"alarms and members", func(t *T) {
 		alarms, err := t.AlarmList(t)

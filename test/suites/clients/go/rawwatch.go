@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// rawWatch is a watch stream without clientv3, which hides watch ids and fragments.
+// rawWatch uses the gRPC watch stream directly, because clientv3 hides watch IDs and fragments.
 type rawWatch struct {
 	t      *T
 	stream pb.Watch_WatchClient
@@ -78,17 +78,17 @@ var rawWatchChecks = []check{
 		t.equal("cancelled", []any{cancelled.WatchId, cancelled.Canceled, cancelled.CancelReason}, []any{int64(0), true, ""})
 		t.put(t.key("a"), "1")
 		t.equal("only the other gets the event", w.next().WatchId, int64(1))
-		w.cancel(99) // not there: nothing happens
+		w.cancel(99) // an unknown ID is ignored
 		w.cancel(1)
 		t.equal("cancelled", w.next().WatchId, int64(1))
 	}},
-	{"watch of an empty range is refused", func(t *T) {
+	{"watch of an empty range is rejected", func(t *T) {
 		w := openWatch(t, t)
 		w.create(&pb.WatchCreateRequest{Key: []byte("b"), RangeEnd: []byte("a")})
 		response := w.next()
-		t.equal("answer", []any{response.WatchId, response.Canceled, response.Created}, []any{int64(-1), true, true})
+		t.equal("response", []any{response.WatchId, response.Canceled, response.Created}, []any{int64(-1), true, true})
 		w.create(&pb.WatchCreateRequest{Key: []byte(t.key("a"))})
-		t.is("and the stream goes on", w.next().Created)
+		t.is("the stream stays usable", w.next().Created)
 	}},
 	{"watch of all keys", func(t *T) {
 		w := openWatch(t, t)
@@ -97,8 +97,8 @@ var rawWatchChecks = []check{
 		t.put(t.key("a"), "1")
 		t.equal("event", string(w.next().Events[0].Kv.Key), t.key("a"))
 	}},
-	{"watch fragments as they come", fragmentsCheck},
-	{"watch progress of a whole stream", func(t *T) {
+	{"watch fragments on the raw stream", fragmentsCheck},
+	{"watch progress of an entire stream", func(t *T) {
 		w := openWatch(t, t)
 		for range 3 {
 			w.create(&pb.WatchCreateRequest{Key: []byte(t.key("a"))})
@@ -107,7 +107,7 @@ var rawWatchChecks = []check{
 		revision := t.put(t.key("b"), "1")
 		w.progress()
 		response := w.next()
-		t.equal("one answer for all", []any{response.WatchId, len(response.Events)}, []any{int64(-1), 0})
+		t.equal("one response for all watches", []any{response.WatchId, len(response.Events)}, []any{int64(-1), 0})
 		t.is("its revision", response.Header.Revision >= revision)
 	}},
 	{"progress comes after the events before it", func(t *T) {
@@ -132,7 +132,7 @@ var rawWatchChecks = []check{
 			}
 		}
 	}},
-	{"a watcher that does not read holds up nobody", func(t *T) {
+	{"a slow watcher does not block others", func(t *T) {
 		ctx, cancel := context.WithCancel(t)
 		defer cancel()
 		slow := openWatch(t, ctx)
@@ -144,15 +144,15 @@ var rawWatchChecks = []check{
 		for range 299 {
 			t.put(t.key("a"), value)
 		}
-		t.is("the other has all", len(take(t, quick, 300)) >= 300)
-		for seen := int64(0); seen < 300; { // and in the end so has the slow one
+		t.is("the fast watcher has all events", len(take(t, quick, 300)) >= 300)
+		for seen := int64(0); seen < 300; { // the slow watcher eventually gets them too
 			for _, event := range slow.next().Events {
 				t.equal("revision", event.Kv.ModRevision, first+seen)
 				seen++
 			}
 		}
 	}},
-	{"a watch goes on when the client has sent all", func(t *T) {
+	{"a watch continues after CloseSend", func(t *T) {
 		w := openWatch(t, t)
 		w.create(&pb.WatchCreateRequest{Key: []byte(t.key("a"))})
 		t.is("created", w.next().Created)
@@ -162,7 +162,7 @@ var rawWatchChecks = []check{
 	}},
 }
 
-// All events of a revision belong together, so only one revision larger than a message may be has to come in parts.
+// The events of a revision are sent together, so only a revision that exceeds the message size limit must be fragmented.
 func fragmentsCheck(t *T) {
 	value := strings.Repeat("v", 700_000)
 	for i := range 7 {
@@ -187,7 +187,7 @@ func fragmentsCheck(t *T) {
 		if response.Fragment {
 			fragments++
 		}
-		t.is("the last one says it is the last", events < 7 || !response.Fragment)
+		t.is("the last response is not marked as a fragment", events < 7 || !response.Fragment)
 	}
-	t.is("it came in several parts", fragments > 0)
+	t.is("the revision was fragmented", fragments > 0)
 }

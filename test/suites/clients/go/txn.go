@@ -31,16 +31,16 @@ var txnChecks = []check{
 			return response.Succeeded
 		}
 		none := clientv3.Compare(clientv3.CreateRevision(t.key()), ">", 0).WithPrefix()
-		t.is("of no keys: a comparison of revisions does not hold", !holds(none))
+		t.is("a revision compare over an empty range fails", !holds(none))
 		t.put(t.key("a"), "x")
 		t.put(t.key("b"), "x")
 		t.is("all equal", holds(clientv3.Compare(clientv3.Value(t.key()), "=", "x").WithPrefix()))
 		t.put(t.key("b"), "y")
-		t.is("one is not", !holds(clientv3.Compare(clientv3.Value(t.key()), "=", "x").WithPrefix()))
+		t.is("one value differs", !holds(clientv3.Compare(clientv3.Value(t.key()), "=", "x").WithPrefix()))
 		t.is("a smaller range", holds(clientv3.Compare(clientv3.Value(t.key("a")), "=", "x").WithRange(t.key("b"))))
 	}},
 	{"txn nested", nestedCheck},
-	{"txn is one revision with its own order inside", func(t *T) {
+	{"txn applies its operations in order in one revision", func(t *T) {
 		before := t.put(t.key("a"), "old")
 		response, err := t.Txn(t).Then(
 			clientv3.OpGet(t.key(), clientv3.WithPrefix(), clientv3.WithCountOnly()),
@@ -65,14 +65,14 @@ var txnChecks = []check{
 		}
 		t.equal("events", events, []string{"PUT b", "DELETE a", "PUT c"})
 	}},
-	{"txn that only reads makes no revision", func(t *T) {
+	{"txn without changes creates no revision", func(t *T) {
 		before := t.put(t.key("a"), "1")
 		response, err := t.Txn(t).Then(clientv3.OpGet(t.key("a")), clientv3.OpDelete(t.key("none"))).Commit()
 		t.must(err)
 		t.equal("revision", response.Header.Revision, before)
 		t.equal("next", t.put(t.key("a"), "2"), before+1)
 	}},
-	{"txn refused", func(t *T) {
+	{"txn errors", func(t *T) {
 		put := func(key string) clientv3.Op { return clientv3.OpPut(t.key(key), "v") }
 		_, err := t.Txn(t).Then(put("a"), put("a")).Commit()
 		t.fails(err, rpctypes.ErrDuplicateKey)
@@ -82,7 +82,7 @@ var txnChecks = []check{
 		_, err = t.Txn(t).Then(put("a"), inner).Commit()
 		t.fails(err, rpctypes.ErrDuplicateKey)
 		_, err = t.Txn(t).Then(put("a")).Else(put("a")).Commit()
-		t.must(err) // only one of the two is done
+		t.must(err) // only one branch runs
 		many := make([]clientv3.Op, 129)
 		for i := range many {
 			many[i] = put(fmt.Sprint("many/", i))
@@ -95,9 +95,9 @@ var txnChecks = []check{
 		t.fails(err, rpctypes.ErrFutureRev)
 		_, err = t.Txn(t).Then(put("x"), clientv3.OpPut("", "v")).Commit()
 		t.fails(err, rpctypes.ErrEmptyKey)
-		t.equal("nothing was done", t.value(t.key("x")), "(none)")
+		t.equal("nothing was written", t.value(t.key("x")), "(none)")
 	}},
-	{"txn as compare and swap by many", func(t *T) {
+	{"txn as concurrent compare-and-swap", func(t *T) {
 		t.put(t.key("n"), "0")
 		errs := make(chan error)
 		for range 10 {
@@ -173,7 +173,7 @@ func comparesCheck(t *T) {
 	}
 	response, err := t.Txn(t).If(clientv3.Compare(clientv3.Value(t.key("none")), "!=", "v")).Commit()
 	t.must(err)
-	t.equal("a key that is not there has no value to compare", response.Succeeded, false)
+	t.equal("a value compare on a missing key", response.Succeeded, false)
 }
 
 func nestedCheck(t *T) {
@@ -187,11 +187,11 @@ func nestedCheck(t *T) {
 	response, err := t.Txn(t).If(is("a", "1")).Then(inner, clientv3.OpGet(t.key("c"))).Commit()
 	t.must(err)
 	t.is("outer succeeded, inner did not", response.Succeeded && !response.Responses[0].GetResponseTxn().Succeeded)
-	t.equal("what the outer reads", string(response.Responses[1].GetResponseRange().Kvs[0].Value), "else")
+	t.equal("value read by the outer txn", string(response.Responses[1].GetResponseRange().Kvs[0].Value), "else")
 	t.put(t.key("b"), "2")
 	response, err = t.Txn(t).Then(clientv3.OpTxn(nil, []clientv3.Op{inner}, nil)).Commit()
 	t.must(err)
 	deep := response.Responses[0].GetResponseTxn().Responses[0].GetResponseTxn()
 	t.is("two levels down", deep.Succeeded)
-	t.equal("what it reads", string(deep.Responses[1].GetResponseRange().Kvs[0].Value), "then")
+	t.equal("value read by the inner txn", string(deep.Responses[1].GetResponseRange().Kvs[0].Value), "then")
 }

@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// take collects that many events, each as "PUT key=value@revision".
+// take collects at least count events, formatted as "PUT key=value" or "DELETE key".
 func take(t *T, watch clientv3.WatchChan, count int) []string {
 	var events []string
 	for len(events) < count {
@@ -22,7 +22,7 @@ func take(t *T, watch clientv3.WatchChan, count int) []string {
 				events = append(events, describe(t, event))
 			}
 		case <-time.After(10 * time.Second):
-			t.fatalf("after 10 s %d events and not %d: %v", len(events), count, events)
+			t.fatalf("got %d events after 10 s, want %d: %v", len(events), count, events)
 		}
 	}
 	return events
@@ -36,16 +36,16 @@ func describe(t *T, event *clientv3.Event) string {
 	return fmt.Sprintf("PUT %s=%s", key, event.Kv.Value)
 }
 
-// silent wants no event for a while.
+// silent asserts that no event arrives within the given duration.
 func silent(t *T, watch clientv3.WatchChan, a time.Duration) {
 	select {
 	case response := <-watch:
-		t.is(fmt.Sprint("no events, but ", response.Events), len(response.Events) == 0)
+		t.is(fmt.Sprint("want no events, got ", response.Events), len(response.Events) == 0)
 	case <-time.After(a):
 	}
 }
 
-// created waits until the watch stands.
+// created starts a watch and waits until it is established.
 func created(t *T, key string, options ...clientv3.OpOption) clientv3.WatchChan {
 	watch := t.Watch(t, key, append(options, clientv3.WithCreatedNotify())...)
 	response := <-watch
@@ -84,7 +84,7 @@ var watchChecks = []check{
 		t.equal("previous of the delete", string(events[2].PrevKv.Value), "2")
 		t.equal("a deleted key", []int64{events[2].Kv.ModRevision, events[2].Kv.Version, events[2].Kv.CreateRevision},
 			[]int64{first + 2, 0, 0})
-		t.equal("and it has no value", len(events[2].Kv.Value), 0)
+		t.equal("value length of a deleted key", len(events[2].Kv.Value), 0)
 	}},
 	{"watch from the past to the present", func(t *T) {
 		first := t.put(t.key("a"), "0")
@@ -138,9 +138,9 @@ var watchChecks = []check{
 		t.must(t.RequestProgress(t))
 		response := <-watch
 		t.is("progress", response.IsProgressNotify())
-		t.is("it has come that far", response.Header.Revision >= revision)
+		t.is("the progress revision is current", response.Header.Revision >= revision)
 	}},
-	{"watch progress by itself", func(t *T) {
+	{"watch progress notifications", func(t *T) {
 		watch := created(t, t.key("a"), clientv3.WithProgressNotify())
 		revision := t.put(t.key("other"), "1")
 		for range 3 {
@@ -154,18 +154,18 @@ var watchChecks = []check{
 		t.fatalf("no progress to revision %d", revision)
 	}},
 	{"watch in fragments", func(t *T) {
-		// One transaction can not be larger than a request; many events of the past come in one response.
+		// A transaction cannot exceed the request limit, but many past events are batched into one response.
 		first := t.put(t.key("a"), "start")
 		value := strings.Repeat("v", 500_000)
 		for range 10 {
 			t.put(t.key("a"), value)
 		}
-		whole := t.Watch(t, t.key("a"), clientv3.WithRev(first))
-		parts := t.Watch(t, t.key("a"), clientv3.WithRev(first), clientv3.WithFragment())
-		a, b := take(t, whole, 11), take(t, parts, 11)
+		plain := t.Watch(t, t.key("a"), clientv3.WithRev(first))
+		fragmented := t.Watch(t, t.key("a"), clientv3.WithRev(first), clientv3.WithFragment())
+		a, b := take(t, plain, 11), take(t, fragmented, 11)
 		t.equal("the same events", a, b)
 	}},
-	{"watch cancel by context, and others go on", func(t *T) {
+	{"watch cancel by context leaves other watches running", func(t *T) {
 		ctx, cancel := context.WithCancel(t)
 		stops := t.Watch(ctx, t.key("a"), clientv3.WithCreatedNotify())
 		<-stops

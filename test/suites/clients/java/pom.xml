@@ -7,7 +7,7 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <!-- Nothing is written beside the sources: whoever builds says where. -->
+    <!-- Keeps build output out of the source tree. The suite overrides this directory. -->
     <buildDirectory>${java.io.tmpdir}/etclite-java-checks</buildDirectory>
   </properties>
   <dependencies>

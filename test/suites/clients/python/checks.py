@@ -1,6 +1,6 @@
 """Checks a server with python-etcd3: checks.py HOST:PORT [REGEX].
 
-Prints PASS or FAIL for each check and DONE at its end.
+Prints PASS or FAIL for each check and then DONE.
 """
 
 import queue
@@ -17,7 +17,7 @@ CHECKS = []
 
 
 def check(function):
-    """Makes a function with a client and a prefix of its own a check, named as it is."""
+    """Registers a function as a check of the same name. It gets its own client and key prefix."""
     CHECKS.append(function)
     return function
 
@@ -186,7 +186,7 @@ def many_watches(client, prefix):
 
 
 @check
-def lease_life(client, prefix):
+def lease_lifecycle(client, prefix):
     lease = client.lease(100)
     client.put(prefix + "a", "one", lease=lease)
     assert lease.granted_ttl == 100

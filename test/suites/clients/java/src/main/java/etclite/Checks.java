@@ -42,8 +42,8 @@ import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /**
- * Checks a server with jetcd: {@code Checks HOST:PORT [REGEX]}. Prints PASS or FAIL for each check and DONE at its
- * end.
+ * Checks a server with jetcd: {@code Checks HOST:PORT [REGEX]}. Prints PASS or FAIL for each check and then
+ * DONE.
  */
 public final class Checks {
   private interface Body {
@@ -81,7 +81,7 @@ public final class Checks {
     System.exit(0);
   }
 
-  /** Only to list the names. */
+  /** Creates an instance without a client, used only to list the check names. */
   private Checks(Client client, String prefix, boolean namesOnly) {
     this.client = client;
     this.kv = null;
@@ -261,7 +261,7 @@ public final class Checks {
       watcher.requestProgress();
       WatchResponse progress = next(responses);
       equal("progress", progress.isProgressNotify(), true);
-      equal("it has come that far", progress.getHeader().getRevision() >= revision, true);
+      equal("the progress revision is current", progress.getHeader().getRevision() >= revision, true);
     }
   }
 
@@ -286,11 +286,11 @@ public final class Checks {
     long id = wait(leases.grant(3)).getID();
     wait(kv.put(key("a"), bytes("one"), PutOption.builder().withLeaseId(id).build()));
     equal("once", wait(leases.keepAliveOnce(id)).getTTL(), 3L);
-    BlockingQueue<LeaseKeepAliveResponse> answers = new LinkedBlockingQueue<>();
-    try (CloseableClient keeper = leases.keepAlive(id, Observers.observer(answers::add))) {
+    BlockingQueue<LeaseKeepAliveResponse> responses = new LinkedBlockingQueue<>();
+    try (CloseableClient keepAlive = leases.keepAlive(id, Observers.observer(responses::add))) {
       long started = System.nanoTime();
       while (System.nanoTime() - started < 5_000_000_000L) {
-        equal("time to live", next(answers).getTTL(), 3L);
+        equal("time to live", next(responses).getTTL(), 3L);
       }
       equal("keys left", get("a").getCount(), 1L);
     }
@@ -357,7 +357,7 @@ public final class Checks {
     fails(() -> wait(kv.put(key("a"), bytes("v"), unknownLease)), "etcdserver: requested lease not found");
   }
 
-  // Small things
+  // Helpers
 
   private ByteSequence key(String name) {
     return bytes(prefix + name);
@@ -404,7 +404,7 @@ public final class Checks {
   private static <T> T next(BlockingQueue<T> queue) throws Exception {
     T item = queue.poll(15, TimeUnit.SECONDS);
     if (item == null) {
-      throw new AssertionError("nothing came within 15 s");
+      throw new AssertionError("timed out after 15 s");
     }
     return item;
   }
