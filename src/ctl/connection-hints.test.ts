@@ -177,7 +177,7 @@ describe("a command that cannot connect", () => {
       ],
       [[`--cert=${key}`, `--key=${key}`], /^Error: tls: failed to find any PEM data in certificate input /],
       [[`--cert=${cert}`, `--key=${cert}`], /^Error: tls: failed to find any PEM data in key input /],
-      [[`--cacert=${empty}`], /^Error: no certificates of authorities in .*empty\.crt\n$/],
+      [[`--cacert=${empty}`], /^Error: no CA certificates in .*empty\.crt\n$/],
       [[`--cacert=${join(dir, "none.crt")}`], /^Error: open .*none\.crt: no such file or directory\n$/],
     ];
     for (const [flags, expected] of cases) {

@@ -151,7 +151,7 @@ async function groups(): Promise<Group[]> {
 }
 
 /** The hint in a log line or error about a certificate that BoringSSL rejects. */
-const reissueHint = /lacks \\*"digital signature\\*".*issue it again/;
+const reissueHint = /lacks \\*"digital signature\\*".*reissue it/;
 
 export async function certificateChecks(world: World, report: Report): Promise<void> {
   const etcd = await tool("etcd");

@@ -78,7 +78,7 @@ export async function clientChecks(world: World, report: Report): Promise<void> 
   await report.check("TLS on a plaintext port is logged", async () => {
     const server = await world.start(() => []);
     await assert.rejects(get(`https://127.0.0.1:${server.clientPort}/health`, ca));
-    assert.equal((await rejection(server))["error"], "tls: this port is without TLS");
+    assert.equal((await rejection(server))["error"], "tls: TLS is not enabled on this port");
     await server.stop();
   });
 
@@ -174,7 +174,7 @@ async function rotation(world: World): Promise<void> {
   assert.notEqual(await put(...world.clientFlags("client")), 0);
   world.put("moving.crt", "broken");
   assert.equal(await put(...nextFlags), 0);
-  assert.equal(linesOf(server, "cannot use changed TLS files").length, 1);
+  assert.equal(linesOf(server, "failed to reload TLS files").length, 1);
   await server.stop();
 }
 

@@ -34,7 +34,7 @@ interface Chain {
 }
 
 /** The only case in which etclite may be stricter than Go: it leaves name constraints to the runtime's TLS library. */
-const leftToRuntime = /constraints on names or policies cannot be checked/;
+const leftToRuntime = /name or policy constraints cannot be checked/;
 
 const parse = (der: string) => new X509Certificate(Buffer.from(der, "base64"));
 const seed = seedFrom(options.seed);
