@@ -42,7 +42,7 @@ async function open({ clientPort }: ServerProcess, count: number): Promise<RawCl
       const client = await RawClient.open(clientPort);
       clients.push(client);
       client.unary(1, "/etcdserverpb.KV/Range", message);
-      const { trailers } = await client.answer(1);
+      const { trailers } = await client.response(1);
       if (trailers["grpc-status"] !== "0")
         throw new Error(`get failed with trailers ${JSON.stringify(trailers)}`);
     }

@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { TestAuthority } from "../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../src/transport/testing/test-ca.ts";
 import { freePort } from "../test/support/ports.ts";
 import { type Context, orderForRound, withServer } from "./context.ts";
 import { requestsPerSecond } from "./throughput.ts";
@@ -15,7 +15,7 @@ const requests = { puts: 60_000, ranges: 100_000 };
 const shortConnections = 400;
 
 export async function tls(context: Context): Promise<void> {
-  const ca = await TestAuthority.make();
+  const ca = await TestCa.create();
   const { cert, key } = await ca.issue({ dns: ["localhost"], ips: ["127.0.0.1"] });
   const certFile = join(context.dir, "bench.crt");
   const keyFile = join(context.dir, "bench.key");

@@ -40,7 +40,7 @@ async function withServer(
   } finally {
     await server.stop();
   }
-  assert.deepEqual(server.faults, []);
+  assert.deepEqual(server.internalErrors, []);
 }
 
 async function withClient(options: ClientOptions, run: (client: Client) => Promise<void>): Promise<void> {

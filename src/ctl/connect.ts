@@ -98,7 +98,7 @@ export async function tlsFrom(settings: TlsSettings): Promise<ConnectionOptions 
   }
   const isNeeded = cert !== "" || cacert !== "" || serverName !== "" || !isPlain || skipsVerify;
   if (!isNeeded) return undefined;
-  const { readAuthorities, readPair } = await import("../transport/tls/load-material.ts");
+  const { readCaBundle: readAuthorities, readPair } = await import("../transport/tls/load-material.ts");
   const status = ExitCode.badArguments;
   return {
     minVersion: "TLSv1.2",

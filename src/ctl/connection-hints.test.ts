@@ -11,7 +11,7 @@ import { errors } from "../errors/table.ts";
 import { AuthenticateResponseSchema, StatusResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
-import { type CertificateSpec, TestAuthority } from "../transport/testing/make-certificates.ts";
+import { type CertificateSpec, TestCa } from "../transport/testing/test-ca.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { TlsIdentity } from "../transport/tls/tls-identity.ts";
 import type { TlsSettings } from "../transport/tls/tls-settings.ts";
@@ -42,8 +42,8 @@ const plainSettings: TlsSettings = {
 };
 
 describe("a command that cannot connect", () => {
-  let authority: TestAuthority;
-  let stranger: TestAuthority;
+  let authority: TestCa;
+  let stranger: TestCa;
   const file = (name: string, text: string): string => {
     writeFileSync(join(dir, name), text);
     return join(dir, name);
@@ -54,8 +54,8 @@ describe("a command that cannot connect", () => {
   };
 
   before(async () => {
-    authority = await TestAuthority.make();
-    stranger = await TestAuthority.make();
+    authority = await TestCa.create();
+    stranger = await TestCa.create();
     file("ca.crt", authority.cert);
     file("stranger.crt", stranger.cert);
   });
@@ -133,7 +133,7 @@ describe("a command that cannot connect", () => {
   });
 
   it("reports a missing or invalid client certificate", async () => {
-    const shown = async (name: string, spec: CertificateSpec, by?: TestAuthority) => {
+    const shown = async (name: string, spec: CertificateSpec, by?: TestCa) => {
       const { cert, key } = await issue(name, spec, by);
       return [`--cert=${cert}`, `--key=${key}`];
     };

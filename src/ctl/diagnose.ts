@@ -7,7 +7,7 @@ import { connect as connectPlain, isIPv6 } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import type { Endpoint } from "../client/endpoint.ts";
 import { clientPreface, frameSettings } from "../transport/http2/protocol.ts";
-import { alternativeNamesOf, nameInLine, shownCertificate } from "../transport/tls/certificate-names.ts";
+import { alternativeNamesOf, formatName, peerCertificate } from "../transport/tls/certificate-names.ts";
 
 export interface Diagnosis {
   readonly text: string;
@@ -163,7 +163,7 @@ function daysText(ms: number): string {
 }
 
 const commonNameIn = (name: string | undefined): string =>
-  /^CN=(.*)$/m.exec(name ?? "")?.[1] ?? nameInLine(name);
+  /^CN=(.*)$/m.exec(name ?? "")?.[1] ?? formatName(name);
 
 /** Returns the server's TLS alert in parentheses, or "" if it sent none. */
 function reasonIn({ message }: Error): string {
@@ -194,7 +194,7 @@ function probeTls({ address, serverName }: Endpoint, tls: ConnectionOptions): Pr
       resolve(probe);
     };
     const timer = setTimeout(() => end({ speaksTls: false }), probeTimeoutMs);
-    socket.once("secureConnect", () => end({ speaksTls: true, certificate: shownCertificate(socket) }));
+    socket.once("secureConnect", () => end({ speaksTls: true, certificate: peerCertificate(socket) }));
     // An alert proves that the server speaks TLS.
     socket.once("error", ({ message }) => end({ speaksTls: /alert/i.test(message) }));
     socket.once("close", () => end({ speaksTls: false }));

@@ -55,7 +55,7 @@ describe("JSON gateway at shutdown", () => {
       await client.until("the first line", () => client.bodyOf(1).includes("\n") || undefined);
       return client;
     });
-    const { body, resetCode } = await client.answer(1);
+    const { body, resetCode } = await client.response(1);
     assert.equal(resetCode, undefined);
     assert.deepEqual(JSON.parse(body.toString().split("\n")[1]!), { error: stopped });
     client.destroy();

@@ -76,7 +76,7 @@ export class PeerServer {
                 const fields = { "remote-addr": remoteAddress, error: cause.message };
                 this.#logger.warn("rejected connection on peer endpoint", fields);
               },
-              onWrongStart: (error, remoteAddress) => {
+              onProtocolMismatch: (error, remoteAddress) => {
                 const fields = { "remote-addr": remoteAddress, error };
                 this.#logger.warn("rejected connection on peer endpoint", fields);
               },
@@ -116,7 +116,7 @@ export class PeerServer {
 
   /** Closes one connection that has sent no request for at least `ageMs`. Returns false if there is none. */
   #closeUndecided(ageMs: number): boolean {
-    return [...this.#listeners].some(({ undecided }) => undecided.endLongest(ageMs));
+    return [...this.#listeners].some(({ undecided }) => undecided.closeOldest(ageMs));
   }
 
   /** Serves an already accepted socket. `first` holds the bytes read from it so far. */

@@ -71,7 +71,7 @@ export class RouteGuard {
       kind: "single",
       onRequest: (call, message) => {
         this.#requests.count(call, kind);
-        if (call.peer.room?.isSaturated === true) startWhenBudgetAllows(call, message, dispatch);
+        if (call.peer.sendBudget?.isSaturated === true) startWhenBudgetAllows(call, message, dispatch);
         else dispatch(call, message);
       },
     };

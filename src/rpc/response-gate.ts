@@ -44,10 +44,10 @@ export class ResponseGate implements Gate {
    * and never need a reservation.
    */
   reserve(): void {
-    const { room } = this.#call.peer;
-    if (this.#isEnded || this.#reservation !== undefined || room === undefined || this.#call.cancelled)
+    const { sendBudget } = this.#call.peer;
+    if (this.#isEnded || this.#reservation !== undefined || sendBudget === undefined || this.#call.cancelled)
       return;
-    const reservation = room.reserve(this.#requestBytes);
+    const reservation = sendBudget.reserve(this.#requestBytes);
     this.#reservation = reservation;
     reservation.isIdle = this.#isIdle;
     reservation.add(this.#bytes);
@@ -125,14 +125,14 @@ const smallReadSteps = 4;
  */
 export function runUnaryRead<T>(server: Pick<RpcServer, "runSteps">, read: UnaryRead<T>): void {
   const { call, requestBytes, failed } = read;
-  const { room } = call.peer;
+  const { sendBudget } = call.peer;
   const run = () => {
     const gate = new ResponseGate(call, requestBytes);
-    if (room?.isSaturatedForReads === true) gate.reserve();
+    if (sendBudget?.isSaturatedForReads === true) gate.reserve();
     const done = (value: T) => read.done(value, gate);
     runRead(server, { call, gate, steps: read.steps(gate), done, failed });
   };
-  if (room?.isSaturatedForReads !== true || room.isSaturated) {
+  if (sendBudget?.isSaturatedForReads !== true || sendBudget.isSaturated) {
     run();
     return;
   }
@@ -202,10 +202,10 @@ export class StreamBudget {
   }
 
   get hasCapacity(): boolean {
-    const { room } = this.#call.peer;
+    const { sendBudget } = this.#call.peer;
     if (this.#cancelWait !== undefined || this.#call.waitIfUnread?.() === true) return false;
-    if (room?.isFull !== true || (this.#hasSmallResponses && !room.isSaturated)) return true;
-    this.#cancelWait = room.waitForStream(() => {
+    if (sendBudget?.isFull !== true || (this.#hasSmallResponses && !sendBudget.isSaturated)) return true;
+    this.#cancelWait = sendBudget.waitForStream(() => {
       this.#cancelWait = undefined;
       this.#onCapacity();
     });

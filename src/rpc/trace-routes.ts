@@ -224,8 +224,8 @@ class TracedCall implements GrpcCall {
   write(message: Uint8Array): boolean {
     return this.#call.write(message);
   }
-  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
-    return this.#call.writeNews(head, news);
+  writeSharedPayload(head: Uint8Array, news: readonly Uint8Array[]): boolean {
+    return this.#call.writeSharedPayload(head, news);
   }
   onDrain(callback: () => void): void {
     this.#call.onDrain(callback);

@@ -29,7 +29,7 @@ export interface Peer {
    */
   readonly certificateCommonName?: string | undefined;
   /** The connection's budget for unread responses. Absent for an in-process caller. */
-  readonly room?: ConnectionSendBudget | undefined;
+  readonly sendBudget?: ConnectionSendBudget | undefined;
   /** The connection's share of the request budget. Absent for an in-process caller. */
   readonly requests?: RequestAccount | undefined;
 }
@@ -89,7 +89,7 @@ export interface GrpcCall {
    * flushed before the responses to other connections from the same event-loop iteration, so a watcher rarely
    * learns of a change later than the client that made it.
    */
-  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean;
+  writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]): boolean;
   /** Bytes of this call that are queued for sending. */
   readonly pendingBytes: number;
   /**
@@ -120,20 +120,20 @@ export interface GrpcCall {
  * request counts against the request budget meanwhile, so a client that keeps sending is slowed down by flow control.
  */
 export function deferCall(call: GrpcCall, requestBytes: number, start: () => void): void {
-  const { room, requests } = call.peer;
+  const { sendBudget, requests } = call.peer;
   // Only pipelined HTTP/1.1 requests, which have no flow control, can get this far.
   if (requests !== undefined && requests.reservedBytes > requests.budget.maxBytes * 0.75) {
     call.fail(errors.tooManyRequests());
     return;
   }
   const release = requests?.retain(requestBytes);
-  const leave = room!.waitFor(() => {
+  const cancelWait = sendBudget!.waitFor(() => {
     release?.();
     start();
   });
   call.onCancel(() => {
     release?.();
-    leave();
+    cancelWait();
   });
 }
 
@@ -193,7 +193,7 @@ export interface GrpcLimits {
   /** `--grpc-keepalive-timeout`: how long to wait for the acknowledgement of that ping. */
   readonly keepaliveTimeoutMs: number;
   /** If set, the three keepalive settings apply only to connections without TLS. */
-  readonly isKeepaliveForPlain?: boolean;
+  readonly isKeepalivePlaintextOnly?: boolean;
 }
 
 /** Handles all non-gRPC requests on the port. Compatible with Hono's `fetch`. */

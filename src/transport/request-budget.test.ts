@@ -46,7 +46,7 @@ describe("requests beyond the budget", () => {
           const bodies = open(client, count, grpcMessage(Buffer.alloc(bytes)));
           await client.upload(bodies, true);
           for (const id of bodies.keys()) {
-            assert.deepEqual(grpcMessages((await client.answer(id)).body).map(String), [String(bytes)]);
+            assert.deepEqual(grpcMessages((await client.response(id)).body).map(String), [String(bytes)]);
           }
           assert.ok(peakBytes > 0 && peakBytes <= options.requestMemoryBytes, `${peakBytes} bytes`);
           assert.equal(server.heldRequestBytes, 0);
@@ -66,7 +66,7 @@ describe("requests beyond the budget", () => {
         await assertServes(client, 1001);
         const other = await RawClient.open(server.port);
         await other.upload(open(other, 1, message), true);
-        assert.equal((await other.answer(1)).trailers["grpc-status"], "0");
+        assert.equal((await other.response(1)).trailers["grpc-status"], "0");
         other.destroy();
       },
       options,

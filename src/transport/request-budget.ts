@@ -24,7 +24,7 @@ const bufferedShare = 1 / 8;
 /** Fraction of the budget in buffered bytes beyond which a request that holds many of them may not start to wait. */
 const overflowShare = 1 / 2;
 /** A connection that buffers no more than this is never throttled for the sake of others. */
-const harmlessBytes = 16 * KiB;
+const throttleExemptBytes = 16 * KiB;
 /** While other connections starve, the sender of a reserved message must deliver this much in 10 s. */
 const progressBytesMin = 64 * KiB;
 const progressIntervalMs = 1_000;
@@ -87,7 +87,7 @@ export class RequestBudget {
    * delivers one socket read before it can be paused, and only the number of waiting requests bounds that memory.
    */
   mayWait(heldBytes: number): boolean {
-    return heldBytes <= harmlessBytes || this.bufferedBytes <= this.maxBytes * overflowShare;
+    return heldBytes <= throttleExemptBytes || this.bufferedBytes <= this.maxBytes * overflowShare;
   }
 
   /** Whether `account` may reserve `bytes` now. */
@@ -285,6 +285,6 @@ export class RequestAccount {
     // Throttling ends at a quarter of the limits, so that it does not flap.
     const factor = this.isThrottled ? 1 / 4 : 1;
     const isServerFull = bufferedBytes > maxBytes * bufferedShare * factor;
-    this.isThrottled = bytes > (isServerFull ? harmlessBytes : this.#bufferedBytesMax) * factor;
+    this.isThrottled = bytes > (isServerFull ? throttleExemptBytes : this.#bufferedBytesMax) * factor;
   }
 }

@@ -19,13 +19,13 @@ it("holds early connections until servesFrom resolves", async () => {
   const client = connect(listener!.port!, "127.0.0.1");
   client.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
   let isOpen = false;
-  const answered = new Promise<boolean>((resolve) => client.once("data", () => resolve(isOpen)));
+  const responded = new Promise<boolean>((resolve) => client.once("data", () => resolve(isOpen)));
   // Another port of the same server responds in the meantime.
   const other = await RawClient.open(test.port);
   await other.sync();
   isOpen = true;
   opening.resolve();
-  assert.equal(await answered, true);
+  assert.equal(await responded, true);
   client.destroy();
   other.destroy();
   await test.stop();
@@ -48,7 +48,7 @@ describe("shutdown", () => {
     );
     // Simulate a request sent before the client read the GOAWAY.
     client.unary(3, unaryPath, Buffer.from("late"));
-    assert.deepEqual(grpcMessages((await client.answer(3)).body), [Buffer.from("late")]);
+    assert.deepEqual(grpcMessages((await client.response(3)).body), [Buffer.from("late")]);
     client.frame(6, 1, 0, ping.payload);
     const last = await client.until(
       "the second GOAWAY",
@@ -58,7 +58,7 @@ describe("shutdown", () => {
     client.unary(5, unaryPath, Buffer.from("too late"));
     assert.equal(await client.resetCode(5), 7);
     calls[0]!.respond(Buffer.from("done"));
-    assert.deepEqual(grpcMessages((await client.answer(1)).body), [Buffer.from("done")]);
+    assert.deepEqual(grpcMessages((await client.response(1)).body), [Buffer.from("done")]);
     await client.closed();
     await idle.closed();
     await stopped;
@@ -80,8 +80,8 @@ describe("shutdown", () => {
     idle.write("GET / HTTP/1.1\r\n");
     const busy = connect(server.port, "127.0.0.1");
     let seen = "";
-    busy.on("data", (piece) => {
-      seen += piece;
+    busy.on("data", (chunk) => {
+      seen += chunk;
     });
     busy.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     await waitFor("both", () => finish !== undefined && server.server.counters.openHttp1Connections === 2);
@@ -103,8 +103,8 @@ describe("shutdown", () => {
     assert.doesNotMatch(`${(await once(client, "data"))[0]}`, /connection: close/i);
     const stopped = server.server.shutdown(3_000);
     let seen = "";
-    client.on("data", (piece) => {
-      seen += piece;
+    client.on("data", (chunk) => {
+      seen += chunk;
     });
     client.write(request);
     await once(client, "close");
@@ -180,7 +180,7 @@ describe("listening", () => {
     const listener = await server.server.listen("http://0.0.0.0:0");
     const client = await RawClient.open(listener.port!);
     client.unary(1, unaryPath, Buffer.from("x"));
-    assert.equal((await client.answer(1)).trailers["grpc-status"], "0");
+    assert.equal((await client.response(1)).trailers["grpc-status"], "0");
     client.destroy();
     await server.stop();
   });

@@ -29,12 +29,12 @@ import { CoarseTimers } from "./timers/coarse-timers.ts";
 /** Default memory budget for incomplete or unread requests, across all connections. */
 export const defaultRequestMemoryBytes = 256 * 1024 * 1024;
 /** How long shutdown waits for the error responses of aborted requests to be sent. */
-const lastWordMs = 250;
+const abortFlushMs = 250;
 /**
  * How long idle HTTP/1.1 connections stay open after shutdown starts. HTTP/1.1 has no GOAWAY, so closing
  * while a request is in flight would leave the client unsure whether it was processed.
  */
-const questionMs = 100;
+const http1IdleGraceMs = 100;
 
 /** Callbacks for transport events. They must not throw. */
 export interface TransportObserver {
@@ -42,13 +42,13 @@ export interface TransportObserver {
    * Reports a server bug: a handler threw something other than an EtcdError, or ignored backpressure from a
    * slow client.
    */
-  onFault?(cause: unknown): void;
+  onInternalError?(cause: unknown): void;
   /** The server closed a connection because the peer violated the protocol or a limit. */
   onConnectionError?(cause: ConnectionError, peer: Peer): void;
   /** A TLS handshake failed. */
   onTlsError?(cause: Error, remoteAddress: string): void;
   /** A connection was closed because it started a TLS handshake on a plaintext port. */
-  onWrongStart?(reason: string, remoteAddress: string): void;
+  onProtocolMismatch?(reason: string, remoteAddress: string): void;
   /**
    * Receives the headers or trailers of each request, as alternating names and values. Setting it slows the
    * server down.
@@ -79,7 +79,7 @@ export interface RpcServerOptions {
   readonly connectionLimits?: Partial<ConnectionLimits>;
   readonly fetchLimits?: Partial<FetchLimits>;
   readonly requestMemoryBytes?: number;
-  readonly answerLimits?: Partial<SendLimits>;
+  readonly sendLimits?: Partial<SendLimits>;
   /** Call metrics. Created from `routes` if omitted. */
   readonly records?: CallRecords | undefined;
   /** Connection limit shared with the process's other servers. If omitted, connections are unlimited. */
@@ -106,7 +106,7 @@ export class RpcServer implements AdmittingServer {
   readonly #secureEnvironment: Http2Environment;
   readonly #http1: Http1Server;
   /** Memory budget for the unsent responses of all connections. */
-  readonly answers: ServerSendBudget;
+  readonly sendBudget: ServerSendBudget;
   readonly #requests: RequestBudget;
   readonly #observer: TransportObserver;
   readonly #admission: Admission | undefined;
@@ -119,32 +119,32 @@ export class RpcServer implements AdmittingServer {
   constructor(options: RpcServerOptions) {
     const { limits, observer = {} } = options;
     this.#observer = observer;
-    const onFault = (cause: unknown): void => observer.onFault?.(cause);
-    const connectionLimits = makeConnectionLimits(options);
+    const onInternalError = (cause: unknown): void => observer.onInternalError?.(cause);
+    const connectionLimits = createConnectionLimits(options);
     this.#grpc = new GrpcService({
       routes: options.routes,
       maxReceiveBytes: limits.maxReceiveBytes,
-      onError: onFault,
+      onError: onInternalError,
       records: options.records,
     });
-    const fetchLimits = makeFetchLimits(options);
+    const fetchLimits = createFetchLimits(options);
     this.#fetchService = {
       handler: options.fetch,
       limits: fetchLimits,
-      onError: onFault,
-      underWay: new Set(),
+      onError: onInternalError,
+      inFlight: new Set(),
     };
     const { timers = new CoarseTimers() } = options;
     const clock = {
       ...(options.clock ?? systemClock),
       after: (delayMs: number, callback: () => void) => timers.arm(delayMs, { onTimer: callback }),
     };
-    this.answers = new ServerSendBudget(clock, options.answerLimits);
+    this.sendBudget = new ServerSendBudget(clock, options.sendLimits);
     this.#requests = new RequestBudget(options.requestMemoryBytes ?? defaultRequestMemoryBytes, clock);
     this.#environment = {
       limits: connectionLimits,
       keepalive: limits,
-      application: this.#makeApplication(),
+      application: this.#createApplication(),
       timers,
       clock,
       pool: new BufferPool(),
@@ -152,7 +152,7 @@ export class RpcServer implements AdmittingServer {
       counters: { streamsOpened: 0, streamsRefused: 0, streamsReset: 0, connectionErrors: 0 },
       onError: (cause, connection) => {
         if (cause instanceof ConnectionError) observer.onConnectionError?.(cause, connection.peer as Peer);
-        else onFault(cause);
+        else onInternalError(cause);
       },
       onFields: observer.onFields?.bind(observer),
       onClosed: (connection) => {
@@ -160,7 +160,7 @@ export class RpcServer implements AdmittingServer {
         if (this.#connections.size === 0) this.#onIdle?.();
       },
     };
-    this.#secureEnvironment = limits.isKeepaliveForPlain
+    this.#secureEnvironment = limits.isKeepalivePlaintextOnly
       ? { ...this.#environment, keepalive: undefined }
       : this.#environment;
     this.#http1 = new Http1Server(this.#fetchService, timers, () => this.#onIdle?.());
@@ -213,7 +213,7 @@ export class RpcServer implements AdmittingServer {
           tls,
           reusePort,
           servesFrom,
-          sink: this.#makeSink(),
+          sink: this.#createSink(),
           timers,
           ...(this.#admission && { admission: this.#admission }),
         };
@@ -241,18 +241,18 @@ export class RpcServer implements AdmittingServer {
     this.#listeners.clear();
     this.#http1.stop();
     for (const connection of this.#connections) connection.drain();
-    const question = this.#environment.timers.arm(Math.min(questionMs, graceMs), {
-      onTimer: () => this.#http1.endIdle(),
+    const idleTimer = this.#environment.timers.arm(Math.min(http1IdleGraceMs, graceMs), {
+      onTimer: () => this.#http1.closeIdle(),
     });
     await this.#untilIdle(graceMs);
-    question.cancel();
-    this.#http1.endIdle();
-    const { underWay } = this.#fetchService;
-    if (underWay.size > 0) {
+    idleTimer.cancel();
+    this.#http1.closeIdle();
+    const { inFlight } = this.#fetchService;
+    if (inFlight.size > 0) {
       for (const connection of this.#connections) if (!hasFetches(connection)) connection.destroy();
       const stopped = errors.stopped();
-      forEachYielding([...underWay], this.#environment.clock, (controller) => controller.abort(stopped));
-      await this.#untilIdle(lastWordMs);
+      forEachYielding([...inFlight], this.#environment.clock, (controller) => controller.abort(stopped));
+      await this.#untilIdle(abortFlushMs);
     }
     for (const connection of this.#connections) connection.destroy();
     this.#http1.destroyAll();
@@ -266,24 +266,24 @@ export class RpcServer implements AdmittingServer {
     return count;
   }
 
-  endNewcomer(leastMs: number): boolean {
-    for (const { undecided } of this.#listeners) if (undecided.endLongest(leastMs)) return true;
-    return this.#http1.newcomers.endLongest(leastMs);
+  closeOldestNew(minAgeMs: number): boolean {
+    for (const { undecided } of this.#listeners) if (undecided.closeOldest(minAgeMs)) return true;
+    return this.#http1.newConnections.closeOldest(minAgeMs);
   }
 
-  endIdle(leastMs: number): boolean {
-    if (this.#http1.idle.endLongest(leastMs)) return true;
+  closeOldestIdle(minAgeMs: number): boolean {
+    if (this.#http1.idle.closeOldest(minAgeMs)) return true;
     const { timers } = this.#environment;
     // Search on demand: streams open and close too often to maintain an ordered list of idle connections.
-    let longest: Http2Connection | undefined;
+    let oldest: Http2Connection | undefined;
     for (const connection of this.#connections) {
       if (connection.streams.size > 0) continue;
-      if (longest === undefined || connection.input.lastReadMs < longest.input.lastReadMs) {
-        longest = connection;
+      if (oldest === undefined || connection.input.lastReadMs < oldest.input.lastReadMs) {
+        oldest = connection;
       }
     }
-    if (longest === undefined || timers.now() - longest.input.lastReadMs < leastMs) return false;
-    longest.dismiss();
+    if (oldest === undefined || timers.now() - oldest.input.lastReadMs < minAgeMs) return false;
+    oldest.closeIdle();
     return true;
   }
 
@@ -300,7 +300,7 @@ export class RpcServer implements AdmittingServer {
     });
   }
 
-  #makeSink(): ConnectionSink {
+  #createSink(): ConnectionSink {
     return {
       onHttp2: (socket, peer, first) => this.#onHttp2(socket, peer, first),
       onHttp1: (socket, peer, first) => {
@@ -308,13 +308,14 @@ export class RpcServer implements AdmittingServer {
         this.#http1.accept(socket, this.#withBudgets(peer), first);
       },
       onTlsError: (cause, remoteAddress) => this.#observer.onTlsError?.(cause, remoteAddress),
-      onWrongStart: (reason, remoteAddress) => this.#observer.onWrongStart?.(reason, remoteAddress),
+      onProtocolMismatch: (reason, remoteAddress) =>
+        this.#observer.onProtocolMismatch?.(reason, remoteAddress),
     };
   }
 
   #withBudgets(peer: Peer) {
     const requests = new RequestAccount(this.#requests, this.#environment.limits.maxBufferedRequestBytes);
-    return { ...peer, room: this.answers.open(), requests };
+    return { ...peer, room: this.sendBudget.open(), requests };
   }
 
   #onHttp2(socket: Socket, peer: Peer, first: Buffer): void {
@@ -327,16 +328,16 @@ export class RpcServer implements AdmittingServer {
     if (this.#isStopping) connection.drain();
   }
 
-  #makeApplication(): Http2Application {
-    const ordinary = { kind: "fetch" } as const;
+  #createApplication(): Http2Application {
+    const fetchPlan = { kind: "fetch" } as const;
     return {
-      makeStream: (connection: Http2Connection, id: number, head: RequestHead): Http2Stream => {
+      createStream: (connection: Http2Connection, id: number, head: RequestHead): Http2Stream => {
         if (head.plan === undefined) {
-          head.plan = isGrpc(head.contentType) ? this.#grpc.plan(head, head.contentType) : ordinary;
+          head.plan = isGrpc(head.contentType) ? this.#grpc.plan(head, head.contentType) : fetchPlan;
         }
-        const plan = head.plan as CallPlan | typeof ordinary;
+        const plan = head.plan as CallPlan | typeof fetchPlan;
         if (plan.kind === "fetch") return new Http2Exchange(connection, id, head, this.#fetchService);
-        return this.#grpc.makeStream(connection, id, head, plan);
+        return this.#grpc.createStream(connection, id, head, plan);
       },
       onPeerHeaderTable: (connection: Http2Connection): void => {
         if (connection.peerHeaderTableBytes >= defaultHeaderTableBytes) return;
@@ -356,12 +357,12 @@ function hasFetches({ streams }: Http2Connection): boolean {
 /**
  * Sizes the body limit so that the largest message fits as JSON, which adds base64 encoding and field names.
  */
-function makeFetchLimits({ limits, fetchLimits }: RpcServerOptions): FetchLimits {
+function createFetchLimits({ limits, fetchLimits }: RpcServerOptions): FetchLimits {
   const maxBodyBytes = Math.max(defaultFetchLimits.maxBodyBytes, 2 * limits.maxReceiveBytes);
   return { ...defaultFetchLimits, maxBodyBytes, ...fetchLimits };
 }
 
-function makeConnectionLimits(options: RpcServerOptions): ConnectionLimits {
+function createConnectionLimits(options: RpcServerOptions): ConnectionLimits {
   const merged = { ...defaultConnectionLimits, ...options.connectionLimits };
   return {
     ...merged,

@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { TestAuthority } from "../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../src/transport/testing/test-ca.ts";
 
 const names = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
@@ -20,13 +20,13 @@ export async function makeFiles(dir: string): Promise<Files> {
   const path = (name: string): string => join(dir, name);
   const put = (name: string, text: string): void => writeFileSync(path(name), text, { mode: 0o600 });
   const authorities = {
-    "etcd-ca": await TestAuthority.make("etcd-ca"),
-    ca: await TestAuthority.make("kubernetes"),
+    "etcd-ca": await TestCa.create("etcd-ca"),
+    ca: await TestCa.create("kubernetes"),
   };
   const issue = async (
     authority: keyof typeof authorities,
     name: string,
-    spec: Parameters<TestAuthority["issue"]>[0],
+    spec: Parameters<TestCa["issue"]>[0],
   ): Promise<void> => {
     const { cert, key } = await authorities[authority].issue(spec);
     put(`${name}.crt`, cert);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, beforeEach, describe, it } from "node:test";
 import { inspect } from "node:util";
-import { TestAuthority } from "../../transport/testing/make-certificates.ts";
+import { TestCa } from "../../transport/testing/test-ca.ts";
 import { openTarget } from "../open-target.ts";
 import { type BackupTarget, readAll } from "../target.ts";
 import { setS3Variables, TestProxy, webIdentityResponse } from "../testing/aws-environment.ts";
@@ -12,7 +12,7 @@ import { errorResponse, SmallS3 } from "../testing/small-s3.ts";
 import { listAll } from "../testing/target-suite.ts";
 import { proxyFor } from "./proxy.ts";
 
-const ca = await TestAuthority.make();
+const ca = await TestCa.create();
 const certificate = await ca.issue({
   commonName: "s3",
   dns: ["s3.test", "backups.s3.test"],

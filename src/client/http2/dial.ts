@@ -2,7 +2,7 @@
 import { connect, isIP, type LookupFunction, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
-import { certificateFaultOf } from "../../transport/tls/client-error.ts";
+import { certificateErrorOf } from "../../transport/tls/client-error.ts";
 import type { Endpoint } from "../endpoint.ts";
 
 export interface DialOptions {
@@ -103,5 +103,5 @@ function dialText(endpoint: Endpoint, error: Error): string {
 function handshakeText(error: Error): string {
   if (codeOf(error) === "ECONNRESET" || /socket disconnected|socket hang up/.test(error.message))
     return "EOF";
-  return certificateFaultOf(error) ?? error.message;
+  return certificateErrorOf(error) ?? error.message;
 }

@@ -4,8 +4,8 @@ import { Metrics } from "../../lib/metrics.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
-import { TestAuthority } from "../../transport/testing/make-certificates.ts";
-import { TlsDir } from "../../transport/tls/testing/tls-world.ts";
+import { TestCa } from "../../transport/testing/test-ca.ts";
+import { TlsDir } from "../../transport/tls/testing/tls-fixtures.ts";
 import { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
 
@@ -22,12 +22,12 @@ class ClockFromNow extends FakeClock {
 
 let dir: TlsDir;
 before(async () => {
-  dir = await TlsDir.make();
+  dir = await TlsDir.create();
 });
 after(() => dir.remove());
 
 it("warns daily about certificates that expire within 30 days, until they are renewed", async () => {
-  const authority = await TestAuthority.make("authority", { untilDays: 33.5 });
+  const authority = await TestCa.create("authority", { untilDays: 33.5 });
   const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
   await dir.put("ca.crt", authority.cert);
   await dir.putPair("server", await authority.issue({ commonName: "server", ...host, untilDays: 20.5 }));
@@ -71,7 +71,7 @@ it("warns daily about certificates that expire within 30 days, until they are re
 });
 
 it("accepts certificates with host names but no subject", async () => {
-  const authority = await TestAuthority.make();
+  const authority = await TestCa.create();
   await dir.putPair("server", await authority.issue({ dns: ["localhost"], untilDays: 20.5 }));
   const logger = recordingLogger();
   const identity = await TlsIdentity.open(dir.settings(), silentLogger);

@@ -6,7 +6,7 @@ import type { X509Certificate } from "node:crypto";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Labels, Metrics } from "../../lib/metrics.ts";
-import { nameInLine } from "../../transport/tls/certificate-names.ts";
+import { formatName } from "../../transport/tls/certificate-names.ts";
 import { certificatesIn } from "../../transport/tls/read-pem.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 
@@ -87,7 +87,7 @@ export class CertificateWatch {
   }
 }
 
-function expiriesOf({ settings, serverOptions, shownToOthers }: TlsIdentity): CertificateExpiry[] {
+function expiriesOf({ settings, serverOptions, cachedClientOptions }: TlsIdentity): CertificateExpiry[] {
   const { side, certFile, clientCertFile, trustedCaFile } = settings;
   const found = [
     ...expiriesInPem({ endpoint: side, use: "server", file: certFile }, serverOptions.cert),
@@ -99,7 +99,7 @@ function expiriesOf({ settings, serverOptions, shownToOthers }: TlsIdentity): Ce
   if (clientCertFile === "" || clientCertFile === certFile) return found;
   return [
     ...found,
-    ...expiriesInPem({ endpoint: side, use: "client", file: clientCertFile }, shownToOthers.cert),
+    ...expiriesInPem({ endpoint: side, use: "client", file: clientCertFile }, cachedClientOptions.cert),
   ];
 }
 
@@ -110,7 +110,7 @@ function expiriesInPem(labels: Labels, pem: unknown): CertificateExpiry[] {
     bySerial.set(`${certificate.subject} ${certificate.serialNumber}`, certificate);
   }
   return [...bySerial.values()].map(({ subject, serialNumber, validTo }) => ({
-    labels: { ...labels, subject: nameInLine(subject), serial: serialNumber },
+    labels: { ...labels, subject: formatName(subject), serial: serialNumber },
     expiryMs: Date.parse(validTo),
   }));
 }

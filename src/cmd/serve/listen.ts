@@ -137,7 +137,7 @@ const notFound: FetchHandler = () => new Response("404 page not found\n", { stat
 
 function observerOf(logger: Logger): TransportObserver {
   return {
-    onFault: (cause) => {
+    onInternalError: (cause) => {
       logger.error("request handler failed", {
         error: cause instanceof Error ? (cause.stack ?? cause.message) : String(cause),
       });
@@ -151,7 +151,7 @@ function observerOf(logger: Logger): TransportObserver {
         error: cause.message,
       });
     },
-    onWrongStart: (error, remoteAddress) => {
+    onProtocolMismatch: (error, remoteAddress) => {
       logger.warn("rejected connection on client endpoint", { "remote-addr": remoteAddress, error });
     },
     ...http2Debug(process.env),

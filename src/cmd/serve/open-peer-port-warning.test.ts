@@ -2,15 +2,15 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
-import { TestAuthority } from "../../transport/testing/make-certificates.ts";
-import { TlsDir } from "../../transport/tls/testing/tls-world.ts";
+import { TestCa } from "../../transport/testing/test-ca.ts";
+import { TlsDir } from "../../transport/tls/testing/tls-fixtures.ts";
 import { openData } from "./open-data.ts";
 import { startServer } from "./start-server.ts";
 
 let files: TlsDir;
 before(async () => {
-  files = await TlsDir.make();
-  const authority = await TestAuthority.make();
+  files = await TlsDir.create();
+  const authority = await TestCa.create();
   await files.put("ca.crt", authority.cert);
   await files.putPair("server", await authority.issue({ commonName: "server", dns: ["localhost"] }));
   await files.put("password", "secret");

@@ -3,7 +3,7 @@ import type { Config } from "../../config/config.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
-import { asksForCertificates } from "../../transport/tls/tls-settings.ts";
+import { requiresClientCertificates } from "../../transport/tls/tls-settings.ts";
 import { isLoopback } from "./local-address.ts";
 import { isSecure, type ServerTls } from "./tls.ts";
 
@@ -15,7 +15,7 @@ const isLocal = ({ scheme, hostname }: EtcdUrl): boolean =>
   scheme.startsWith("unix") || hostname === "localhost" || isLoopback(hostname);
 
 const requiresCertificate = (url: EtcdUrl, tls: TlsIdentity | undefined): boolean =>
-  isSecure(url) && tls !== undefined && asksForCertificates(tls.settings);
+  isSecure(url) && tls !== undefined && requiresClientCertificates(tls.settings);
 
 /**
  * Logs at most one warning about peer listeners that are reachable from other hosts and require no client certificate: at

@@ -5,8 +5,8 @@ import { cipherSuites } from "../../config/cipher-suites.ts";
 import { type Config, ConfigError } from "../../config/config.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { checkRuntime, mayNotSign } from "../../transport/tls/check-runtime.ts";
-import { keyUsageFault } from "../../transport/tls/client-error.ts";
+import { checkRuntime, hasUnsupportedKeyUsage } from "../../transport/tls/check-runtime.ts";
+import { keyUsageMessage } from "../../transport/tls/client-error.ts";
 import { certificatesIn } from "../../transport/tls/read-pem.ts";
 import { selfSigned } from "../../transport/tls/self-signed.ts";
 import { TlsIdentity } from "../../transport/tls/tls-identity.ts";
@@ -115,13 +115,13 @@ async function checkKeyUsage(identity: TlsIdentity, config: Config, logger: Logg
     [certFile, identity.serverOptions.cert],
     [clientCertFile, cert],
   ] as const;
-  const invalid = presented.find(([, pem]) => mayNotSign(certificatesIn(String(pem))[0]!));
+  const invalid = presented.find(([, pem]) => hasUnsupportedKeyUsage(certificatesIn(String(pem))[0]!));
   if (invalid === undefined) return;
   const [file] = invalid;
   if (parseInitialCluster(config.initialCluster).size > 1) {
-    throw new ConfigError(`peers would reject the certificate in ${file}: ${keyUsageFault}`);
+    throw new ConfigError(`peers would reject the certificate in ${file}: ${keyUsageMessage}`);
   }
-  const fields = { "cert-file": file, error: keyUsageFault };
+  const fields = { "cert-file": file, error: keyUsageMessage };
   logger.at("cmd/serve/tls.ts").warn("peers would reject this certificate", fields);
 }
 

@@ -125,7 +125,7 @@ describe("gateway WebSockets", () => {
   it("take the token from the subprotocol or from a cookie", async () => {
     const tokenOf = async (headers: Record<string, string>): Promise<string | undefined> => {
       const before = seen.length;
-      const { client, head } = await WebSocketClient.ask(port, "/v3/watch", { headers });
+      const { client, head } = await WebSocketClient.upgrade(port, "/v3/watch", { headers });
       client.send(text({ create_request: { key: base64("w/a") } }));
       await until(() => seen.length > before);
       client.socket.destroy();
@@ -140,8 +140,8 @@ describe("gateway WebSockets", () => {
   });
 
   it("reject invalid upgrades as etcd does", async () => {
-    const upgradeStatus = async (path: string, options: Parameters<typeof WebSocketClient.ask>[2]) => {
-      const { client, head } = await WebSocketClient.ask(port, path, options);
+    const upgradeStatus = async (path: string, options: Parameters<typeof WebSocketClient.upgrade>[2]) => {
+      const { client, head } = await WebSocketClient.upgrade(port, path, options);
       client.socket.destroy();
       return Number(head.slice(9, 12));
     };
@@ -159,7 +159,7 @@ describe("gateway WebSockets", () => {
     const strictPort = Number(new URL(strict.url).port);
     const upgradeStatus = async (origin: string | undefined, to = strictPort) => {
       const headers = { Host: `127.0.0.1:${to}`, ...(origin === undefined ? {} : { Origin: origin }) };
-      const { client, head } = await WebSocketClient.ask(to, "/v3/watch", { headers });
+      const { client, head } = await WebSocketClient.upgrade(to, "/v3/watch", { headers });
       client.socket.destroy();
       return Number(head.slice(9, 12));
     };
@@ -183,7 +183,7 @@ describe("gateway WebSockets", () => {
       assert.equal(await client.closeReason(), expected);
       await client.closed();
     }
-    const early = await WebSocketClient.ask(port, "/v3/watch", {
+    const early = await WebSocketClient.upgrade(port, "/v3/watch", {
       headers: { "Sec-WebSocket-Key": `dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n${"x".repeat(10)}` },
     });
     await early.client.closed();

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { TestAuthority } from "../../transport/testing/make-certificates.ts";
+import { TestCa } from "../../transport/testing/test-ca.ts";
 import { dial, hostPort } from "./dial.ts";
 
 describe("dialing a peer", () => {
@@ -27,7 +27,7 @@ describe("dialing a peer", () => {
 
 describe("a peer's host name", () => {
   it("may have a trailing dot, which is not sent in SNI", async () => {
-    const authority = await TestAuthority.make();
+    const authority = await TestCa.create();
     const { cert, key } = await authority.issue({ dns: ["localhost"] });
     const shown = Promise.withResolvers<unknown>();
     const server = createTlsServer({ cert, key }, (socket) => {

@@ -5,7 +5,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { hostForRequest } from "../../lib/request-host.ts";
 import { LookupError, lookupForSocket } from "../../runtime/lookup-host.ts";
-import { certificateFaultOf } from "../../transport/tls/client-error.ts";
+import { certificateErrorOf } from "../../transport/tls/client-error.ts";
 import { connectVerified, verified } from "../../transport/tls/connect-verified.ts";
 
 export interface TlsSource {
@@ -121,7 +121,7 @@ const errorTexts: Readonly<Record<string, string>> = {
 
 function dialError(url: EtcdUrl, cause: Error): Error {
   if (cause instanceof LookupError) return new Error(`dial tcp: ${cause.message}`, { cause });
-  const text = errorTexts[(cause as { code?: string }).code ?? ""] ?? certificateFaultOf(cause);
+  const text = errorTexts[(cause as { code?: string }).code ?? ""] ?? certificateErrorOf(cause);
   return new Error(`dial ${describeAddress(url)}: ${text ?? cause.message}`, { cause });
 }
 

@@ -208,7 +208,7 @@ function anyServerMetrics(channel: Channel, tls: ConnectionOptions | undefined):
 function observerOf(logger: Logger): TransportObserver {
   const rejectedMessage = "rejected connection on proxy endpoint";
   return {
-    onFault: (cause) => {
+    onInternalError: (cause) => {
       const error = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
       logger.error("gRPC handler failed", { error });
     },
@@ -219,7 +219,7 @@ function observerOf(logger: Logger): TransportObserver {
       }),
     onTlsError: (cause, address) =>
       logger.warn(rejectedMessage, { "remote-addr": address, error: cause.message }),
-    onWrongStart: (error, address) => logger.warn(rejectedMessage, { "remote-addr": address, error }),
+    onProtocolMismatch: (error, address) => logger.warn(rejectedMessage, { "remote-addr": address, error }),
   };
 }
 

@@ -118,7 +118,7 @@ export class WatchResponseWriter implements WatchSink {
   #write(output: Output): boolean {
     if (this.isFull) return false;
     if (output instanceof Uint8Array) {
-      this.isFull = !this.#call.writeNews(output, []);
+      this.isFull = !this.#call.writeSharedPayload(output, []);
       return true;
     }
     const { watchId, responses, lastRevision } = output;
@@ -126,7 +126,7 @@ export class WatchResponseWriter implements WatchSink {
     while (!this.isFull && output.next < responses.length) {
       const { revision, parts, fragment } = responses[output.next++]!;
       const header = this.#server.headerAt(revision === last ? lastRevision : revision);
-      this.isFull = !this.#call.writeNews(encodeWatchHead(header, watchId, fragment), parts);
+      this.isFull = !this.#call.writeSharedPayload(encodeWatchHead(header, watchId, fragment), parts);
     }
     return output.next === responses.length;
   }

@@ -11,7 +11,7 @@ export class BodyQueue {
   #bytes: Uint8Array = new Uint8Array(0);
   #length = 0;
   #isEnded = false;
-  #isSettled = false;
+  #isClosed = false;
   #wake: (() => void) | undefined = undefined;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined = undefined;
 
@@ -29,34 +29,34 @@ export class BodyQueue {
           this.#controller = controller;
         },
         pull: async (controller) => {
-          if (this.#length === 0 && !this.#isEnded && !this.#isSettled) {
+          if (this.#length === 0 && !this.#isEnded && !this.#isClosed) {
             await new Promise<void>((resolve) => {
               this.#wake = resolve;
               onStarved?.();
             });
           }
-          if (this.#isSettled) return;
+          if (this.#isClosed) return;
           if (this.#length > 0) {
-            const taken = this.#bytes.subarray(0, this.#length);
+            const chunk = this.#bytes.subarray(0, this.#length);
             this.#bytes = new Uint8Array(0);
             this.#length = 0;
-            controller.enqueue(taken);
-            this.#onRemoved(taken.length);
+            controller.enqueue(chunk);
+            this.#onRemoved(chunk.length);
           }
           if (this.#isEnded && this.#length === 0) {
-            this.#isSettled = true;
+            this.#isClosed = true;
             controller.close();
           }
         },
-        cancel: () => this.#settle(),
+        cancel: () => this.#close(),
       },
       { highWaterMark: 0 },
     );
   }
 
   /** False once the body has been fully read, was cancelled, or has failed. */
-  get isWanted(): boolean {
-    return !this.#isSettled;
+  get isOpen(): boolean {
+    return !this.#isClosed;
   }
 
   push(source: Uint8Array): void {
@@ -83,15 +83,15 @@ export class BodyQueue {
 
   /** Fails the stream with `cause` and discards buffered data. */
   fail(cause: Error): void {
-    if (this.#isSettled) return;
-    this.#settle();
+    if (this.#isClosed) return;
+    this.#close();
     this.#controller?.error(cause);
     this.#notify();
   }
 
-  #settle(): void {
+  #close(): void {
     const dropped = this.#length;
-    this.#isSettled = true;
+    this.#isClosed = true;
     this.#length = 0;
     this.#bytes = new Uint8Array(0);
     this.#onRemoved(dropped);

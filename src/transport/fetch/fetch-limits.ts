@@ -13,7 +13,7 @@ export interface FetchLimits {
    * HTTP/1.1: maximum number of connections that have not yet sent a request head. At the limit, the oldest
    * is closed.
    */
-  readonly newcomersMax: number;
+  readonly newConnectionsMax: number;
   /**
    * HTTP/1.1: maximum number of connections that are idle between requests. At the limit, the one idle
    * longest is closed.
@@ -25,6 +25,6 @@ export const defaultFetchLimits: FetchLimits = {
   maxBodyBytes: 16 * 1024 * 1024,
   bodyHighWaterBytes: 256 * 1024,
   maxHeadBytes: 64 * 1024,
-  newcomersMax: 4096,
+  newConnectionsMax: 4096,
   idleMax: 16_384,
 };

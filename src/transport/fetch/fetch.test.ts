@@ -7,13 +7,13 @@ import { RawClient, requestFields } from "../testing/raw-client.ts";
 import { TestServer } from "../testing/test-server.ts";
 import { waitFor } from "../testing/wait-for.ts";
 
-interface Got {
+interface TestResponse {
   readonly status: number | undefined;
   readonly headers: Record<string, unknown>;
   readonly body: string;
 }
 
-interface Asked {
+interface TestRequest {
   readonly method?: string;
   readonly path?: string;
   readonly headers?: Record<string, string>;
@@ -21,16 +21,16 @@ interface Asked {
 }
 
 /** Sends one request over HTTP/1.1. */
-function http1(port: number, asked: Asked = {}): Promise<Got> {
+function http1(port: number, testRequest: TestRequest = {}): Promise<TestResponse> {
   return new Promise((resolve, reject) => {
-    const { method = "GET", path = "/", headers = {}, body } = asked;
+    const { method = "GET", path = "/", headers = {}, body } = testRequest;
     const options = { port, host: "127.0.0.1", method, path, headers };
     const request = httpRequest(options, (response: IncomingMessage) => {
-      const pieces: Buffer[] = [];
-      response.on("data", (piece: Buffer) => pieces.push(piece));
+      const chunks: Buffer[] = [];
+      response.on("data", (chunk: Buffer) => chunks.push(chunk));
       response.on("error", reject);
       response.on("end", () => {
-        const text = Buffer.concat(pieces).toString();
+        const text = Buffer.concat(chunks).toString();
         resolve({ status: response.statusCode, headers: response.headers, body: text });
       });
     });
@@ -40,16 +40,16 @@ function http1(port: number, asked: Asked = {}): Promise<Got> {
 }
 
 /** Sends one request over HTTP/2. */
-async function http2(port: number, asked: Asked = {}): Promise<Got> {
-  const { method = "GET", path = "/", headers = {}, body } = asked;
+async function http2(port: number, testRequest: TestRequest = {}): Promise<TestResponse> {
+  const { method = "GET", path = "/", headers = {}, body } = testRequest;
   const client = await RawClient.open(port);
   client.windowUpdate(0, 2 ** 30);
   client.settings([[4, 2 ** 30]]);
   client.headers(1, [...requestFields(method, path), ...Object.entries(headers)], body === undefined);
   if (body !== undefined) await client.upload(new Map([[1, Buffer.from(body)]]), true);
-  const answer = await client.answer(1);
+  const response = await client.response(1);
   client.destroy();
-  return { status: Number(answer.status), headers: answer.headers, body: answer.body.toString() };
+  return { status: Number(response.status), headers: response.headers, body: response.body.toString() };
 }
 
 const handler: FetchHandler = async (request, peer) => {
@@ -100,7 +100,7 @@ const handler: FetchHandler = async (request, peer) => {
   }
 };
 
-for (const [version, ask] of [
+for (const [version, send] of [
   ["HTTP/1.1", http1],
   ["HTTP/2", http2],
 ] as const) {
@@ -122,27 +122,27 @@ for (const [version, ask] of [
     it(
       "responds to GET",
       withServer(async (port) => {
-        const got = await ask(port);
-        assert.deepEqual([got.status, got.body], [200, "hello\n"]);
+        const result = await send(port);
+        assert.deepEqual([result.status, result.body], [200, "hello\n"]);
       }),
     );
 
     it(
       "responds to HEAD without a body",
       withServer(async (port) => {
-        const got = await ask(port, { method: "HEAD" });
-        assert.deepEqual([got.status, got.body], [200, ""]);
+        const result = await send(port, { method: "HEAD" });
+        assert.deepEqual([result.status, result.body], [200, ""]);
       }),
     );
 
     it(
       "passes the method, path, query and headers to the handler",
       withServer(async (port) => {
-        const got = await ask(port, {
+        const result = await send(port, {
           path: "/headers?q=1",
           headers: { "x-a": "b", "content-type": "application/json" },
         });
-        const seen = JSON.parse(got.body);
+        const seen = JSON.parse(result.body);
         assert.equal(seen["x-a"], "b");
         assert.equal(seen["content-type"], "application/json");
         assert.match(seen.url, /^http:\/\/(127\.0\.0\.1:\d+|localhost)\/headers\?q=1$/);
@@ -153,8 +153,11 @@ for (const [version, ask] of [
     it(
       "receives a request body",
       withServer(async (port) => {
-        const got = await ask(port, { method: "POST", path: "/echo", body: '{"key":"Zm9v"}' });
-        assert.deepEqual([got.status, got.body, got.headers["x-method"]], [201, '{"key":"Zm9v"}', "POST"]);
+        const result = await send(port, { method: "POST", path: "/echo", body: '{"key":"Zm9v"}' });
+        assert.deepEqual(
+          [result.status, result.body, result.headers["x-method"]],
+          [201, '{"key":"Zm9v"}', "POST"],
+        );
       }),
     );
 
@@ -162,10 +165,10 @@ for (const [version, ask] of [
       "transfers large request and response bodies",
       withServer(async (port) => {
         const body = Buffer.alloc(900_000, "body");
-        const echoed = await ask(port, { method: "PUT", path: "/echo", body });
+        const echoed = await send(port, { method: "PUT", path: "/echo", body });
         assert.equal(echoed.body.length, body.length);
         assert.ok(echoed.body === body.toString());
-        assert.equal((await ask(port, { path: "/large" })).body.length, 5_000_000);
+        assert.equal((await send(port, { path: "/large" })).body.length, 5_000_000);
       }),
     );
 
@@ -173,16 +176,16 @@ for (const [version, ask] of [
       "streams a response",
       withServer(async (port) => {
         const expected = Array.from({ length: 20 }, (_, index) => `piece ${index}\n`).join("");
-        assert.equal((await ask(port, { path: "/stream" })).body, expected);
+        assert.equal((await send(port, { path: "/stream" })).body, expected);
       }),
     );
 
     it(
       "sends 204 without a body, and keeps Set-Cookie headers separate",
       withServer(async (port) => {
-        const got = await ask(port, { path: "/empty" });
-        assert.deepEqual([got.status, got.body], [204, ""]);
-        const { headers } = await ask(port, { path: "/cookies" });
+        const result = await send(port, { path: "/empty" });
+        assert.deepEqual([result.status, result.body], [204, ""]);
+        const { headers } = await send(port, { path: "/cookies" });
         assert.ok(String(headers["set-cookie"]).includes("b=2"));
       }),
     );
@@ -190,9 +193,9 @@ for (const [version, ask] of [
     it(
       "responds with 500 when the handler throws",
       withServer(async (port, server) => {
-        assert.equal((await ask(port, { path: "/throw" })).status, 500);
-        assert.equal(server.faults.length, 1);
-        assert.equal((await ask(port)).status, 200);
+        assert.equal((await send(port, { path: "/throw" })).status, 500);
+        assert.equal(server.internalErrors.length, 1);
+        assert.equal((await send(port)).status, 200);
       }),
     );
 
@@ -201,8 +204,13 @@ for (const [version, ask] of [
       withServer(
         async (port) => {
           const headers = { "content-length": "1001" };
-          const got = await ask(port, { method: "POST", path: "/echo", headers, body: Buffer.alloc(1001) });
-          assert.equal(got.status, 413);
+          const result = await send(port, {
+            method: "POST",
+            path: "/echo",
+            headers,
+            body: Buffer.alloc(1001),
+          });
+          assert.equal(result.status, 413);
         },
         { fetchLimits: { maxBodyBytes: 1000 } },
       ),
@@ -264,7 +272,7 @@ describe("fetch over HTTP/2", () => {
     read!();
     await client.frameOf(8, 1);
     client.data(1, Buffer.alloc(5), true);
-    assert.equal((await client.answer(1)).body.toString(), "60005");
+    assert.equal((await client.response(1)).body.toString(), "60005");
     client.destroy();
     await server.stop();
   });
@@ -279,7 +287,7 @@ describe("fetch over HTTP/2", () => {
       client.headers(id, requestFields("POST", "/"), false);
       client.data(id, Buffer.alloc(10_000), false);
       client.data(id, Buffer.alloc(10_000), true);
-      assert.equal((await client.answer(id)).status, "200");
+      assert.equal((await client.response(id)).status, "200");
     }
     client.destroy();
     await server.stop();
@@ -291,7 +299,7 @@ describe("fetch over HTTP/2", () => {
     });
     const client = await RawClient.open(server.port);
     client.headers(1, [...requestFields("GET", "/"), ["cookie", "a=1"], ["cookie", "b=2"]], true);
-    assert.equal((await client.answer(1)).body.toString(), "a=1; b=2");
+    assert.equal((await client.response(1)).body.toString(), "a=1; b=2");
     client.destroy();
     await server.stop();
   });
@@ -302,7 +310,7 @@ describe("fetch over HTTP/2", () => {
     client.headers(1, requestFields("GET", "/broken"), true);
     assert.equal(await client.resetCode(1), 2);
     assert.equal(client.bodyOf(1).toString(), "partial");
-    assert.equal(server.faults.length, 1);
+    assert.equal(server.internalErrors.length, 1);
     client.destroy();
     await server.stop();
   });
@@ -311,7 +319,7 @@ describe("fetch over HTTP/2", () => {
     const server = await TestServer.start({ fetch: handler });
     const client = await RawClient.open(server.port);
     client.headers(1, requestFields("GET", "version"), true);
-    assert.equal((await client.answer(1)).status, "400");
+    assert.equal((await client.response(1)).status, "400");
     client.destroy();
     await server.stop();
   });
@@ -323,7 +331,7 @@ describe("fetch over HTTP/1.1", () => {
     const socket = connect(server.port, "127.0.0.1");
     try {
       for (let count = 0; count < 20; count++) {
-        const first = new Promise<string>((resolve) => socket.once("data", (piece) => resolve(`${piece}`)));
+        const first = new Promise<string>((resolve) => socket.once("data", (chunk) => resolve(`${chunk}`)));
         socket.write("GET /headers HTTP/1.1\r\nHost: a\r\n\r\n");
         assert.match(await first, /^HTTP\/1\.1 200 OK\r\n[^{]*\r\n\{.*\}\r\n0\r\n\r\n$/s);
       }
@@ -337,8 +345,8 @@ describe("fetch over HTTP/1.1", () => {
     const server = await TestServer.start({ fetch: handler });
     const socket = connect(server.port, "127.0.0.1");
     let seen = "";
-    socket.on("data", (piece) => {
-      seen += piece;
+    socket.on("data", (chunk) => {
+      seen += chunk;
     });
     for (let count = 0; count < 5; count++) {
       seen = "";
@@ -436,23 +444,23 @@ describe("fetch over HTTP/1.1", () => {
   });
 
   it("closes the oldest connection at the limit, counting new and idle connections separately", async () => {
-    const server = await TestServer.start({ fetchLimits: { newcomersMax: 2, idleMax: 2 } });
+    const server = await TestServer.start({ fetchLimits: { newConnectionsMax: 2, idleMax: 2 } });
     const closed: string[] = [];
     const open = async (name: string, text: string): Promise<Socket> => {
       const socket = connect(server.port, "127.0.0.1");
       socket.on("close", () => closed.push(name));
-      const answered = text.endsWith("\r\n\r\n") && new Promise((resolve) => socket.once("data", resolve));
+      const responded = text.endsWith("\r\n\r\n") && new Promise((resolve) => socket.once("data", resolve));
       const before = server.server.counters.connectionsAccepted;
       socket.write(text);
       await waitFor("the connection", () => server.server.counters.connectionsAccepted > before);
-      await answered;
+      await responded;
       return socket;
     };
     const sockets: Socket[] = [];
-    const [whole, half] = ["GET / HTTP/1.1\r\nHost: a\r\n\r\n", "GET / HTTP/1.1\r\nHost:"];
-    for (const name of ["a", "b", "c"]) sockets.push(await open(name, whole));
+    const [complete, partial] = ["GET / HTTP/1.1\r\nHost: a\r\n\r\n", "GET / HTTP/1.1\r\nHost:"];
+    for (const name of ["a", "b", "c"]) sockets.push(await open(name, complete));
     await waitFor("the first to be closed", () => closed.length === 1);
-    for (const name of ["d", "e", "f"]) sockets.push(await open(name, half));
+    for (const name of ["d", "e", "f"]) sockets.push(await open(name, partial));
     await waitFor("another to be closed", () => closed.length === 2);
     assert.deepEqual(closed, ["a", "d"]);
     for (const socket of sockets) socket.destroy();

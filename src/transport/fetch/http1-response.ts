@@ -1,11 +1,11 @@
 import type { ServerResponse } from "node:http";
-import type { Unsent } from "../http2/unsent.ts";
+import type { UnsentBytes } from "../http2/unsent-bytes.ts";
 import type { ResponseSink } from "./respond.ts";
 
 export interface Http1ResponseOptions {
   /** Bytes that may be buffered in the socket before `write` applies backpressure. */
   readonly highWaterBytes: number;
-  readonly unsent: Unsent;
+  readonly unsent: UnsentBytes;
   /** Whether to close the connection after this response. Called when the response head is built. */
   readonly isLast: () => boolean;
 }
@@ -29,7 +29,7 @@ export class Http1Response implements ResponseSink {
     outgoing.on("error", () => {});
   }
 
-  get isGone(): boolean {
+  get isClosed(): boolean {
     return this.#outgoing.destroyed || this.#outgoing.socket?.destroyed === true;
   }
 
@@ -38,7 +38,7 @@ export class Http1Response implements ResponseSink {
     return this.#outgoing.getHeader("connection") === "close";
   }
 
-  begin(status: number, headers: Headers, hasBody: boolean): void {
+  writeHead(status: number, headers: Headers, hasBody: boolean): void {
     if (this.#options.isLast()) this.#outgoing.setHeader("connection", "close");
     const cookies = headers.getSetCookie();
     for (const [name, value] of headers) {
@@ -50,12 +50,12 @@ export class Http1Response implements ResponseSink {
   }
 
   flush(): void {
-    if (!this.#outgoing.headersSent && !this.isGone) this.#outgoing.flushHeaders();
+    if (!this.#outgoing.headersSent && !this.isClosed) this.#outgoing.flushHeaders();
   }
 
   write(bytes: Uint8Array): Promise<void> | undefined {
-    const isRoomy = this.#atOnce(() => this.#outgoing.write(bytes));
-    if (isRoomy || this.isGone || this.#outgoing.writableLength < this.#options.highWaterBytes)
+    const hasCapacity = this.#corked(() => this.#outgoing.write(bytes));
+    if (hasCapacity || this.isClosed || this.#outgoing.writableLength < this.#options.highWaterBytes)
       return undefined;
     return new Promise((resolve) => {
       this.#writable = resolve;
@@ -63,7 +63,7 @@ export class Http1Response implements ResponseSink {
   }
 
   end(last?: Uint8Array): void {
-    this.#atOnce(() => {
+    this.#corked(() => {
       // As in etcd, a response without a Content-Length is chunked even if the entire body is available.
       if (last !== undefined) this.#outgoing.write(last);
       this.#outgoing.end();
@@ -74,7 +74,7 @@ export class Http1Response implements ResponseSink {
    * Runs `write` with the socket corked. Otherwise Bun sends the head, chunk sizes and chunks in separate
    * packets.
    */
-  #atOnce<Result>(write: () => Result): Result {
+  #corked<Result>(write: () => Result): Result {
     const { socket } = this.#outgoing;
     socket?.cork();
     const result = write();

@@ -3,15 +3,15 @@ import { createRequire } from "node:module";
 import type { Socket } from "node:net";
 import { collectSoon } from "../../runtime/release-memory.ts";
 import type { Peer } from "../grpc.ts";
-import { Unsent } from "../http2/unsent.ts";
-import { Waiting } from "../listen/waiting.ts";
+import { UnsentBytes } from "../http2/unsent-bytes.ts";
+import { IdleSockets } from "../listen/idle-sockets.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import { BodyQueue } from "./body-queue.ts";
 import { type Http1Head, readHead } from "./http1-head.ts";
 import { Http1Response } from "./http1-response.ts";
 import type { FetchService } from "./http2-exchange.ts";
-import { answer, plainResponse } from "./respond.ts";
-import { asksForWebSocket, writePlainly } from "./upgrade.ts";
+import { plainResponse, runHandler } from "./respond.ts";
+import { isWebSocketUpgrade, serializeWithoutUpgrade } from "./upgrade.ts";
 
 /** Beyond this many bytes of a request body, the socket is read only on demand. */
 const readAheadBytes = 16 * 1024;
@@ -22,9 +22,9 @@ type BunSocket = Socket & { readonly _handle?: { pause?(): void } };
 
 interface Connection {
   readonly peer: Peer;
-  readonly unsent: Unsent;
+  readonly unsent: UnsentBytes;
   /** Number of requests in progress. An open WebSocket counts as one. */
-  underWay: number;
+  activeRequests: number;
 }
 
 /**
@@ -35,25 +35,25 @@ interface Connection {
 export class Http1Server {
   readonly #service: FetchService;
   readonly #timers: CoarseTimers;
-  #madeServer: Server | undefined;
+  #lazyServer: Server | undefined;
   readonly #connections = new Map<Socket, Connection>();
   /** Connections that have not yet sent a request head. */
-  readonly newcomers: Waiting;
+  readonly newConnections: IdleSockets;
   /** Connections that are idle between requests. */
-  readonly idle: Waiting;
+  readonly idle: IdleSockets;
   readonly #onIdle: () => void;
   #discardedBytes = 0;
   #isStopping = false;
   /** Set by `closeIdle`: connections are closed as soon as they become idle. */
-  #isOver = false;
+  #closesWhenIdle = false;
 
   /** `onIdle` is called when the last connection is closed. */
   constructor(service: FetchService, timers: CoarseTimers, onIdle: () => void) {
     this.#onIdle = onIdle;
     this.#service = service;
     this.#timers = timers;
-    this.newcomers = new Waiting(service.limits.newcomersMax, timers);
-    this.idle = new Waiting(service.limits.idleMax, timers);
+    this.newConnections = new IdleSockets(service.limits.newConnectionsMax, timers);
+    this.idle = new IdleSockets(service.limits.idleMax, timers);
   }
 
   /**
@@ -61,11 +61,11 @@ export class Http1Server {
    * node:http.
    */
   get #server(): Server {
-    this.#madeServer ??= this.#makeServer();
-    return this.#madeServer;
+    this.#lazyServer ??= this.#createServer();
+    return this.#lazyServer;
   }
 
-  #makeServer(): Server {
+  #createServer(): Server {
     const service = this.#service;
     // `import()` is asynchronous, and the socket would have to be paused until it resolved.
     const { createServer } = createRequire(import.meta.url)("node:http") as typeof import("node:http");
@@ -81,28 +81,28 @@ export class Http1Server {
     }
     // Deno closes a connection after the first response unless the server appears to be listening.
     Object.defineProperty(server, "listening", { value: true });
-    server.on("clientError", (cause, socket) => refuseMalformed(cause, socket as Socket));
+    server.on("clientError", (cause, socket) => rejectMalformed(cause, socket as Socket));
     return server;
   }
 
   /** Takes ownership of a socket. `first` holds the bytes already read from it. */
   accept(socket: Socket, peer: Peer, first: Buffer): void {
-    const unsent = new Unsent(socket, peer.room);
-    this.#connections.set(socket, { peer, unsent, underWay: 0 });
-    this.newcomers.add(socket);
-    const { room } = peer;
-    if (room !== undefined) {
+    const unsent = new UnsentBytes(socket, peer.sendBudget);
+    this.#connections.set(socket, { peer, unsent, activeRequests: 0 });
+    this.newConnections.add(socket);
+    const { sendBudget } = peer;
+    if (sendBudget !== undefined) {
       // Close the connection when other connections need the memory held by its unread responses.
-      room.shed = () => {
+      sendBudget.shed = () => {
         unsent.count();
-        if (room.pendingBytes > 0) socket.destroy();
+        if (sendBudget.pendingBytes > 0) socket.destroy();
       };
     }
     socket.on("drain", () => unsent.count());
     socket.on("close", () => {
       unsent.count();
       peer.requests?.close();
-      this.newcomers.delete(socket);
+      this.newConnections.delete(socket);
       this.idle.delete(socket);
       this.#connections.delete(socket);
       if (this.#connections.size === 0) this.#onIdle();
@@ -122,10 +122,10 @@ export class Http1Server {
   }
 
   /** Closes idle connections now, and the others after their current response. */
-  endIdle(): void {
-    this.#isOver = true;
-    for (const [socket, { underWay }] of this.#connections) {
-      if (underWay === 0) socket.destroy();
+  closeIdle(): void {
+    this.#closesWhenIdle = true;
+    for (const [socket, { activeRequests }] of this.#connections) {
+      if (activeRequests === 0) socket.destroy();
     }
   }
 
@@ -134,16 +134,16 @@ export class Http1Server {
   }
 
   /** Marks the connection as busy with a request. */
-  #begin(socket: Socket, connection: Connection): void {
-    connection.underWay++;
-    this.newcomers.delete(socket);
+  #onRequestStart(socket: Socket, connection: Connection): void {
+    connection.activeRequests++;
+    this.newConnections.delete(socket);
     this.idle.delete(socket);
   }
 
-  #finish(socket: Socket, connection: Connection, isLast: boolean): void {
+  #onRequestFinish(socket: Socket, connection: Connection, isLast: boolean): void {
     connection.unsent.count();
-    if (--connection.underWay > 0 || socket.destroyed) return;
-    if (isLast || this.#isOver) socket.end();
+    if (--connection.activeRequests > 0 || socket.destroyed) return;
+    if (isLast || this.#closesWhenIdle) socket.end();
     else this.idle.add(socket);
   }
 
@@ -154,46 +154,46 @@ export class Http1Server {
       socket.destroy();
       return;
     }
-    this.#begin(socket, connection);
+    this.#onRequestStart(socket, connection);
     const { handler, limits, onError } = this.#service;
     const sink = new Http1Response(outgoing, {
       highWaterBytes: limits.bodyHighWaterBytes,
       unsent: connection.unsent,
       isLast: () => this.#isStopping,
     });
-    outgoing.on("finish", () => this.#finish(socket, connection, sink.wasLast));
+    outgoing.on("finish", () => this.#onRequestFinish(socket, connection, sink.wasLast));
     if (Number(incoming.headers["content-length"] ?? 0) > limits.maxBodyBytes) {
       outgoing.setHeader("connection", "close");
-      void refuse(sink, 413, "request body too large");
+      void sendError(sink, 413, "request body too large");
       return;
     }
     let request: Request;
     try {
       request = this.#toRequest(incoming, outgoing, connection.peer);
     } catch (error) {
-      void refuse(sink, 400, `400 Bad Request: ${(error as Error).message}`);
+      void sendError(sink, 400, `400 Bad Request: ${(error as Error).message}`);
       return;
     }
-    void answer(handler, request, connection.peer, sink, onError);
+    void runHandler(handler, request, connection.peer, sink, onError);
   }
 
   #isForWebSocket(incoming: IncomingMessage): boolean {
     const { webSockets } = this.#service.handler;
     const path = (incoming.url ?? "").replace(/[?#].*/, "");
-    return webSockets?.hasPath(path) === true && asksForWebSocket(incoming);
+    return webSockets?.hasPath(path) === true && isWebSocketUpgrade(incoming);
   }
 
   async #onUpgrade(incoming: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     const connection = this.#connections.get(socket);
     // A well-behaved client does not request an upgrade while a response is in progress.
-    if (connection?.underWay !== 0 || this.#isStopping) {
+    if (connection?.activeRequests !== 0 || this.#isStopping) {
       socket.destroy();
       return;
     }
     socket.pause();
     if (!this.#isForWebSocket(incoming)) {
       // Some runtimes ignore `shouldUpgradeCallback`. Parse the request again without its upgrade headers.
-      socket.unshift(Buffer.concat([writePlainly(incoming), head]));
+      socket.unshift(Buffer.concat([serializeWithoutUpgrade(incoming), head]));
       this.#server.emit("connection", socket);
       socket.resume();
       return;
@@ -203,13 +203,13 @@ export class Http1Server {
     try {
       request = readHead(incoming, peer.secure);
     } catch (error) {
-      refuseMalformed(error as Error, socket);
+      rejectMalformed(error as Error, socket);
       return;
     }
     const { openWebSocket } = await import("./web-socket/open.ts");
-    const opening = { ...request, incoming, socket, head, peer };
-    const webSocket = await openWebSocket(opening, { ...this.#service, timers: this.#timers, unsent });
-    if (webSocket !== undefined) this.#begin(socket, connection);
+    const upgrade = { ...request, incoming, socket, head, peer };
+    const webSocket = await openWebSocket(upgrade, { ...this.#service, timers: this.#timers, unsent });
+    if (webSocket !== undefined) this.#onRequestStart(socket, connection);
   }
 
   #toRequest(incoming: IncomingMessage, outgoing: ServerResponse, peer: Peer): Request {
@@ -217,11 +217,11 @@ export class Http1Server {
     const { url, headers } = readHead(incoming, peer.secure);
     const controller = new AbortController();
     const { signal } = controller;
-    const { underWay } = this.#service;
-    underWay.add(controller);
-    outgoing.on("finish", () => underWay.delete(controller));
+    const { inFlight } = this.#service;
+    inFlight.add(controller);
+    outgoing.on("finish", () => inFlight.delete(controller));
     outgoing.on("close", () => {
-      underWay.delete(controller);
+      inFlight.delete(controller);
       if (!outgoing.writableFinished) controller.abort();
     });
     if (method === "GET" || method === "HEAD") return new Request(url, { method, headers, signal });
@@ -243,7 +243,7 @@ export class Http1Server {
     let received = 0;
     const { socket } = incoming;
     let isPaused = false;
-    let isWhole = false;
+    let isComplete = false;
     const resume = () => {
       if (!isPaused) return;
       isPaused = false;
@@ -251,17 +251,17 @@ export class Http1Server {
       socket.resume();
     };
     const queue: BodyQueue = new BodyQueue(() => {
-      if (!queue.isWanted) resume();
+      if (!queue.isOpen) resume();
     }, resume);
     outgoing.on("finish", () => {
-      if (!isWhole) queue.fail(new Error("the response is complete"));
+      if (!isComplete) queue.fail(new Error("the response is complete"));
     });
     incoming.on("data", (chunk: Buffer) => {
       received += chunk.length;
       if (received > maxBodyBytes && !outgoing.headersSent) {
         queue.fail(new Error("request body too large"));
         incoming.socket.destroy();
-      } else if (queue.isWanted) {
+      } else if (queue.isOpen) {
         queue.push(chunk);
         if (received < readAheadBytes || received === Number(incoming.headers["content-length"])) return;
         isPaused = true;
@@ -272,21 +272,21 @@ export class Http1Server {
       } else this.#discard(chunk);
     });
     incoming.on("end", () => {
-      isWhole = true;
+      isComplete = true;
       queue.end();
       resume();
     });
     incoming.on("error", () => {});
     incoming.on("close", () => {
-      if (!isWhole) queue.fail(new Error("client disconnected"));
+      if (!isComplete) queue.fail(new Error("client disconnected"));
     });
     return queue.stream;
   }
 }
 
-function refuse(sink: Http1Response, status: number, text: string): Promise<void> {
+function sendError(sink: Http1Response, status: number, text: string): Promise<void> {
   const request = new Request("http://localhost/");
-  return answer(
+  return runHandler(
     () => plainResponse(status, text),
     request,
     { address: "", secure: false },
@@ -295,13 +295,13 @@ function refuse(sink: Http1Response, status: number, text: string): Promise<void
   );
 }
 
-function refuseMalformed(cause: Error, socket: Socket): void {
+function rejectMalformed(cause: Error, socket: Socket): void {
   if (!socket.writable) {
     socket.destroy();
     return;
   }
-  const isLong = (cause as { code?: string }).code === "HPE_HEADER_OVERFLOW";
-  const status = isLong ? "431 Request Header Fields Too Large" : "400 Bad Request";
+  const isHeadTooLarge = (cause as { code?: string }).code === "HPE_HEADER_OVERFLOW";
+  const status = isHeadTooLarge ? "431 Request Header Fields Too Large" : "400 Bad Request";
   socket.end(
     `HTTP/1.1 ${status}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n` +
       `Content-Length: ${status.length}\r\n\r\n${status}`,

@@ -7,7 +7,7 @@ import { Http2Stream } from "../http2/stream.ts";
 import { BodyQueue } from "./body-queue.ts";
 import type { FetchLimits } from "./fetch-limits.ts";
 import { parseTarget } from "./request-target.ts";
-import { answer, plainResponse, type ResponseSink } from "./respond.ts";
+import { plainResponse, type ResponseSink, runHandler } from "./respond.ts";
 
 /** State shared by all HTTP exchanges of a server. */
 export interface FetchService {
@@ -15,7 +15,7 @@ export interface FetchService {
   readonly limits: FetchLimits;
   readonly onError: (cause: unknown) => void;
   /** Abort controllers of the requests in progress. */
-  readonly underWay: Set<AbortController>;
+  readonly inFlight: Set<AbortController>;
 }
 
 /** Connection-specific response headers, which HTTP/2 forbids (RFC 9113, 8.2.2). */
@@ -34,7 +34,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   #body: BodyQueue | undefined = undefined;
   /** Body bytes that the handler has not read. */
   #bufferedBytes = 0;
-  #hasBegun = false;
+  #isHeadSent = false;
   #writable: (() => void) | undefined = undefined;
 
   constructor(connection: Http2Connection, id: number, head: RequestHead, service: FetchService) {
@@ -42,26 +42,26 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
     this.#service = service;
   }
 
-  get isGone(): boolean {
+  get isClosed(): boolean {
     return this.localClosed;
   }
 
   onOpen(): void {
     const { limits, handler, onError } = this.#service;
     if (this.head.contentLength > limits.maxBodyBytes) {
-      this.#refuse(413, "request body too large");
+      this.#sendError(413, "request body too large");
       return;
     }
     let request: Request;
     try {
       request = this.#toRequest();
     } catch (error) {
-      this.#refuse(400, `400 Bad Request: ${(error as Error).message}`);
+      this.#sendError(400, `400 Bad Request: ${(error as Error).message}`);
       return;
     }
-    const start = () => void answer(handler, request, this.connection.peer as Peer, this, onError);
+    const start = () => void runHandler(handler, request, this.connection.peer as Peer, this, onError);
     if (!this.connection.isOverloaded) start();
-    else this.#controller.signal.addEventListener("abort", this.connection.room.waitFor(start));
+    else this.#controller.signal.addEventListener("abort", this.connection.sendBudget.waitFor(start));
   }
 
   #toRequest(): Request {
@@ -77,7 +77,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
     if (authority) headers.set("host", authority);
     const { url } = parseTarget(path, (this.connection.peer as Peer).secure);
     const { signal } = this.#controller;
-    this.#service.underWay.add(this.#controller);
+    this.#service.inFlight.add(this.#controller);
     if (this.remoteClosed || method === "GET" || method === "HEAD") {
       return new Request(url, { method, headers, signal });
     }
@@ -89,9 +89,9 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
     return new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
   }
 
-  #refuse(status: number, text: string): void {
+  #sendError(status: number, text: string): void {
     const response = plainResponse(status, text);
-    void answer(
+    void runHandler(
       () => response,
       new Request("http://localhost/"),
       this.connection.peer as Peer,
@@ -101,8 +101,8 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   }
 
   onData(bytes: Buffer, start: number, end: number): void {
-    if (!this.#body?.isWanted) return;
-    if (!this.#hasBegun && this.receivedBytes > this.#service.limits.maxBodyBytes) {
+    if (!this.#body?.isOpen) return;
+    if (!this.#isHeadSent && this.receivedBytes > this.#service.limits.maxBodyBytes) {
       this.reset(ErrorCode.enhanceYourCalm);
       this.onAborted();
       return;
@@ -125,7 +125,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   }
 
   onAborted(): void {
-    this.#service.underWay.delete(this.#controller);
+    this.#service.inFlight.delete(this.#controller);
     this.#body?.fail(new Error("client disconnected"));
     this.#controller.abort();
     this.onSent();
@@ -133,8 +133,8 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
 
   // ---- ResponseSink ----
 
-  begin(status: number, headers: Headers, hasBody: boolean): void {
-    this.#hasBegun = true;
+  writeHead(status: number, headers: Headers, hasBody: boolean): void {
+    this.#isHeadSent = true;
     const fields: Field[] = [[":status", String(status)]];
     for (const [name, value] of headers) {
       if (!hopFields.has(name)) fields.push([name, value]);
@@ -177,7 +177,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
 
   override closeLocal(): void {
     super.closeLocal();
-    this.#service.underWay.delete(this.#controller);
+    this.#service.inFlight.delete(this.#controller);
     // The response is complete, so release any unread part of the request body.
     this.#body?.fail(new Error("the response is complete"));
   }

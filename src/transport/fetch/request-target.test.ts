@@ -54,60 +54,60 @@ describe("parseTarget", () => {
 });
 
 /** Responds with the request's URL and Host header. */
-const mirror: FetchHandler = ({ url, headers }) => new Response(`${url} ${headers.get("host")}`);
+const echoUrl: FetchHandler = ({ url, headers }) => new Response(`${url} ${headers.get("host")}`);
 
 describe("the host of a request", () => {
-  const odd = ["[fe80::1%eth0]:1", "[fe80::1%25eth0]:1", "::1", ":1", "", "a:b:c", "[::1", "a%zz", "a,b"];
+  const unusual = ["[fe80::1%eth0]:1", "[fe80::1%25eth0]:1", "::1", ":1", "", "a:b:c", "[::1", "a%zz", "a,b"];
   const malformed = ["x/v3/kv/put?", "x?", "x#", "x\\", "x y", "me@x", '"x"'];
 
   it("appears in the Host header but not in the URL over HTTP/1.1", async () => {
-    const server = await TestServer.start({ fetch: mirror });
-    const ask = async (line: string, ...fields: string[]) => {
+    const server = await TestServer.start({ fetch: echoUrl });
+    const send = async (line: string, ...fields: string[]) => {
       const socket = connect(server.port, "127.0.0.1");
       let text = "";
-      socket.on("data", (piece) => {
-        text += piece;
+      socket.on("data", (chunk) => {
+        text += chunk;
       });
       socket.write([line, ...fields, "Connection: close", "", ""].join("\r\n"));
       await new Promise((resolve) => socket.on("close", resolve));
       return text;
     };
     try {
-      for (const host of odd) {
-        const answer = await ask("GET /a HTTP/1.1", `Host: ${host}`);
-        assert.ok(answer.includes(`http://localhost/a ${host}\r\n`), answer);
+      for (const host of unusual) {
+        const response = await send("GET /a HTTP/1.1", `Host: ${host}`);
+        assert.ok(response.includes(`http://localhost/a ${host}\r\n`), response);
       }
       for (const host of malformed) {
-        const answer = await ask("GET /a HTTP/1.1", `Host: ${host}`);
-        assert.match(answer, /^HTTP\/1\.1 400 .*malformed Host header/s);
+        const response = await send("GET /a HTTP/1.1", `Host: ${host}`);
+        assert.match(response, /^HTTP\/1\.1 400 .*malformed Host header/s);
       }
-      assert.match(await ask("GET /a HTTP/1.1", "Host: a", "Host: b"), /^HTTP\/1\.1 400 /);
-      assert.match(await ask("GET /a HTTP/1.1"), /^HTTP\/1\.1 400 /);
-      assert.match(await ask("GET /a HTTP/1.0"), /^HTTP\/1\.[01] 200 .*http:\/\/localhost\/a null/s);
-      assert.match(await ask("GET http://b/a HTTP/1.1", "Host: c"), /http:\/\/localhost\/a b\r\n/);
+      assert.match(await send("GET /a HTTP/1.1", "Host: a", "Host: b"), /^HTTP\/1\.1 400 /);
+      assert.match(await send("GET /a HTTP/1.1"), /^HTTP\/1\.1 400 /);
+      assert.match(await send("GET /a HTTP/1.0"), /^HTTP\/1\.[01] 200 .*http:\/\/localhost\/a null/s);
+      assert.match(await send("GET http://b/a HTTP/1.1", "Host: c"), /http:\/\/localhost\/a b\r\n/);
     } finally {
       await server.stop();
     }
   });
 
   it("appears in the Host header but not in the URL over HTTP/2", async () => {
-    const server = await TestServer.start({ fetch: mirror });
+    const server = await TestServer.start({ fetch: echoUrl });
     const client = await RawClient.open(server.port);
     let id = -1;
-    const ask = async (scheme: string, ...hosts: [string, string][]) => {
+    const send = async (scheme: string, ...hosts: [string, string][]) => {
       id += 2;
       client.headers(id, [[":method", "GET"], [":scheme", scheme], [":path", "/a"], ...hosts], true);
-      return (await client.answer(id)).body.toString();
+      return (await client.response(id)).body.toString();
     };
     try {
-      for (const host of [...odd, ...malformed]) {
-        assert.equal(await ask("http", [":authority", host]), `http://localhost/a ${host || null}`);
-        assert.equal(await ask("http", ["host", host]), `http://localhost/a ${host}`);
+      for (const host of [...unusual, ...malformed]) {
+        assert.equal(await send("http", [":authority", host]), `http://localhost/a ${host || null}`);
+        assert.equal(await send("http", ["host", host]), `http://localhost/a ${host}`);
       }
-      assert.equal(await ask("http", [":authority", "a"], ["host", "b"]), "http://localhost/a a");
-      assert.equal(await ask("http", [":authority", ""], ["host", "b"]), "http://localhost/a b");
-      assert.equal(await ask("http"), "http://localhost/a null");
-      assert.equal(await ask("http://x/v3/kv/put?", [":authority", "a"]), "http://localhost/a a");
+      assert.equal(await send("http", [":authority", "a"], ["host", "b"]), "http://localhost/a a");
+      assert.equal(await send("http", [":authority", ""], ["host", "b"]), "http://localhost/a b");
+      assert.equal(await send("http"), "http://localhost/a null");
+      assert.equal(await send("http://x/v3/kv/put?", [":authority", "a"]), "http://localhost/a a");
     } finally {
       client.destroy();
       await server.stop();

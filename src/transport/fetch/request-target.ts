@@ -17,25 +17,25 @@ const absoluteForm = /^[a-z][a-z\d+.-]*:\/\/(?:[^/?#]*@)?([^/?#]*)/i;
 const dotSegment = /^[^?]*\/(?:\.|%2e){1,2}(?:[/?]|$)/i;
 
 /** Characters that the URL parser would strip, treat as the end of the path, or treat as a slash. */
-const misread = /[\\#\s]/g;
+const unsafeUrlCharacters = /[\\#\s]/g;
 
 /**
  * Parses the target of an HTTP request.
  * @throws Error if the target is invalid.
  */
 export function parseTarget(target: string, isSecure: boolean): RequestTarget {
-  const named = absoluteForm.exec(target);
-  let path = named ? target.slice(named[0].length) : target;
+  const absolute = absoluteForm.exec(target);
+  let path = absolute ? target.slice(absolute[0].length) : target;
   // "*" refers to the server itself.
   if (path === "*") path = "/";
-  else if (named && !path.startsWith("/")) path = `/${path}`;
+  else if (absolute && !path.startsWith("/")) path = `/${path}`;
   if (!path.startsWith("/")) throw new Error("invalid URI for request");
   const url = new URL(
-    `${isSecure ? "https" : "http"}://localhost${path.replace(misread, encodeURIComponent)}`,
+    `${isSecure ? "https" : "http"}://localhost${path.replace(unsafeUrlCharacters, encodeURIComponent)}`,
   );
   // The URL parser removes dot segments, so the result may differ from the path that a proxy allowed. An
   // extra leading slash ensures that no route matches, and the client is redirected to the clean path, as in
   // etcd.
   if (dotSegment.test(path)) url.pathname = `/${url.pathname}`;
-  return { url, host: named?.[1] || undefined };
+  return { url, host: absolute?.[1] || undefined };
 }

@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { answer, type ResponseSink } from "./respond.ts";
+import { type ResponseSink, runHandler } from "./respond.ts";
 
 describe("a response whose head cannot be sent", () => {
   it("is aborted and reported without rejecting", async () => {
-    const told: unknown[] = [];
+    const reported: unknown[] = [];
     let aborts = 0;
-    const wrong = new Error("invalid HTTP/1.1 header");
+    const error = new Error("invalid HTTP/1.1 header");
     const sink: ResponseSink = {
-      isGone: false,
-      begin() {
-        throw wrong;
+      isClosed: false,
+      writeHead() {
+        throw error;
       },
       write: () => undefined,
       flush() {},
@@ -20,27 +20,27 @@ describe("a response whose head cannot be sent", () => {
       },
     };
     for (const response of [new Response("body"), new Response(null, { status: 204 })]) {
-      await answer(
+      await runHandler(
         () => response,
         new Request("http://localhost/"),
         { address: "", secure: false },
         sink,
-        (cause) => told.push(cause),
+        (cause) => reported.push(cause),
       );
     }
-    assert.deepEqual(told, [wrong, wrong]);
+    assert.deepEqual(reported, [error, error]);
     assert.equal(aborts, 2);
   });
 });
 
 describe("a response", () => {
   /** Records the calls to a sink in order, and can wait for a specific one. */
-  class Told implements ResponseSink {
-    readonly isGone = false;
-    readonly words: string[] = [];
-    #waiting: { word: string; resolve: () => void } | undefined;
+  class RecordingSink implements ResponseSink {
+    readonly isClosed = false;
+    readonly events: string[] = [];
+    #waiting: { event: string; resolve: () => void } | undefined;
 
-    begin(status: number): void {
+    writeHead(status: number): void {
       this.#add(`begin ${status}`);
     }
 
@@ -60,21 +60,21 @@ describe("a response", () => {
       this.#add("abort");
     }
 
-    until(word: string): Promise<void> {
-      if (this.words.includes(word)) return Promise.resolve();
+    until(event: string): Promise<void> {
+      if (this.events.includes(event)) return Promise.resolve();
       return new Promise((resolve) => {
-        this.#waiting = { word, resolve };
+        this.#waiting = { event, resolve };
       });
     }
 
-    #add(word: string): void {
-      this.words.push(word);
-      if (this.#waiting?.word === word) this.#waiting.resolve();
+    #add(event: string): void {
+      this.events.push(event);
+      if (this.#waiting?.event === event) this.#waiting.resolve();
     }
   }
 
-  const send = (sink: Told, response: Response): Promise<void> =>
-    answer(
+  const send = (sink: RecordingSink, response: Response): Promise<void> =>
+    runHandler(
       () => response,
       new Request("http://localhost/"),
       { address: "", secure: false },
@@ -83,13 +83,13 @@ describe("a response", () => {
     );
 
   it("is sent in one call if it is already complete", async () => {
-    const sink = new Told();
+    const sink = new RecordingSink();
     await send(sink, new Response("all of it"));
-    assert.deepEqual(sink.words, ["begin 200", "end all of it"]);
+    assert.deepEqual(sink.events, ["begin 200", "end all of it"]);
   });
 
   it("is streamed head first, then chunk by chunk, if it is still being produced", async () => {
-    const sink = new Told();
+    const sink = new RecordingSink();
     let body!: ReadableStreamDefaultController<Uint8Array>;
     const stream = new ReadableStream<Uint8Array>({
       start(controller) {
@@ -104,11 +104,11 @@ describe("a response", () => {
     await sink.until("write two");
     body.close();
     await sent;
-    assert.deepEqual(sink.words, ["begin 200", "flush", "write one", "write two", "end "]);
+    assert.deepEqual(sink.events, ["begin 200", "flush", "write one", "write two", "end "]);
   });
 
   it("sends an available first chunk without waiting for the second", async () => {
-    const sink = new Told();
+    const sink = new RecordingSink();
     let body!: ReadableStreamDefaultController<Uint8Array>;
     const stream = new ReadableStream<Uint8Array>({
       start(controller) {
@@ -120,11 +120,11 @@ describe("a response", () => {
     await sink.until("write one");
     body.close();
     await sent;
-    assert.deepEqual(sink.words, ["begin 200", "write one", "end "]);
+    assert.deepEqual(sink.events, ["begin 200", "write one", "end "]);
   });
 
   it("is sent in one call even if its only chunk is slow to produce", async () => {
-    const sink = new Told();
+    const sink = new RecordingSink();
     const pull = (controller: ReadableStreamDefaultController<Uint8Array>) => {
       const endMs = performance.now() + 5;
       while (performance.now() < endMs);
@@ -134,20 +134,20 @@ describe("a response", () => {
     // A high-water mark of 0 delays producing the chunk until it is read.
     const body = new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 0 });
     await send(sink, new Response(body));
-    assert.deepEqual(sink.words, ["begin 200", "end all"]);
+    assert.deepEqual(sink.events, ["begin 200", "end all"]);
   });
 
   it("yields to the event loop when the client keeps up with the producer", async () => {
-    const sink = new Told();
-    const pieces = 200;
-    let made = 0;
+    const sink = new RecordingSink();
+    const chunkCount = 200;
+    let produced = 0;
     const body = new ReadableStream<Uint8Array>({
       pull(controller) {
         // Simulate 0.25 ms of work.
         const endMs = performance.now() + 0.25;
         while (performance.now() < endMs);
         controller.enqueue(Buffer.from("x"));
-        if (++made === pieces) controller.close();
+        if (++produced === chunkCount) controller.close();
       },
     });
     let turns = 0;
@@ -159,7 +159,7 @@ describe("a response", () => {
     setImmediate(count);
     await send(sink, new Response(body));
     isOver = true;
-    assert.equal(sink.words.filter((word) => word === "write x").length, pieces);
+    assert.equal(sink.events.filter((event) => event === "write x").length, chunkCount);
     assert.ok(turns > 5, `${turns} event-loop iterations in 50 ms`);
   });
 });

@@ -8,7 +8,7 @@ export interface ResponseSink {
    * Sets the status and headers. If `hasBody` is false, this completes the response. Otherwise the head may
    * be buffered until the first body chunk or `flush`.
    */
-  begin(status: number, headers: Headers, hasBody: boolean): void;
+  writeHead(status: number, headers: Headers, hasBody: boolean): void;
   /**
    * Writes a body chunk. Under backpressure, returns a promise that resolves when the next chunk may be
    * written.
@@ -21,7 +21,7 @@ export interface ResponseSink {
   /** Aborts a response that cannot be completed. */
   abort(): void;
   /** Whether the stream or connection has closed, so that further output would be discarded. */
-  readonly isGone: boolean;
+  readonly isClosed: boolean;
 }
 
 /** Statuses that have no body (RFC 9110). */
@@ -33,7 +33,7 @@ function forbidsBody(status: number): boolean {
  * Runs `handler` and streams its response into `sink`. Never rejects: if the handler throws, the client
  * receives a 500 and the error goes to `onError`.
  */
-export async function answer(
+export async function runHandler(
   handler: FetchHandler,
   request: Request,
   peer: Peer,
@@ -47,14 +47,14 @@ export async function answer(
     if (!request.signal.aborted) onError(cause);
     response = new Response("Internal Server Error\n", { status: 500 });
   }
-  if (sink.isGone) {
+  if (sink.isClosed) {
     await response.body?.cancel().catch(() => {});
     return;
   }
   try {
     await send(response, request.method, sink);
   } catch (cause) {
-    if (!sink.isGone) onError(cause);
+    if (!sink.isClosed) onError(cause);
     sink.abort();
   }
 }
@@ -62,12 +62,12 @@ export async function answer(
 async function send(response: Response, method: string, sink: ResponseSink): Promise<void> {
   const { body } = response;
   if (body === null || method === "HEAD" || forbidsBody(response.status)) {
-    sink.begin(response.status, response.headers, false);
+    sink.writeHead(response.status, response.headers, false);
     await body?.cancel().catch(() => {});
     return;
   }
-  sink.begin(response.status, response.headers, true);
-  const out = new WholeOrStreamed(sink);
+  sink.writeHead(response.status, response.headers, true);
+  const out = new CoalescingWriter(sink);
   const { nextTurn, turnBudget } = systemClock;
   const reader = body.getReader();
   try {
@@ -78,12 +78,12 @@ async function send(response: Response, method: string, sink: ResponseSink): Pro
       // Yield periodically. A fully available body and a fast client would otherwise block the event loop
       // until the end.
       if (out.isStreamed && turnBudget.isOver()) await new Promise<void>(nextTurn);
-      if (!sink.isGone) continue;
+      if (!sink.isClosed) continue;
       await reader.cancel().catch(() => {});
       return;
     }
   } finally {
-    out.stopWaiting();
+    out.cancelFlush();
   }
 }
 
@@ -92,45 +92,45 @@ async function send(response: Response, method: string, sink: ResponseSink): Pro
  * it sees the status still has the body. A response that is still being produced is buffered for at most one
  * event-loop iteration, and then streamed.
  */
-class WholeOrStreamed {
+class CoalescingWriter {
   readonly #sink: ResponseSink;
-  readonly #turn: NodeJS.Immediate;
-  #held: Uint8Array | undefined;
+  readonly #flushImmediate: NodeJS.Immediate;
+  #firstChunk: Uint8Array | undefined;
   /** Whether the head has been sent. */
   isStreamed = false;
 
   constructor(sink: ResponseSink) {
     this.#sink = sink;
-    this.#turn = setImmediate(() => this.#stream());
+    this.#flushImmediate = setImmediate(() => this.#startStreaming());
   }
 
   write(bytes: Uint8Array): Promise<void> | undefined {
-    if (!this.isStreamed && this.#held === undefined) {
-      this.#held = bytes;
+    if (!this.isStreamed && this.#firstChunk === undefined) {
+      this.#firstChunk = bytes;
       return undefined;
     }
-    this.#stream();
+    this.#startStreaming();
     return this.#sink.write(bytes);
   }
 
   end(): void {
-    this.stopWaiting();
-    this.#sink.end(this.#held);
+    this.cancelFlush();
+    this.#sink.end(this.#firstChunk);
   }
 
-  stopWaiting(): void {
-    clearImmediate(this.#turn);
+  cancelFlush(): void {
+    clearImmediate(this.#flushImmediate);
   }
 
-  #stream(): void {
+  #startStreaming(): void {
     if (this.isStreamed) return;
     this.isStreamed = true;
-    this.stopWaiting();
-    const held = this.#held;
-    this.#held = undefined;
+    this.cancelFlush();
+    const firstChunk = this.#firstChunk;
+    this.#firstChunk = undefined;
     // Ignoring backpressure for one chunk is harmless, because the next write waits.
-    if (held === undefined) this.#sink.flush();
-    else void this.#sink.write(held);
+    if (firstChunk === undefined) this.#sink.flush();
+    else void this.#sink.write(firstChunk);
   }
 }
 

@@ -40,7 +40,7 @@ export class CallRecords {
   }
 
   /** Records the start of a call. Returns undefined for an unknown method. */
-  begin(path: string): CallRecord | undefined {
+  start(path: string): CallRecord | undefined {
     const method = this.methods.get(path);
     return method && new CallRecord(this, method);
   }

@@ -15,11 +15,11 @@ describe("a unary call", () => {
       for (let id = 1; id < 40; id += 2) {
         const message = Buffer.from(`message ${id}`);
         client.unary(id, unaryPath, message);
-        const answer = await client.answer(id);
-        assert.equal(answer.status, "200");
-        assert.deepEqual(answer.headers, { ":status": "200", "content-type": "application/grpc" });
-        assert.deepEqual(answer.trailers, { "grpc-status": "0" });
-        assert.deepEqual(grpcMessages(answer.body), [message]);
+        const response = await client.response(id);
+        assert.equal(response.status, "200");
+        assert.deepEqual(response.headers, { ":status": "200", "content-type": "application/grpc" });
+        assert.deepEqual(response.trailers, { "grpc-status": "0" });
+        assert.deepEqual(grpcMessages(response.body), [message]);
       }
     }),
   );
@@ -28,11 +28,11 @@ describe("a unary call", () => {
     "accepts an empty message, and one sent byte by byte",
     withClient({}, async (client) => {
       client.unary(1, unaryPath, Buffer.alloc(0));
-      assert.deepEqual(grpcMessages((await client.answer(1)).body), [Buffer.alloc(0)]);
+      assert.deepEqual(grpcMessages((await client.response(1)).body), [Buffer.alloc(0)]);
       client.call(3, unaryPath);
       for (const byte of grpcMessage(Buffer.from("slow"))) client.data(3, Buffer.of(byte), false);
       client.data(3, Buffer.alloc(0), true);
-      assert.deepEqual(grpcMessages((await client.answer(3)).body), [Buffer.from("slow")]);
+      assert.deepEqual(grpcMessages((await client.response(3)).body), [Buffer.from("slow")]);
     }),
   );
 
@@ -41,7 +41,7 @@ describe("a unary call", () => {
     withClient({}, async (client) => {
       client.call(1, unaryPath);
       client.data(1, grpcMessage(Buffer.from("x")), false);
-      assert.equal((await client.answer(1)).trailers["grpc-status"], "0");
+      assert.equal((await client.response(1)).trailers["grpc-status"], "0");
     }),
   );
 
@@ -49,7 +49,7 @@ describe("a unary call", () => {
     "fails with the handler's code and percent-encoded message",
     withClient({}, async (client) => {
       client.unary(1, "/test.Echo/Fail", Buffer.from("50% für\nSie"));
-      const { trailers, headers } = await client.answer(1);
+      const { trailers, headers } = await client.response(1);
       assert.equal(headers[":status"], "200");
       assert.equal(trailers["grpc-status"], "11");
       assert.equal(trailers["grpc-message"], "50%25 f%C3%BCr%0ASie");
@@ -60,11 +60,11 @@ describe("a unary call", () => {
     "fails with the error that the handler throws",
     withClient({}, async (client, server) => {
       client.unary(1, "/test.Echo/Fail", Buffer.from("throw-etcd"));
-      assert.deepEqual((await client.answer(1)).trailers["grpc-message"], "etcdserver: thrown");
-      assert.equal(server.faults.length, 0);
+      assert.deepEqual((await client.response(1)).trailers["grpc-message"], "etcdserver: thrown");
+      assert.equal(server.internalErrors.length, 0);
       client.unary(3, "/test.Echo/Fail", Buffer.from("throw"));
-      assert.equal((await client.answer(3)).trailers["grpc-status"], "2");
-      assert.equal(server.faults.splice(0).length, 1);
+      assert.equal((await client.response(3)).trailers["grpc-status"], "2");
+      assert.equal(server.internalErrors.splice(0).length, 1);
     }),
   );
 
@@ -97,7 +97,7 @@ describe("a unary call", () => {
         call.fail(new EtcdError(GrpcCode.aborted, "done"));
         call.respond(Buffer.alloc(1));
         call.end();
-        assert.equal((await client.answer(1)).trailers["grpc-status"], "10");
+        assert.equal((await client.response(1)).trailers["grpc-status"], "10");
       },
       { routes: catchingRoutes(calls) },
     )();
@@ -109,7 +109,7 @@ describe("a unary call", () => {
       client.unary(1, unaryPath, Buffer.alloc(10));
       client.unary(3, unaryPath, Buffer.alloc(20));
       client.unary(5, "/test.Echo/Fail", Buffer.from("no"));
-      for (const id of [1, 3, 5]) await client.answer(id);
+      for (const id of [1, 3, 5]) await client.response(id);
       const { counters } = server.server.methods.get(unaryPath)!;
       assert.deepEqual(
         { ...counters, handled: counters.handled[0] },
@@ -134,7 +134,7 @@ describe("content type and encoding", () => {
       ] as const) {
         client.headers(id, [...fields, ["content-type", type]], false);
         client.data(id, grpcMessage(Buffer.from("x")), true);
-        const { headers, trailers } = await client.answer(id);
+        const { headers, trailers } = await client.response(id);
         assert.equal(headers["content-type"], type);
         assert.equal(trailers["grpc-status"], "0");
       }
@@ -146,10 +146,10 @@ describe("content type and encoding", () => {
     withClient({}, async (client) => {
       client.call(1, unaryPath, [["grpc-encoding", "gzip"]]);
       client.data(1, grpcMessage(gzipSync(Buffer.from("compressed")), 1), true);
-      assert.deepEqual(grpcMessages((await client.answer(1)).body), [Buffer.from("compressed")]);
+      assert.deepEqual(grpcMessages((await client.response(1)).body), [Buffer.from("compressed")]);
       client.call(3, unaryPath, [["grpc-encoding", "gzip"]]);
       client.data(3, grpcMessage(Buffer.from("plain"), 0), true);
-      assert.deepEqual(grpcMessages((await client.answer(3)).body), [Buffer.from("plain")]);
+      assert.deepEqual(grpcMessages((await client.response(3)).body), [Buffer.from("plain")]);
     }),
   );
 
@@ -158,7 +158,7 @@ describe("content type and encoding", () => {
     withClient({}, async (client) => {
       client.call(1, unaryPath, [["grpc-encoding", "gzip"]]);
       client.data(1, grpcMessage(gzipSync(Buffer.alloc(10_000_000)), 1), true);
-      const { trailers } = await client.answer(1);
+      const { trailers } = await client.response(1);
       assert.equal(trailers["grpc-status"], "8");
       assert.equal(
         trailers["grpc-message"],
@@ -166,7 +166,7 @@ describe("content type and encoding", () => {
       );
       client.call(3, unaryPath, [["grpc-encoding", "gzip"]]);
       client.data(3, grpcMessage(Buffer.from("not gzip"), 1), true);
-      assert.equal((await client.answer(3)).trailers["grpc-status"], "13");
+      assert.equal((await client.response(3)).trailers["grpc-status"], "13");
     }),
   );
 
@@ -174,13 +174,13 @@ describe("content type and encoding", () => {
     "uses literals for a client with a small header table",
     withClient({}, async (client) => {
       client.unary(1, unaryPath, Buffer.from("a"));
-      await client.answer(1);
+      await client.response(1);
       client.settings([[1, 0]]);
       for (const id of [3, 5]) {
         client.unary(id, unaryPath, Buffer.from("b"));
-        const answer = await client.answer(id);
-        assert.deepEqual(answer.headers, { ":status": "200", "content-type": "application/grpc" });
-        assert.deepEqual(answer.trailers, { "grpc-status": "0" });
+        const response = await client.response(id);
+        assert.deepEqual(response.headers, { ":status": "200", "content-type": "application/grpc" });
+        assert.deepEqual(response.trailers, { "grpc-status": "0" });
       }
       const blocks = client.frames.filter(({ type, streamId }) => type === 1 && streamId === 3);
       assert.equal(blocks[0]!.payload[0], 0x20, "the table is emptied first");

@@ -21,7 +21,7 @@ import { gunzipMessage } from "./gunzip.ts";
 import { MessageBuffer } from "./message-buffer.ts";
 import type { ServedCallPlan } from "./plan.ts";
 import { headersFor, type ResponseBlocks, trailersFor, trailersOnly } from "./response-blocks.ts";
-import { putMessage, putSmallAnswer, smallAnswerOverhead } from "./small-answer.ts";
+import { putMessage, putSmallResponse, smallResponseOverhead } from "./small-response.ts";
 
 /** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
 export const callHighWaterBytes = 256 * 1024;
@@ -29,9 +29,9 @@ export const callHighWaterBytes = 256 * 1024;
 export const callPendingMaxBytes = 128 * 1024 * 1024;
 
 /** Responses up to this size are never exempt from the connection's send budget. */
-const largeAnswerBytes = 1024 * 1024;
+const largeResponseBytes = 1024 * 1024;
 
-const nothing: readonly Uint8Array[] = [];
+const noParts: readonly Uint8Array[] = [];
 
 type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 
@@ -53,7 +53,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
   #startMs = 0;
   /** Retained for slow-call logging until the call ends. */
   #request: Uint8Array | undefined = undefined;
-  #answer: Uint8Array | readonly Uint8Array[] | undefined = undefined;
+  #response: Uint8Array | readonly Uint8Array[] | undefined = undefined;
 
   constructor(connection: Http2Connection, id: number, head: RequestHead, plan: ServedCallPlan) {
     super(connection, id, head);
@@ -79,7 +79,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
   get timeoutMs(): number | undefined {
     // The deadline is cleared when the call ends. Report 0 ms then, so that a handler does not assume it has
     // no timeout.
-    return this.#deadline?.leftMs ?? (this.#plan.timeoutMs === undefined ? undefined : 0);
+    return this.#deadline?.remainingMs ?? (this.#plan.timeoutMs === undefined ? undefined : 0);
   }
 
   // ---- request ----
@@ -95,7 +95,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     try {
       this.#sink = route.handler.open(this);
     } catch (cause) {
-      this.#onFault(cause);
+      this.#onHandlerError(cause);
     }
   }
 
@@ -172,7 +172,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
         else route.handler.onRequest(this, message);
       }
     } catch (cause) {
-      this.#onFault(cause);
+      this.#onHandlerError(cause);
     }
   }
 
@@ -181,7 +181,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
       try {
         handler.onRequest(this, message);
       } catch (cause) {
-        this.#onFault(cause);
+        this.#onHandlerError(cause);
       }
     });
   }
@@ -202,11 +202,11 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     try {
       this.#sink.onHalfClose();
     } catch (cause) {
-      this.#onFault(cause);
+      this.#onHandlerError(cause);
     }
   }
 
-  #onFault(cause: unknown): void {
+  #onHandlerError(cause: unknown): void {
     if (!(cause instanceof EtcdError)) this.#plan.service.onError(cause);
     this.fail(EtcdError.from(cause));
   }
@@ -230,14 +230,14 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
 
   respond(message: Uint8Array): void {
     if (this.isOver) return;
-    this.#answer = message;
+    this.#response = message;
     const { connection } = this;
     const count = message.length + messagePrefixBytes;
     const blocks = connection.encoding as ResponseBlocks;
     if (blocks.isSteady && this.#plan.isPlain && !this.#areHeadersSent && this.#canSendNow(count)) {
       const { output } = connection;
-      const at = output.reserve(smallAnswerOverhead + message.length);
-      output.length = putSmallAnswer(output.bytes, at, this.id, message, blocks);
+      const at = output.reserve(smallResponseOverhead + message.length);
+      output.length = putSmallResponse(output.bytes, at, this.id, message, blocks);
       connection.sending.window -= count;
       connection.keepalive.hasSent = true;
       this.#countSent(message.length);
@@ -245,7 +245,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
       this.closeLocal();
       return;
     }
-    this.#write(message, nothing, false);
+    this.#write(message, noParts, false);
     this.end();
   }
 
@@ -267,11 +267,11 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     if (this.isOver) return;
     let length = 0;
     for (const part of parts) length += part.length;
-    this.#answer = parts;
+    this.#response = parts;
     this.sendHeaders();
     this.#countSent(length);
     this.queueMessage([messagePrefix(length), ...parts], false);
-    if (length > largeAnswerBytes) this.connection.room.addLarge(this);
+    if (length > largeResponseBytes) this.connection.sendBudget.addLarge(this);
     this.end();
   }
 
@@ -284,12 +284,12 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
   }
 
   write(message: Uint8Array): boolean {
-    return this.#write(message, nothing, true);
+    return this.#write(message, noParts, true);
   }
 
-  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
+  writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]): boolean {
     if (!this.isOver) this.connection.requestFlush(true);
-    return this.#write(head, news, true, true);
+    return this.#write(head, payload, true, true);
   }
 
   #write(head: Uint8Array, body: readonly Uint8Array[], isStreaming: boolean, isUrgent = false): boolean {
@@ -316,7 +316,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     this.queueMessage([messagePrefix(length), head, ...body], isStreaming);
     // Otherwise a burst of events would fill the stream although its client has the window for them.
     if (isUrgent && this.#listeners?.wantsDrain !== true) connection.sending.expedite(this);
-    if (count > largeAnswerBytes) connection.room.addLarge(this);
+    if (count > largeResponseBytes) connection.sendBudget.addLarge(this);
     const { pendingBytes } = this;
     if (pendingBytes > callPendingMaxBytes + count) this.#overflow();
     if (pendingBytes < callHighWaterBytes) return !this.waitIfUnread();
@@ -394,7 +394,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     this.isOver = true;
     this.#plan.route.counters.handled[code]!++;
     const { times } = this.#plan.service;
-    if (times !== undefined) this.#tellTime(times);
+    if (times !== undefined) this.#recordLatency(times);
     if (this.#deadline !== undefined) {
       this.#deadline.cancel();
       this.#deadline = undefined;
@@ -405,16 +405,16 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     }
   }
 
-  #tellTime(times: CallTimes): void {
+  #recordLatency(times: CallTimes): void {
     const tookMs = times.now() - this.#startMs;
     this.#plan.route.seconds?.observe(tookMs / 1000);
     const { path, peer } = this;
     const request = this.#request;
-    const answer = this.#answer;
+    const sent = this.#response;
     this.#request = undefined;
-    this.#answer = undefined;
+    this.#response = undefined;
     if (request === undefined || tookMs <= times.slowMs) return;
-    const response = answer instanceof Uint8Array ? [answer] : (answer ?? []);
+    const response = sent instanceof Uint8Array ? [sent] : (sent ?? []);
     times.onSlow({ path, peer, tookMs, request, response });
   }
 

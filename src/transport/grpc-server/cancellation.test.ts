@@ -29,7 +29,7 @@ describe("cancellation", () => {
         calls[1]!.onCancel(() => cancelled.push("deadline"));
         // On a busy host the timeout may already have elapsed.
         assert.ok(calls[1]!.timeoutMs! <= 30);
-        const { trailers } = await client.answer(3);
+        const { trailers } = await client.response(3);
         assert.equal(trailers["grpc-status"], "4");
         assert.equal(trailers["grpc-message"], "context deadline exceeded");
 
@@ -62,7 +62,7 @@ describe("cancellation", () => {
         const message = grpcMessage(Buffer.from("x"));
         message[0] = 1;
         client.data(1, message, true);
-        assert.equal((await client.answer(1)).trailers["grpc-status"], "13");
+        assert.equal((await client.response(1)).trailers["grpc-status"], "13");
         assert.equal(cancelled, 1);
       },
       { routes: catchingRoutes(calls) },
@@ -77,7 +77,7 @@ describe("cancellation", () => {
       // The handler has completed the response, so the deadline no longer applies.
       client.windowUpdate(0, 10_000_000);
       client.windowUpdate(1, 10_000_000);
-      assert.equal((await client.answer(1)).body.length, 1_000_005);
+      assert.equal((await client.response(1)).body.length, 1_000_005);
       await assertServes(client, 3);
     }),
   );
@@ -108,11 +108,11 @@ describe("cancellation", () => {
         client.data(1, grpcMessage(Buffer.alloc(0)), true);
         await waitFor("the call", () => calls.length === 1);
         calls[0]!.respond(Buffer.from("in time"));
-        await client.answer(1);
+        await client.response(1);
         // Once this later deadline has fired, the first one would have fired too.
         client.call(3, hangPath, [["grpc-timeout", "60m"]]);
         client.data(3, grpcMessage(Buffer.alloc(0)), true);
-        assert.equal((await client.answer(3)).trailers["grpc-status"], "4");
+        assert.equal((await client.response(3)).trailers["grpc-status"], "4");
         assert.equal(calls[0]!.cancelled, false);
       },
       { routes: catchingRoutes(calls) },

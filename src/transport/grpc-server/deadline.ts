@@ -12,7 +12,7 @@ export class Deadline {
     this.#timer = timers.arm(timeoutMs, target);
   }
 
-  get leftMs(): number {
+  get remainingMs(): number {
     return Math.max(0, this.#atMs - this.#timers.now());
   }
 

@@ -4,7 +4,7 @@
  */
 export const messagePrefixBytes = 5;
 /** Minimum buffer size for a fragmented message. */
-const leastCapacity = 256;
+const minCapacity = 256;
 const empty = Buffer.alloc(0);
 
 /**
@@ -37,7 +37,7 @@ export class Deframer {
   #grow(count: number, reservedBytes: number): void {
     const held = this.heldBytes;
     const needed = held + count;
-    let capacity = Math.max(needed, held * 2, leastCapacity, reservedBytes);
+    let capacity = Math.max(needed, held * 2, minCapacity, reservedBytes);
     const announced = this.hasPrefix ? this.messageLength + messagePrefixBytes : 0;
     if (announced > held) capacity = Math.min(capacity, Math.max(announced, needed));
     this.#moveTo(capacity);

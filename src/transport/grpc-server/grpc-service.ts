@@ -5,7 +5,7 @@ import type { Http2Stream } from "../http2/stream.ts";
 import { Call } from "./call.ts";
 import { CallRecords, type GrpcCounters } from "./call-records.ts";
 import { type CallPlan, CallPlanner, type Route } from "./plan.ts";
-import { RefusedCall } from "./refused-call.ts";
+import { RejectedCall } from "./rejected-call.ts";
 
 /** The gRPC part of a server: routes, their counters, and the settings shared by all calls. */
 export class GrpcService {
@@ -41,8 +41,8 @@ export class GrpcService {
     return this.#planner.plan(head, contentType);
   }
 
-  makeStream(connection: Http2Connection, id: number, head: RequestHead, plan: CallPlan): Http2Stream {
+  createStream(connection: Http2Connection, id: number, head: RequestHead, plan: CallPlan): Http2Stream {
     if (plan.kind === "call") return new Call(connection, id, head, plan);
-    return new RefusedCall(connection, id, head, plan);
+    return new RejectedCall(connection, id, head, plan);
   }
 }

@@ -23,18 +23,18 @@ interface Outcome {
 
 function outcome(stream: ClientHttp2Stream): Promise<Outcome> {
   return new Promise((resolve, reject) => {
-    const pieces: Buffer[] = [];
+    const chunks: Buffer[] = [];
     let status = "";
     const onFields = (fields: Record<string, unknown>) => {
       status = String(fields["grpc-status"] ?? status);
     };
     stream.on("response", onFields);
     stream.on("trailers", onFields);
-    stream.on("data", (piece: Buffer) => pieces.push(piece));
+    stream.on("data", (chunk: Buffer) => chunks.push(chunk));
     stream.on("error", reject);
     stream.on("end", () => {
       // Some runtimes emit "trailers" after "end".
-      setImmediate(() => resolve({ messages: grpcMessages(Buffer.concat(pieces)), status }));
+      setImmediate(() => resolve({ messages: grpcMessages(Buffer.concat(chunks)), status }));
     });
   });
 }
@@ -48,7 +48,7 @@ async function withSession(run: (session: ClientHttp2Session) => Promise<void>):
     session.destroy();
     await server.stop();
   }
-  assert.deepEqual(server.faults, []);
+  assert.deepEqual(server.internalErrors, []);
   assert.deepEqual(server.errors, []);
 }
 
@@ -111,8 +111,8 @@ describe("node:http2 as a client", () => {
       const stream = session.request({ ":path": "/" });
       const text = await new Promise<string>((resolve, reject) => {
         let seen = "";
-        stream.on("data", (piece) => {
-          seen += piece;
+        stream.on("data", (chunk) => {
+          seen += chunk;
         });
         stream.on("error", reject);
         stream.on("end", () => resolve(seen));

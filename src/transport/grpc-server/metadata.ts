@@ -17,7 +17,7 @@ const binarySuffix = "-bin";
 /**
  * Returns the offset at which `value` stops being valid base64 (padded or unpadded), or -1 if it is valid.
  */
-export function badBase64At(value: string): number {
+export function invalidBase64Offset(value: string): number {
   const body = value.length % 4 === 0 ? value.replace(/={1,2}$/, "") : value;
   const illegal = body.search(/[^A-Za-z0-9+/]/);
   if (illegal >= 0) return illegal;

@@ -4,7 +4,7 @@ import type { GrpcHandler, Metadata } from "../grpc.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import type { MethodRecord } from "./call-records.ts";
 import type { GrpcService } from "./grpc-service.ts";
-import { badBase64At, HeaderMetadata } from "./metadata.ts";
+import { HeaderMetadata, invalidBase64Offset } from "./metadata.ts";
 import { parseGrpcTimeout } from "./timeout.ts";
 
 /** A registered method. */
@@ -13,14 +13,14 @@ export interface Route extends MethodRecord {
 }
 
 /** An error response that is sent without invoking a handler. */
-export interface Refusal {
+export interface Rejection {
   readonly httpStatus: number;
   readonly code: GrpcCode;
   readonly message: string;
 }
 
 /** How to handle a gRPC request. Computed once and shared by all requests with the same header list. */
-export type CallPlan = ServedCallPlan | RefusedCallPlan;
+export type CallPlan = ServedCallPlan | RejectedCallPlan;
 
 export interface ServedCallPlan {
   readonly kind: "call";
@@ -35,14 +35,14 @@ export interface ServedCallPlan {
   readonly isPlain: boolean;
 }
 
-export interface RefusedCallPlan {
+export interface RejectedCallPlan {
   readonly kind: "rejected call";
-  readonly refusal: Refusal;
+  readonly rejection: Rejection;
   readonly contentType: string;
 }
 
 /** Timeouts up to this value are treated as already expired. */
-const leastTimeoutMs = 0.001;
+const minTimeoutMs = 0.001;
 const baseContentType = "application/grpc";
 
 /** Whether a request is native gRPC. gRPC-web and all other content types are handled as ordinary HTTP. */
@@ -64,15 +64,16 @@ export class CallPlanner {
     if (basis?.kind === "call") {
       const timeoutMs = timeoutOf(head);
       // Metadata excludes the timeout, so it can be shared.
-      if (timeoutMs > leastTimeoutMs) return { ...basis, timeoutMs };
+      if (timeoutMs > minTimeoutMs) return { ...basis, timeoutMs };
     }
-    const { timeoutMs, encoding, refusal: early } = checkFields(head, contentType);
-    const answerType = answerContentType(contentType);
+    const { timeoutMs, encoding, rejection: headerRejection } = checkFields(head, contentType);
+    const responseType = responseContentType(contentType);
     const route = this.#service.routes.get(head.path);
-    const refusal =
-      early ?? (route === undefined ? this.#refusalOfPath(head.path) : refusalOfEncoding(encoding));
-    if (route === undefined || refusal !== undefined) {
-      return { kind: "rejected call", refusal: refusal!, contentType: answerType };
+    const rejection =
+      headerRejection ??
+      (route === undefined ? this.#unknownPathRejection(head.path) : checkEncoding(encoding));
+    if (route === undefined || rejection !== undefined) {
+      return { kind: "rejected call", rejection: rejection!, contentType: responseType };
     }
     return {
       kind: "call",
@@ -81,13 +82,13 @@ export class CallPlanner {
       timeoutMs,
       metadata: new HeaderMetadata(head),
       isGzip: encoding === "gzip",
-      contentType: answerType,
-      isPlain: answerType === baseContentType,
+      contentType: responseType,
+      isPlain: responseType === baseContentType,
     };
   }
 
   /** Returns grpc-go's error for a path without a route. */
-  #refusalOfPath(path: string): Refusal {
+  #unknownPathRejection(path: string): Rejection {
     const slash = path.lastIndexOf("/");
     if (!path.startsWith("/") || slash === 0) return unimplemented(`malformed method name: ${goQuote(path)}`);
     const service = path.slice(1, slash);
@@ -103,11 +104,11 @@ function timeoutOf(head: RequestHead): number {
   return typeof parsed === "number" ? parsed : 0;
 }
 
-function unimplemented(message: string): Refusal {
+function unimplemented(message: string): Rejection {
   return { httpStatus: 200, code: GrpcCode.unimplemented, message };
 }
 
-function refusalOfEncoding(encoding: string): Refusal | undefined {
+function checkEncoding(encoding: string): Rejection | undefined {
   if (encoding === "" || encoding === "identity" || encoding === "gzip") return undefined;
   return unimplemented(`grpc: Decompressor is not installed for grpc-encoding ${goQuote(encoding)}`);
 }
@@ -116,7 +117,7 @@ function refusalOfEncoding(encoding: string): Refusal | undefined {
 function checkFields(
   head: RequestHead,
   contentType: string,
-): { timeoutMs: number | undefined; encoding: string; refusal: Refusal | undefined } {
+): { timeoutMs: number | undefined; encoding: string; rejection: Rejection | undefined } {
   let timeoutMs: number | undefined;
   let encoding = "";
   let problem: string | undefined;
@@ -133,52 +134,55 @@ function checkFields(
     } else if (name === "host") {
       hosts++;
     } else if (name.endsWith("-bin")) {
-      problem = problemOfBinary(name, value) ?? problem;
+      problem = checkBinaryHeader(name, value) ?? problem;
     }
   }
-  return { timeoutMs, encoding, refusal: firstProblem(head, contentType, hosts, problem, timeoutMs) };
+  return { timeoutMs, encoding, rejection: firstRejection(head, contentType, hosts, problem, timeoutMs) };
 }
 
-function problemOfBinary(name: string, value: string): string | undefined {
-  const at = badBase64At(value);
+function checkBinaryHeader(name: string, value: string): string | undefined {
+  const at = invalidBase64Offset(value);
   if (at < 0) return undefined;
   const where = `malformed binary metadata ${goQuote(value)} in header ${goQuote(name)}`;
   return `${where}: illegal base64 data at input byte ${at}`;
 }
 
-function firstProblem(
+function firstRejection(
   head: RequestHead,
   contentType: string,
   hosts: number,
   fieldProblem: string | undefined,
   timeoutMs: number | undefined,
-): Refusal | undefined {
+): Rejection | undefined {
   const authorities = head.authority === undefined ? 0 : 1;
   if (hosts > 1) {
     const counts = `num values of :authority: ${authorities}, num values of host: ${hosts}`;
-    return refuse(400, `${counts}, both must only have 1 value as per HTTP/2 spec`);
+    return internalRejection(400, `${counts}, both must only have 1 value as per HTTP/2 spec`);
   }
   if (!/^application\/grpc([+;]|$)/.test(contentType)) {
     const message = `invalid gRPC request content-type ${goQuote(contentType)}`;
     return { httpStatus: 415, code: GrpcCode.invalidArgument, message };
   }
-  if (fieldProblem !== undefined) return refuse(400, fieldProblem);
-  if (authorities + hosts === 0) return refuse(400, "no host or :authority header present");
+  if (fieldProblem !== undefined) return internalRejection(400, fieldProblem);
+  if (authorities + hosts === 0) return internalRejection(400, "no host or :authority header present");
   if (head.method !== "POST") {
-    return refuse(405, `Received a HEADERS frame with :method ${goQuote(head.method)} which should be POST`);
+    return internalRejection(
+      405,
+      `Received a HEADERS frame with :method ${goQuote(head.method)} which should be POST`,
+    );
   }
-  if (timeoutMs !== undefined && timeoutMs <= leastTimeoutMs) {
+  if (timeoutMs !== undefined && timeoutMs <= minTimeoutMs) {
     return { httpStatus: 200, code: GrpcCode.deadlineExceeded, message: "context deadline exceeded" };
   }
   return undefined;
 }
 
-function refuse(httpStatus: number, message: string): Refusal {
+function internalRejection(httpStatus: number, message: string): Rejection {
   return { httpStatus, code: GrpcCode.internal, message };
 }
 
 /** The response uses the same content subtype as the request. */
-function answerContentType(contentType: string): string {
+function responseContentType(contentType: string): string {
   const subtype = /^application\/grpc[+;](.+)$/.exec(contentType)?.[1];
   return subtype === undefined ? baseContentType : `${baseContentType}+${subtype}`;
 }

@@ -4,7 +4,7 @@ import { staticNameIndex, staticTableLength } from "../hpack/static-table.ts";
 const plainContentType = "application/grpc";
 const indexed = 0x80;
 const literalWithIndexing = 0x40;
-const newestIndex = staticTableLength + 1;
+const firstDynamicIndex = staticTableLength + 1;
 /** Indexed field for `:status: 200` in the static table. */
 const status200 = 0x88;
 
@@ -54,7 +54,7 @@ export class ResponseBlocks {
     if (this.#isLiteral) return literalHeaders;
     if (this.headersIndex > 0) return Uint8Array.of(status200, indexed | this.headersIndex);
     if (this.trailersIndex > 0) this.trailersIndex++;
-    this.headersIndex = newestIndex;
+    this.headersIndex = firstDynamicIndex;
     this.isSteady = this.trailersIndex > 0;
     return firstHeaders;
   }
@@ -64,7 +64,7 @@ export class ResponseBlocks {
     if (this.#isLiteral) return literalTrailers;
     if (this.trailersIndex > 0) return Uint8Array.of(indexed | this.trailersIndex);
     if (this.headersIndex > 0) this.headersIndex++;
-    this.trailersIndex = newestIndex;
+    this.trailersIndex = firstDynamicIndex;
     this.isSteady = this.headersIndex > 0;
     return firstTrailers;
   }
@@ -74,10 +74,10 @@ export class ResponseBlocks {
    * switched.
    */
   useLiterals(): boolean {
-    const isNews = !this.#isLiteral;
+    const isChanged = !this.#isLiteral;
     this.#isLiteral = true;
     this.isSteady = false;
-    return isNews;
+    return isChanged;
   }
 }
 

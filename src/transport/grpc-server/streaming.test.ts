@@ -24,7 +24,7 @@ describe("a streaming call", () => {
         );
       }
       client.data(1, Buffer.alloc(0), true);
-      const { body, trailers } = await client.answer(1);
+      const { body, trailers } = await client.response(1);
       assert.deepEqual(
         grpcMessages(body).map(String),
         Array.from({ length: 20 }, (_, round) => `${round}`),
@@ -42,7 +42,7 @@ describe("a streaming call", () => {
       for (let at = 0; at < all.length; at += 1_234) {
         client.data(1, all.subarray(at, at + 1_234), at + 1_234 >= all.length);
       }
-      const { body } = await client.answer(1);
+      const { body } = await client.response(1);
       assert.deepEqual(grpcMessages(body), messages);
     }),
   );
@@ -59,7 +59,7 @@ describe("a streaming call", () => {
         const frame = await client.frameOf(1, 1);
         assert.equal(client.fieldsOf(frame)[":status"], "200");
         calls[0]!.fail(new EtcdError(GrpcCode.unavailable, "later"));
-        const { trailers } = await client.answer(1);
+        const { trailers } = await client.response(1);
         assert.deepEqual(trailers, { "grpc-status": "14", "grpc-message": "later" });
       },
       { routes: catchingRoutes(calls) },
@@ -106,7 +106,7 @@ describe("a streaming call", () => {
     for (let count = 0; count < 100 && !calls[0]!.cancelled; count++) calls[0]!.write(message);
     assert.equal(calls[0]!.cancelled, true);
     assert.equal(await client.resetCode(1), ErrorCode.enhanceYourCalm);
-    assert.equal(server.faults.length, 1);
+    assert.equal(server.internalErrors.length, 1);
     client.destroy();
     await server.stop();
   });
@@ -125,7 +125,7 @@ describe("a streaming call", () => {
           client.data(1, grpcMessage(Buffer.alloc(50 + (index % 400), index)), index === 2_999);
           if (index % 500 === 0) await client.sync();
         }
-        await client.answer(1);
+        await client.response(1);
         assert.equal(kept.length, 3_000);
         for (const [index, message] of kept.entries()) {
           assert.equal(message.length, 50 + (index % 400));

@@ -59,9 +59,9 @@ const stateShift = 12;
  * State machine that consumes four bits per step: `transitions[state * 16 + nibble]`. Each state is an inner
  * node of the code tree. No code is shorter than five bits, so a nibble completes at most one symbol.
  */
-const machine = buildMachine();
+const transitions = buildTransitions();
 
-function buildMachine(): Int32Array {
+function buildTransitions(): Int32Array {
   // Inner nodes of the tree. A child is another inner node (>= 0), a symbol (~symbol), or not yet assigned.
   const children: [number | undefined, number | undefined][] = [[undefined, undefined]];
   // Depth of each node whose path is all ones, otherwise -1. At most 7 such bits may pad a string (RFC 7541,
@@ -120,10 +120,10 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
   let entry = accepts;
   for (let at = start; at < end; at++) {
     const byte = bytes[at]!;
-    entry = machine[(entry >> stateShift) * 16 + (byte >> 4)]!;
+    entry = transitions[(entry >> stateShift) * 16 + (byte >> 4)]!;
     if (entry & emits) out[length++] = entry & symbolMask;
     else if (entry & fails) throw new HpackError("end-of-string symbol in a Huffman string");
-    entry = machine[(entry >> stateShift) * 16 + (byte & 15)]!;
+    entry = transitions[(entry >> stateShift) * 16 + (byte & 15)]!;
     if (entry & emits) out[length++] = entry & symbolMask;
     else if (entry & fails) throw new HpackError("end-of-string symbol in a Huffman string");
   }

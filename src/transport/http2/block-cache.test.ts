@@ -18,7 +18,7 @@ describe("BlockCache", () => {
     const head = headOf("/a");
     const block = blockOf("/a");
     assert.equal(cache.find(block, 0, block.length, 0), undefined);
-    cache.keep(block, 0, block.length, 0, head);
+    cache.store(block, 0, block.length, 0, head);
     const elsewhere = Buffer.concat([Buffer.of(9, 9), block, Buffer.of(9)]);
     assert.equal(cache.find(elsewhere, 2, 2 + block.length, 0), head);
     assert.equal(cache.find(elsewhere, 2, 2 + block.length, 1), undefined);
@@ -28,7 +28,7 @@ describe("BlockCache", () => {
   it("stores a copy of the block", () => {
     const cache = new BlockCache({ slots: 4, maxBlockBytes: 64 });
     const block = Buffer.from(blockOf("/a"));
-    cache.keep(block, 0, block.length, 0, headOf("/a"));
+    cache.store(block, 0, block.length, 0, headOf("/a"));
     const same = Buffer.from(block);
     block.fill(0);
     assert.equal(cache.find(same, 0, same.length, 0)?.path, "/a");
@@ -41,7 +41,7 @@ describe("BlockCache", () => {
       for (let index = 0; index < 50; index++) {
         const block = blockOf(`/${index}`);
         const found = cache.find(block, 0, block.length, 0);
-        if (found === undefined) cache.keep(block, 0, block.length, 0, headOf(`/${index}`));
+        if (found === undefined) cache.store(block, 0, block.length, 0, headOf(`/${index}`));
         else assert.equal(found.path, `/${index}`);
       }
     }
@@ -50,7 +50,7 @@ describe("BlockCache", () => {
   it("does not cache large blocks", () => {
     const cache = new BlockCache({ slots: 4, maxBlockBytes: 8 });
     const block = blockOf("/a-long-path");
-    cache.keep(block, 0, block.length, 0, headOf("/a-long-path"));
+    cache.store(block, 0, block.length, 0, headOf("/a-long-path"));
     assert.equal(cache.find(block, 0, block.length, 0), undefined);
   });
 });

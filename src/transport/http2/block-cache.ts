@@ -38,7 +38,7 @@ export class BlockCache {
   }
 
   /** Caches a block that was decoded at `generation` without modifying the table. */
-  keep(block: Uint8Array, start: number, end: number, generation: number, head: RequestHead): void {
+  store(block: Uint8Array, start: number, end: number, generation: number, head: RequestHead): void {
     if (end - start > this.#maxBlockBytes) return;
     // Copy the bytes, because a view would keep the entire socket chunk alive.
     const slot: Slot = { bytes: new Uint8Array(block.subarray(start, end)), generation, head };

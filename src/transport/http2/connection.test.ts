@@ -8,7 +8,7 @@ import { clientPreface, ErrorCode } from "./protocol.ts";
 
 const blobPath = "/test.Echo/Blob";
 
-async function assertCalmed(client: RawClient, text: string): Promise<void> {
+async function assertEnhanceYourCalm(client: RawClient, text: string): Promise<void> {
   assert.deepEqual(await client.goaway().then(({ code, text: debug }) => ({ code, text: debug })), {
     code: ErrorCode.enhanceYourCalm,
     text,
@@ -77,10 +77,10 @@ describe("HTTP/2 connection", () => {
     it(
       "must arrive within the timeout",
       withClient({ prefaceTimeoutMs: 30 }, async (_client, server) => {
-        const hesitant = await RawClient.plain(server.port);
-        hesitant.send(clientPreface);
-        assert.equal((await hesitant.goaway()).code, ErrorCode.protocolError);
-        await hesitant.closed();
+        const stalled = await RawClient.plain(server.port);
+        stalled.send(clientPreface);
+        assert.equal((await stalled.goaway()).code, ErrorCode.protocolError);
+        await stalled.closed();
       }),
     );
   });
@@ -101,7 +101,7 @@ describe("HTTP/2 connection", () => {
       "that stay open after their response are reset, and late frames are ignored",
       withClient({}, async (client) => {
         client.call(1, "/test.Echo/None");
-        assert.equal((await client.answer(1)).trailers["grpc-status"], "12");
+        assert.equal((await client.response(1)).trailers["grpc-status"], "12");
         assert.equal(await client.resetCode(1), ErrorCode.noError);
         client.data(1, Buffer.alloc(100), false);
         client.windowUpdate(1, 10);
@@ -115,7 +115,7 @@ describe("HTTP/2 connection", () => {
       withClient({}, async (client) => {
         client.call(1, "/test.Echo/None");
         client.data(1, grpcMessage(Buffer.alloc(0)), true);
-        await client.answer(1);
+        await client.response(1);
         await client.sync();
         assert.equal(
           client.frames.some(({ type }) => type === 3),
@@ -128,11 +128,11 @@ describe("HTTP/2 connection", () => {
       "reject frames once closed",
       withClient({}, async (client) => {
         client.unary(1, unaryPath, Buffer.alloc(0));
-        await client.answer(1);
+        await client.response(1);
         client.data(1, Buffer.alloc(1), false);
         assert.equal(await client.resetCode(1), ErrorCode.streamClosed);
         client.unary(3, unaryPath, Buffer.alloc(0));
-        await client.answer(3);
+        await client.response(3);
         client.headers(3, grpcFields(unaryPath), true);
         assert.equal((await client.goaway()).code, ErrorCode.streamClosed);
       }),
@@ -142,7 +142,7 @@ describe("HTTP/2 connection", () => {
       "must have increasing IDs",
       withClient({}, async (client) => {
         client.unary(5, unaryPath, Buffer.alloc(0));
-        await client.answer(5);
+        await client.response(5);
         client.headers(3, grpcFields(unaryPath), true);
         assert.deepEqual(await client.goaway().then(({ code, lastStreamId }) => [code, lastStreamId]), [
           ErrorCode.protocolError,
@@ -163,7 +163,7 @@ describe("HTTP/2 connection", () => {
         client.frame(9, 0, 1, block.subarray(5, 6));
         client.frame(9, 4, 1, block.subarray(6));
         client.data(1, grpcMessage(Buffer.from("x")), true);
-        assert.equal((await client.answer(1)).trailers["grpc-status"], "0");
+        assert.equal((await client.response(1)).trailers["grpc-status"], "0");
       }),
     );
 
@@ -172,7 +172,7 @@ describe("HTTP/2 connection", () => {
       withClient({ maxContinuations: 3 }, async (client) => {
         client.frame(1, 0, 1, Buffer.of(0x82));
         for (let index = 0; index < 4; index++) client.frame(9, 0, 1);
-        await assertCalmed(client, "too many CONTINUATION frames");
+        await assertEnhanceYourCalm(client, "too many CONTINUATION frames");
         await client.closed();
       }),
     );
@@ -182,7 +182,7 @@ describe("HTTP/2 connection", () => {
       withClient({ maxHeaderBlockBytes: 100 }, async (client) => {
         client.frame(1, 0, 1, Buffer.alloc(60, 0x82));
         client.frame(9, 0, 1, Buffer.alloc(60, 0x82));
-        await assertCalmed(client, "header block too large");
+        await assertEnhanceYourCalm(client, "header block too large");
       }),
     );
 
@@ -226,7 +226,7 @@ describe("HTTP/2 connection", () => {
         client.data(11, message, true);
         const statuses: (string | undefined)[] = [];
         for (const id of [1, 3, 5, 7, 9, 11])
-          statuses.push((await client.answer(id)).trailers["grpc-status"]);
+          statuses.push((await client.response(id)).trailers["grpc-status"]);
         assert.deepEqual(statuses, ["0", "0", "0", "12", "12", "0"]);
       }),
     );
@@ -243,8 +243,8 @@ describe("HTTP/2 connection", () => {
     };
     const frames = 400;
     /** Up to 64 frames can pass between two clock checks. */
-    const leastMs = ((frames - 20 - 64) / perSecond) * 1000;
-    const nothing = Buffer.alloc(0);
+    const minMs = ((frames - 20 - 64) / perSecond) * 1000;
+    const emptyBytes = Buffer.alloc(0);
     const hang = (client: RawClient, index: number) =>
       client.unary(3 + 2 * index, "/test.Echo/Hang", Buffer.alloc(0));
     const floods: Record<string, (client: RawClient, index: number) => void> = {
@@ -263,7 +263,7 @@ describe("HTTP/2 connection", () => {
       WINDOW_UPDATE: (client) => client.windowUpdate(0, 1),
       PRIORITY: (client) => client.frame(2, 0, 1, Buffer.of(0, 0, 0, 3, 0)),
       "unknown frames": (client) => client.frame(0x77, 0, 0),
-      "empty DATA": (client) => client.data(1, nothing, false),
+      "empty DATA": (client) => client.data(1, emptyBytes, false),
       "one-byte DATA": (client) => client.data(1, Buffer.of(0), false),
     };
     for (const [name, flood] of Object.entries(floods)) {
@@ -271,13 +271,13 @@ describe("HTTP/2 connection", () => {
         `of ${name} is throttled without closing the connection`,
         withClient(limits, async (client, server) => {
           if (name.includes("DATA")) client.call(1, "/test.Echo/Stream");
-          else client.unary(1, unaryPath, nothing);
+          else client.unary(1, unaryPath, emptyBytes);
           await client.sync();
           const startMs = performance.now();
           for (let index = 0; index < frames; index++) flood(client, index);
           await assertServes(client, 2001);
           const tookMs = performance.now() - startMs;
-          assert.ok(tookMs >= leastMs, `it took ${tookMs} ms`);
+          assert.ok(tookMs >= minMs, `it took ${tookMs} ms`);
           assert.deepEqual(server.errors, []);
         }),
       );
@@ -300,7 +300,7 @@ describe("HTTP/2 connection", () => {
       "is not assumed when a client sends small window updates throughout a long read",
       withClient({ ...limits, controlRefillPerSecond: 0, sentBytesPerControlFrame: 1024 }, async (client) => {
         const bytes = 3_000_000;
-        const piece = 4096;
+        const chunk = 4096;
         client.unary(1, blobPath, Buffer.from(String(bytes)));
         for (let given = 0, seen = 0; seen < bytes; ) {
           const had = seen;
@@ -308,12 +308,12 @@ describe("HTTP/2 connection", () => {
             const length = client.bodyOf(1).length;
             return length > had ? length : undefined;
           });
-          for (; given + piece <= seen; given += piece) {
-            client.windowUpdate(0, piece);
-            client.windowUpdate(1, piece);
+          for (; given + chunk <= seen; given += chunk) {
+            client.windowUpdate(0, chunk);
+            client.windowUpdate(1, chunk);
           }
         }
-        assert.equal((await client.answer(1)).trailers["grpc-status"], "0");
+        assert.equal((await client.response(1)).trailers["grpc-status"], "0");
       }),
     );
 
@@ -340,7 +340,7 @@ describe("HTTP/2 connection", () => {
         limits,
         async (client) => {
           client.send(Buffer.concat(new Array(1000).fill(frameBytes(2, 0, 1, Buffer.of(0, 0, 0, 3, 0)))));
-          await assertCalmed(client, "too many frames while the request budget is exhausted");
+          await assertEnhanceYourCalm(client, "too many frames while the request budget is exhausted");
         },
         { requestMemoryBytes: 1000, limits: { ...testLimits, maxReceiveBytes: 500 } },
       ),

@@ -15,7 +15,7 @@ import { IdRing } from "./id-ring.ts";
 import { Input } from "./input.ts";
 import { Keepalive } from "./keepalive.ts";
 import type { ConnectionLimits } from "./limits.ts";
-import { Lingering } from "./lingering.ts";
+import { LingeringStreams } from "./lingering-streams.ts";
 import { Output } from "./output.ts";
 import {
   ConnectionError,
@@ -34,7 +34,7 @@ import type { SendBuffer } from "./send-buffer.ts";
 import { SendQueue } from "./send-queue.ts";
 import type { Http2Stream } from "./stream.ts";
 import { StreamTable } from "./stream-table.ts";
-import { Unsent } from "./unsent.ts";
+import { UnsentBytes } from "./unsent-bytes.ts";
 
 /** How long a connection closed by the server stays half-open, so that the peer can read the GOAWAY. */
 const lingerAfterErrorMs = 1_000;
@@ -51,7 +51,7 @@ export class Http2Connection {
   /** Opaque information about the peer, for the application. */
   readonly peer: unknown;
   /** Budget for this connection's unread responses. */
-  readonly room: ConnectionSendBudget;
+  readonly sendBudget: ConnectionSendBudget;
   readonly requests: RequestAccount;
   readonly receiving: ReceiveWindow;
   readonly output: Output;
@@ -75,9 +75,9 @@ export class Http2Connection {
   readonly #drainState: Drain;
   readonly #reset: IdRing;
   readonly #ended: IdRing;
-  readonly #lingering: Lingering;
+  readonly #lingering: LingeringStreams;
   #flushRequested = false;
-  readonly #unsent: Unsent;
+  readonly #unsent: UnsentBytes;
   /** Once set, no more frames are processed. */
   isClosing = false;
   /** Set once the socket has closed. */
@@ -86,17 +86,17 @@ export class Http2Connection {
   constructor(
     environment: Http2Environment,
     socket: Socket,
-    peer: { room: ConnectionSendBudget; requests: RequestAccount },
+    peer: { sendBudget: ConnectionSendBudget; requests: RequestAccount },
   ) {
-    const { room, requests } = peer;
+    const { sendBudget, requests } = peer;
     this.environment = environment;
     this.limits = environment.limits;
     this.socket = socket;
     this.peer = peer;
-    this.room = room;
+    this.sendBudget = sendBudget;
     this.requests = requests;
     this.receiving = new ReceiveWindow(this);
-    room.shed = () => this.#shed();
+    sendBudget.shed = () => this.#shed();
     const { limits, timers } = environment;
     this.input = new Input(this);
     this.output = new Output({
@@ -117,8 +117,8 @@ export class Http2Connection {
     this.#reset = new IdRing(limits.maxRememberedResets);
     this.#ended = new IdRing(limits.maxRememberedResets);
     this.#drainState = new Drain(this);
-    this.#unsent = new Unsent(socket, room);
-    this.#lingering = new Lingering(this);
+    this.#unsent = new UnsentBytes(socket, sendBudget);
+    this.#lingering = new LingeringStreams(this);
   }
 
   /**
@@ -130,8 +130,8 @@ export class Http2Connection {
     socket.on("data", (chunk: Buffer) => this.input.receive(chunk));
     socket.on("drain", () => this.#onSocketDrain());
     socket.on("error", () => {});
-    socket.on("end", () => this.#onSocketGone());
-    socket.on("close", () => this.#onSocketGone());
+    socket.on("end", () => this.#onSocketClosed());
+    socket.on("close", () => this.#onSocketClosed());
     this.frames.settings([
       [settingMaxConcurrentStreams, limits.maxConcurrentStreams],
       [settingInitialWindowSize, limits.streamWindowBytes],
@@ -193,12 +193,12 @@ export class Http2Connection {
 
   /** Opens a stream for a request whose headers are complete. */
   openStream(id: number, head: RequestHead, isEnd: boolean): void {
-    if (this.#drainState.refuses || this.streams.size >= this.limits.maxConcurrentStreams) {
+    if (this.#drainState.rejectsNewStreams || this.streams.size >= this.limits.maxConcurrentStreams) {
       this.environment.counters.streamsRefused++;
       throw new StreamError(id, ErrorCode.refusedStream, "too many streams");
     }
     this.environment.counters.streamsOpened++;
-    const stream = this.environment.application.makeStream(this, id, head);
+    const stream = this.environment.application.createStream(this, id, head);
     this.streams.add(stream);
     stream.remoteClosed = isEnd;
     stream.onOpen();
@@ -216,7 +216,7 @@ export class Http2Connection {
     const isEarly = !stream.localClosed;
     stream.remoteClosed = true;
     stream.localClosed = true;
-    this.#forget(stream);
+    this.#removeStream(stream);
     stream.onAborted(code);
     if (isEarly) this.guard.onReset(this.#ageMs(stream));
   }
@@ -231,17 +231,17 @@ export class Http2Connection {
     stream.remoteClosed = true;
     this.#reset.add(stream.id);
     if (!this.isClosed) this.frames.rstStream(stream.id, code);
-    this.#forget(stream);
+    this.#removeStream(stream);
   }
 
   /** Removes a stream that both sides have closed normally. */
   complete(stream: Http2Stream): void {
     if (!this.streams.has(stream)) return;
     this.guard.onStreamDone();
-    this.#forget(stream);
+    this.#removeStream(stream);
   }
 
-  #forget(stream: Http2Stream): void {
+  #removeStream(stream: Http2Stream): void {
     if (!this.streams.delete(stream)) return;
     this.#ended.add(stream.id);
     this.#lingering.delete(stream);
@@ -257,17 +257,17 @@ export class Http2Connection {
   // ---- output ----
 
   addPending(bytes: number): void {
-    this.room.changePending(bytes);
+    this.sendBudget.changePending(bytes);
   }
 
   #dropOutput(outgoing: SendBuffer): void {
     this.#setUnread(outgoing, 0);
     const dropped = outgoing.drop();
-    if (dropped > 0) this.room.changePending(-dropped);
+    if (dropped > 0) this.sendBudget.changePending(-dropped);
   }
 
   #setUnread(outgoing: SendBuffer, bytes: number): void {
-    this.room.unreadBytes += bytes - outgoing.unreadBytes;
+    this.sendBudget.unreadBytes += bytes - outgoing.unreadBytes;
     outgoing.unreadBytes = bytes;
   }
 
@@ -281,10 +281,10 @@ export class Http2Connection {
   }
 
   /** See `FlushQueue.add` for `isPriority`. */
-  requestFlush(isNews = false): void {
+  requestFlush(isPriority = false): void {
     if (this.#flushRequested) return;
     this.#flushRequested = true;
-    this.environment.flushQueue.add(this, isNews);
+    this.environment.flushQueue.add(this, isPriority);
   }
 
   /** Writes all output from this event-loop iteration to the socket. */
@@ -324,7 +324,7 @@ export class Http2Connection {
 
   /** Whether new requests must wait because too much output is pending. Unread streams and one large response do not count. */
   get isOverloaded(): boolean {
-    return this.room.exceeds(this.limits.maxPendingOutputBytes);
+    return this.sendBudget.exceeds(this.limits.maxPendingOutputBytes);
   }
 
   /**
@@ -333,9 +333,9 @@ export class Http2Connection {
    */
   #shed(): void {
     this.#unsent.count();
-    if (this.room.pendingBytes === 0) return;
-    const leastBytes = this.limits.socketHighWaterBytes / 4;
-    const unread = [...this.streams.values()].filter(({ pendingBytes }) => pendingBytes >= leastBytes);
+    if (this.sendBudget.pendingBytes === 0) return;
+    const minBytes = this.limits.socketHighWaterBytes / 4;
+    const unread = [...this.streams.values()].filter(({ pendingBytes }) => pendingBytes >= minBytes);
     for (const stream of unread) {
       this.resetStream(stream, ErrorCode.enhanceYourCalm);
       stream.onAborted(ErrorCode.enhanceYourCalm);
@@ -348,11 +348,11 @@ export class Http2Connection {
 
   /** Starts a graceful shutdown: sends GOAWAY, and closes once the open calls have completed. */
   drain(): void {
-    this.#drainState.begin();
+    this.#drainState.start();
   }
 
-  onPingAnswer(bytes: Buffer, start: number): void {
-    this.#drainState.onPingAnswer(bytes, start);
+  onPingAck(bytes: Buffer, start: number): void {
+    this.#drainState.onPingAck(bytes, start);
   }
 
   /** Closes the connection after an error, sending GOAWAY first. */
@@ -388,10 +388,10 @@ export class Http2Connection {
   /** Closes without GOAWAY, because the peer is unresponsive. */
   abandon(reason: string): void {
     this.environment.onError(new ConnectionError(ErrorCode.noError, reason), this);
-    this.#onSocketGone();
+    this.#onSocketClosed();
   }
 
-  #onSocketGone(): void {
+  #onSocketClosed(): void {
     if (this.isClosed) return;
     this.isClosing = true;
     this.isClosed = true;
@@ -409,14 +409,14 @@ export class Http2Connection {
 
   /** Closes immediately. */
   destroy(): void {
-    this.#onSocketGone();
+    this.#onSocketClosed();
   }
 
   /**
    * Immediately closes a connection that has no streams. The GOAWAY lets the client retry on another
    * connection.
    */
-  dismiss(): void {
+  closeIdle(): void {
     this.frames.goaway(this.lastStreamId, ErrorCode.noError, "too many connections");
     this.flush();
     this.destroy();

@@ -22,11 +22,11 @@ export class Drain {
   }
 
   /** Whether new streams must be rejected. */
-  get refuses(): boolean {
+  get rejectsNewStreams(): boolean {
     return this.#state === "final";
   }
 
-  begin(): void {
+  start(): void {
     const connection = this.#connection;
     if (this.#state !== "no" || connection.isClosing) return;
     this.#state = "announced";
@@ -35,7 +35,7 @@ export class Drain {
     this.#timer = connection.environment.timers.arm(drainPingTimeoutMs, { onTimer: () => this.#finish() });
   }
 
-  onPingAnswer(bytes: Buffer, start: number): void {
+  onPingAck(bytes: Buffer, start: number): void {
     if (this.#state === "announced" && drainPing.equals(bytes.subarray(start, start + 8))) this.#finish();
   }
 

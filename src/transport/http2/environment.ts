@@ -10,7 +10,7 @@ import type { Http2Stream } from "./stream.ts";
 /** The application layer on top of HTTP/2. */
 export interface Http2Application {
   /** Creates the stream for a new request. Its `onOpen` is called once the connection has registered it. */
-  makeStream(connection: Http2Connection, id: number, head: RequestHead): Http2Stream;
+  createStream(connection: Http2Connection, id: number, head: RequestHead): Http2Stream;
   /** The peer set SETTINGS_HEADER_TABLE_SIZE (`connection.peerHeaderTableBytes`). */
   onPeerHeaderTable(connection: Http2Connection): void;
 }

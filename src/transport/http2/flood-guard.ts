@@ -8,17 +8,17 @@ import type { ConnectionLimits } from "./limits.ts";
  */
 export class FloodGuard {
   readonly #limits: ConnectionLimits;
-  readonly #frames: Allowance;
-  readonly #resets: Allowance;
+  readonly #frames: TokenBucket;
+  readonly #resets: TokenBucket;
   #countedBytes = 0;
   /** Acknowledgements queued since the output up to `#checkedBytes` left the socket. */
   #pendingAcks = 0;
-  #lookedBytes = 0;
+  #checkedBytes = 0;
 
   constructor(limits: ConnectionLimits, nowMs: number) {
     this.#limits = limits;
-    this.#frames = new Allowance(limits.maxControlFrames, limits.controlRefillPerSecond, nowMs);
-    this.#resets = new Allowance(limits.maxResets, limits.resetRefillPerSecond, nowMs);
+    this.#frames = new TokenBucket(limits.maxControlFrames, limits.controlRefillPerSecond, nowMs);
+    this.#resets = new TokenBucket(limits.maxResets, limits.resetRefillPerSecond, nowMs);
   }
 
   /**
@@ -26,7 +26,7 @@ export class FloodGuard {
    * equivalent cost is charged the same way.
    */
   onControlFrame(count = 1): void {
-    this.#frames.left -= count;
+    this.#frames.tokens -= count;
   }
 
   /**
@@ -34,13 +34,13 @@ export class FloodGuard {
    * was open.
    */
   onReset(ageMs: number): void {
-    if (ageMs < this.#limits.resetAgeMs) this.#resets.left--;
+    if (ageMs < this.#limits.resetAgeMs) this.#resets.tokens--;
     else this.onControlFrame();
   }
 
   /** Credits a stream that completed normally. */
   onStreamDone(): void {
-    this.#resets.earn(1);
+    this.#resets.credit(1);
   }
 
   /**
@@ -48,7 +48,7 @@ export class FloodGuard {
    * earns credit because the peer must send window updates for it.
    */
   waitMs(nowMs: number, sentBytes: number): number {
-    this.#frames.earn((sentBytes - this.#countedBytes) / this.#limits.sentBytesPerControlFrame);
+    this.#frames.credit((sentBytes - this.#countedBytes) / this.#limits.sentBytesPerControlFrame);
     this.#countedBytes = sentBytes;
     return Math.max(this.#frames.waitMs(nowMs), this.#resets.waitMs(nowMs));
   }
@@ -63,8 +63,8 @@ export class FloodGuard {
    * kernel. Returns false if they include too many acknowledgements.
    */
   allowsOutput(sentBytes: number, unsentBytes: number): boolean {
-    if (sentBytes - unsentBytes >= this.#lookedBytes) {
-      this.#lookedBytes = sentBytes;
+    if (sentBytes - unsentBytes >= this.#checkedBytes) {
+      this.#checkedBytes = sentBytes;
       this.#pendingAcks = 0;
     }
     return this.#pendingAcks <= this.#limits.maxPendingAcks;
@@ -72,27 +72,27 @@ export class FloodGuard {
 }
 
 /** A token bucket that refills at a constant rate. */
-class Allowance {
+class TokenBucket {
   /** Remaining tokens; negative when overdrawn. */
-  left: number;
+  tokens: number;
   readonly #max: number;
   readonly #perMs: number;
   #refilledAtMs: number;
 
   constructor(max: number, perSecond: number, nowMs: number) {
-    this.left = max;
+    this.tokens = max;
     this.#max = max;
     this.#perMs = perSecond / 1000;
     this.#refilledAtMs = nowMs;
   }
 
-  earn(count: number): void {
-    this.left = Math.min(this.#max, this.left + count);
+  credit(count: number): void {
+    this.tokens = Math.min(this.#max, this.tokens + count);
   }
 
   waitMs(nowMs: number): number {
-    this.earn((nowMs - this.#refilledAtMs) * this.#perMs);
+    this.credit((nowMs - this.#refilledAtMs) * this.#perMs);
     this.#refilledAtMs = nowMs;
-    return this.left >= 0 ? 0 : -this.left / this.#perMs;
+    return this.tokens >= 0 ? 0 : -this.tokens / this.#perMs;
   }
 }

@@ -74,7 +74,7 @@ describe("receiving", () => {
         await client.sync();
         assert.equal(messages.length, 0);
         calls.at(-1)!.resume();
-        assert.equal((await client.answer(1)).trailers["grpc-status"], "0");
+        assert.equal((await client.response(1)).trailers["grpc-status"], "0");
         assert.deepEqual(
           messages.map((message) => Buffer.from(message)),
           sent,
@@ -119,7 +119,7 @@ describe("receiving", () => {
         }
         client.windowUpdate(1, MiB);
         client.windowUpdate(0, MiB);
-        assert.deepEqual(grpcMessages((await client.answer(1)).body), [message]);
+        assert.deepEqual(grpcMessages((await client.response(1)).body), [message]);
       },
       { limits: { ...testLimits, maxReceiveBytes: MiB } },
     ),
@@ -151,7 +151,7 @@ describe("receiving", () => {
       const padded = Buffer.concat([Buffer.of(255), message, Buffer.alloc(255)]);
       for (let count = 0; count < 300; count++) client.frame(0, 8, 1, padded);
       client.data(1, Buffer.alloc(0), true);
-      assert.equal(grpcMessages((await client.answer(1)).body).length, 300);
+      assert.equal(grpcMessages((await client.response(1)).body).length, 300);
       assert.ok(client.frames.some(({ type, streamId }) => type === 8 && streamId === 1));
     }),
   );
@@ -201,7 +201,7 @@ describe("sending", () => {
         client.data(1, all.subarray(16_000), true);
         await client.sync();
         client.windowUpdate(1, MiB);
-        await client.answer(1);
+        await client.response(1);
         const lengths = dataFrames(client, 1).map(({ payload }) => payload.length);
         assert.deepEqual(lengths, [8, 5, 12, 16_384, 3_621, 6]);
       }),
@@ -226,7 +226,7 @@ describe("sending", () => {
       await client.sync();
       assert.equal(client.bodyOf(1).length, 50, "the window was negative");
       client.windowUpdate(1, 1000);
-      const { body, trailers } = await client.answer(1);
+      const { body, trailers } = await client.response(1);
       assert.equal(body.length, 105);
       assert.equal(trailers["grpc-status"], "0");
     }),
@@ -245,10 +245,10 @@ describe("sending", () => {
       assert.equal(client.bodyOf(1).length + client.bodyOf(3).length, 65_535);
       // Responses without a body are still sent.
       client.call(5, "/test.Echo/None");
-      assert.equal((await client.answer(5)).trailers["grpc-status"], "12");
+      assert.equal((await client.response(5)).trailers["grpc-status"], "12");
       client.windowUpdate(0, 100_000);
-      assert.equal((await client.answer(1)).body.length, 60_005);
-      assert.equal((await client.answer(3)).body.length, 60_005);
+      assert.equal((await client.response(1)).body.length, 60_005);
+      assert.equal((await client.response(3)).body.length, 60_005);
     }),
   );
 
@@ -262,7 +262,7 @@ describe("sending", () => {
         () => client.frames.filter(({ type }) => type === 0).length >= 4,
       );
       client.windowUpdate(0, 10 * MiB);
-      for (const id of [1, 3, 5]) assert.equal((await client.answer(id)).body.length, 200_005);
+      for (const id of [1, 3, 5]) assert.equal((await client.response(id)).body.length, 200_005);
       const order = client.frames.filter(({ type }) => type === 0).map(({ streamId }) => streamId);
       const firstHalf = order.slice(0, Math.floor(order.length / 2));
       for (const id of [1, 3, 5]) {
@@ -278,11 +278,11 @@ describe("sending", () => {
       client.windowUpdate(0, 2 ** 30);
       client.unary(1, blobPath, Buffer.from("5000000"));
       client.unary(3, "/test.Echo/Parts", Buffer.from("3000000"));
-      const blob = await client.answer(1);
+      const blob = await client.response(1);
       assert.equal(blob.body.length, 5_000_005);
       assert.equal(blob.body.readUInt32BE(1), 5_000_000);
       assert.ok(blob.body.subarray(5).every((byte) => byte === 0x62));
-      const parts = await client.answer(3);
+      const parts = await client.response(3);
       assert.equal(parts.body.readUInt32BE(1), 3_000_000);
       assert.equal(parts.body.length, 3_000_005);
       assert.ok(dataFrames(client, 1).every(({ payload }) => payload.length <= 16_384));
@@ -305,9 +305,9 @@ describe("sending", () => {
         await client.sync();
         assert.ok(client.frames.every(({ streamId }) => streamId !== 7));
         client.windowUpdate(3, 100_000);
-        assert.equal((await client.answer(7)).body.length, 15);
+        assert.equal((await client.response(7)).body.length, 15);
       },
-      { answerLimits: { connectionBytes: 100_000 } },
+      { sendLimits: { connectionBytes: 100_000 } },
     ),
   );
 });
@@ -322,17 +322,17 @@ describe("frame processing", () => {
     async (client, server) => {
       const count = 1_000;
       client.call(1, "/test.Echo/Stream");
-      const pieces = Array.from({ length: count }, (_, index) => grpcMessage(Buffer.from(`${index}`)));
+      const chunks = Array.from({ length: count }, (_, index) => grpcMessage(Buffer.from(`${index}`)));
       const { frameBytes } = await import("../testing/raw-client.ts");
-      client.send(Buffer.concat(pieces.map((piece) => frameBytes(0, 0, 1, piece))));
+      client.send(Buffer.concat(chunks.map((chunk) => frameBytes(0, 0, 1, chunk))));
       client.data(1, Buffer.alloc(0), true);
       client.headers(3, requestFields("GET", "/"), true);
-      const texts = grpcMessages((await client.answer(1)).body).map(String);
+      const texts = grpcMessages((await client.response(1)).body).map(String);
       assert.deepEqual(
         texts,
         Array.from({ length: count }, (_, index) => `${index}`),
       );
-      assert.equal((await client.answer(3)).status, "200");
+      assert.equal((await client.response(3)).status, "200");
       assert.deepEqual(server.errors, []);
     },
     { clock },

@@ -75,10 +75,10 @@ export class FrameReader {
     if (take > 0) this.#partial.set(chunk.subarray(at, at + take), this.#partialLength);
     this.#partialLength += take;
     if (this.#partialLength === this.#partial.length) {
-      const whole = this.#partial;
+      const frame = this.#partial;
       this.#partial = undefined;
       this.#headerLength = 0;
-      this.#dispatch(whole, 0, whole.length);
+      this.#dispatch(frame, 0, frame.length);
     }
     return at + take;
   }

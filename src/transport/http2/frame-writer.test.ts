@@ -26,8 +26,8 @@ function framesOf(
   const found: string[] = [];
   for (let at = 0; at < bytes.length; ) {
     const end = at + 9 + bytes.readUIntBE(at, 3);
-    const mark = bytes[at + 4] === 1 ? "." : "";
-    found.push(`${bytes.readUInt32BE(at + 5)} ${bytes.toString("latin1", at + 9, end)}${mark}`);
+    const endMarker = bytes[at + 4] === 1 ? "." : "";
+    found.push(`${bytes.readUInt32BE(at + 5)} ${bytes.toString("latin1", at + 9, end)}${endMarker}`);
     at = end;
   }
   return found;

@@ -92,14 +92,14 @@ export class FrameWriter {
   }
 
   rstStream(streamId: number, code: ErrorCode): void {
-    this.#word(frameRstStream, streamId, code);
+    this.#uint32Frame(frameRstStream, streamId, code);
   }
 
   windowUpdate(streamId: number, increment: number): void {
-    this.#word(frameWindowUpdate, streamId, increment);
+    this.#uint32Frame(frameWindowUpdate, streamId, increment);
   }
 
-  #word(type: number, streamId: number, value: number): void {
+  #uint32Frame(type: number, streamId: number, value: number): void {
     const output = this.#output;
     const at = output.reserve(frameHeaderBytes + 4);
     const payload = putFrameHeader(output.bytes, at, 4, type, 0, streamId);

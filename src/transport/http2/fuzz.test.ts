@@ -92,7 +92,7 @@ describe("random frames", () => {
       }
       if (prng.chance(0.5)) await new Promise((resolve) => setTimeout(resolve, 1));
       client.destroy();
-      assert.deepEqual(server.faults, [], `seed ${seed}, round ${round}`);
+      assert.deepEqual(server.internalErrors, [], `seed ${seed}, round ${round}`);
     }
     await waitFor("all connections to close", () => server.server.counters.openHttp2Connections === 0);
     const client = await RawClient.open(server.port);

@@ -4,9 +4,9 @@ import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import { Preface } from "./preface.ts";
 import { ConnectionError, defaultMaxFrameBytes, ErrorCode } from "./protocol.ts";
 
-const framesPerClockLook = 64;
+const framesPerClockCheck = 64;
 /** Minimum delay for a throttled connection, because many short pauses cost more than a few long ones. */
-const leastWaitMs = 20;
+const minWaitMs = 20;
 /** Bytes that are still read, and discarded, after the server has sent GOAWAY. */
 const maxIgnoredBytes = 64 * 1024;
 
@@ -22,7 +22,7 @@ export class Input implements FrameSink, TimerTarget {
   readonly #connection: Http2Connection;
   readonly #reader: FrameReader;
   #ignoredBytes = 0;
-  #framesLeft = framesPerClockLook;
+  #framesLeft = framesPerClockCheck;
   /** Unprocessed chunks left over from the previous iteration or received since. */
   #backlog: Buffer[] | undefined = undefined;
   #timer: TimerEntry | undefined = undefined;
@@ -82,7 +82,7 @@ export class Input implements FrameSink, TimerTarget {
   shouldYield(): boolean {
     if (this.#connection.isClosing) return true;
     if (--this.#framesLeft > 0) return false;
-    this.#framesLeft = framesPerClockLook;
+    this.#framesLeft = framesPerClockCheck;
     const { clock, timers } = this.#connection.environment;
     return clock.turnBudget.isOver() || this.#waitMs(timers.now()) > 0;
   }
@@ -99,7 +99,7 @@ export class Input implements FrameSink, TimerTarget {
       this.#backlog.unshift(rest);
     }
     const waitMs = this.#waitMs(this.#connection.environment.timers.now());
-    if (waitMs > 0) this.#waitFor(Math.max(waitMs, leastWaitMs), rest.length);
+    if (waitMs > 0) this.#waitFor(Math.max(waitMs, minWaitMs), rest.length);
     else this.#connection.environment.clock.nextTurn(() => this.onTimer());
   }
 

@@ -13,7 +13,7 @@ async function tooManyPings(client: RawClient): Promise<void> {
   await client.closed();
 }
 
-function pingAnswers(client: RawClient): number {
+function pingAcks(client: RawClient): number {
   return client.frames.filter(({ type, flags }) => type === 6 && flags === 1).length;
 }
 
@@ -23,7 +23,7 @@ describe("client pings", () => {
     withClient({}, async (client) => {
       client.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
       for (let count = 0; count < 3; count++) client.ping();
-      await client.until("acknowledgements", () => pingAnswers(client) === 3 || undefined);
+      await client.until("acknowledgements", () => pingAcks(client) === 3 || undefined);
       client.ping();
       await tooManyPings(client);
     }),
@@ -34,10 +34,10 @@ describe("client pings", () => {
     withClient({}, async (client) => {
       for (let id = 1; id < 41; id += 2) {
         client.unary(id, unaryPath, Buffer.alloc(0));
-        await client.answer(id);
+        await client.response(id);
         for (let count = 0; count < 2; count++) client.ping();
       }
-      await client.until("acknowledgements", () => pingAnswers(client) === 40 || undefined);
+      await client.until("acknowledgements", () => pingAcks(client) === 40 || undefined);
     }),
   );
 
@@ -49,7 +49,7 @@ describe("client pings", () => {
         client.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
         for (let count = 0; count < 8; count++) {
           client.ping();
-          await client.until("the acknowledgement", () => pingAnswers(client) === count + 1 || undefined);
+          await client.until("the acknowledgement", () => pingAcks(client) === count + 1 || undefined);
           await new Promise((resolve) => setTimeout(resolve, 15));
         }
       },
@@ -73,11 +73,11 @@ describe("client pings", () => {
   });
 
   it("are unlimited over TLS if keepalive applies only to plaintext connections", async () => {
-    const server = await TestServer.start({ limits: { ...testLimits, isKeepaliveForPlain: true } });
+    const server = await TestServer.start({ limits: { ...testLimits, isKeepalivePlaintextOnly: true } });
     const { port } = await server.server.listen("https://127.0.0.1:0", { ...testCertificates.server1 });
     const client = await RawClient.secure(port!);
     for (let count = 0; count < 10; count++) client.ping();
-    await client.until("acknowledgements", () => pingAnswers(client) === 10 || undefined);
+    await client.until("acknowledgements", () => pingAcks(client) === 10 || undefined);
     const plain = await RawClient.open(server.port);
     for (let count = 0; count < 4; count++) plain.ping();
     await tooManyPings(plain);
@@ -124,11 +124,11 @@ describe("server pings", () => {
   it("keep a responsive connection open", async () => {
     const server = await TestServer.start({ limits: { ...limits, keepaliveTimeoutMs: 400 } });
     const client = await RawClient.open(server.port);
-    let answered = 0;
+    let acknowledged = 0;
     await client.until("three pings", () => {
       const pings = client.frames.filter(({ type, flags }) => type === 6 && flags === 0);
-      for (; answered < pings.length; answered++) client.frame(6, 1, 0, pings[answered]!.payload);
-      return answered >= 3 || undefined;
+      for (; acknowledged < pings.length; acknowledged++) client.frame(6, 1, 0, pings[acknowledged]!.payload);
+      return acknowledged >= 3 || undefined;
     });
     assert.deepEqual(server.errors, []);
     client.destroy();

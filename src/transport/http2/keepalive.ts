@@ -19,7 +19,7 @@ const minTimeWithoutStreamMs = 2 * 3_600_000;
  * Delay before a timed-out ping is checked again. After the process has been paused, timers fire before
  * pending input is read, so the acknowledgement may already be in the socket.
  */
-const lastLookMs = 50;
+const recheckDelayMs = 50;
 const pingPayload = Buffer.from("etclite\0", "latin1");
 
 /**
@@ -36,7 +36,7 @@ export class Keepalive implements TimerTarget {
   #lastPingMs = Number.NEGATIVE_INFINITY;
   #timer: TimerEntry | undefined = undefined;
   #pingedAtMs: number | undefined = undefined;
-  #isLastLook = false;
+  #isRechecking = false;
 
   constructor(connection: Http2Connection, limits: KeepaliveLimits | undefined, timers: CoarseTimers) {
     this.#connection = connection;
@@ -61,9 +61,9 @@ export class Keepalive implements TimerTarget {
       this.#strikes = 0;
       return;
     }
-    const leastMs =
+    const minMs =
       this.#connection.streams.size > 0 ? this.#limits.keepaliveMinTimeMs : minTimeWithoutStreamMs;
-    if (nowMs - last < leastMs) this.#strikes++;
+    if (nowMs - last < minMs) this.#strikes++;
     if (this.#strikes > maxPingStrikes)
       throw new ConnectionError(ErrorCode.enhanceYourCalm, "too_many_pings");
   }
@@ -72,16 +72,16 @@ export class Keepalive implements TimerTarget {
     const { keepaliveIntervalMs, keepaliveTimeoutMs } = this.#limits!;
     const silentMs = this.#timers.now() - this.#connection.input.lastReadMs;
     if (this.#pingedAtMs !== undefined && this.#connection.input.lastReadMs < this.#pingedAtMs) {
-      if (this.#isLastLook) {
+      if (this.#isRechecking) {
         this.#connection.abandon("keepalive ping timed out");
       } else {
-        this.#isLastLook = true;
-        this.#timer = this.#timers.arm(lastLookMs, this);
+        this.#isRechecking = true;
+        this.#timer = this.#timers.arm(recheckDelayMs, this);
       }
       return;
     }
     this.#pingedAtMs = undefined;
-    this.#isLastLook = false;
+    this.#isRechecking = false;
     if (silentMs < keepaliveIntervalMs) {
       this.#timer = this.#timers.arm(keepaliveIntervalMs - silentMs, this);
       return;

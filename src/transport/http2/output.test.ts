@@ -19,7 +19,8 @@ describe("FlushQueue", () => {
   it("flushes a limited number of priority entries first", async () => {
     const queue = new FlushQueue(new FakeClock());
     const flushed: string[] = [];
-    const add = (name: string, isNews: boolean) => queue.add({ flush: () => flushed.push(name) }, isNews);
+    const add = (name: string, isPriority: boolean) =>
+      queue.add({ flush: () => flushed.push(name) }, isPriority);
     add("response", false);
     for (let index = 0; index < 20; index++) add("event", true);
     await Promise.resolve();

@@ -21,7 +21,7 @@ export class BufferPool {
     return this.#free.pop() ?? Buffer.allocUnsafeSlow(outputBufferBytes);
   }
 
-  give(buffer: Buffer): void {
+  release(buffer: Buffer): void {
     if (this.#free.length < pooledBuffersMax) this.#free.push(buffer);
   }
 }
@@ -31,24 +31,24 @@ export interface Flushable {
   flush(): void;
 }
 
-const flushesPerClockLook = 16;
+const flushesPerClockCheck = 16;
 
 /** Maximum number of connections flushed with priority. More would noticeably delay ordinary responses. */
-const newsFirstMax = 16;
+const priorityFlushesMax = 16;
 
 /** The connections of a server that have unflushed output. */
 export class FlushQueue {
-  #news: Flushable[] = [];
+  #priority: Flushable[] = [];
   #dirty: Flushable[] = [];
   #isScheduled = false;
   readonly #clock: YieldClock;
   readonly #drain = (): void => {
-    const batch = this.#news.length === 0 ? this.#dirty : this.#news.concat(this.#dirty);
-    this.#news = [];
+    const batch = this.#priority.length === 0 ? this.#dirty : this.#priority.concat(this.#dirty);
+    this.#priority = [];
     this.#dirty = [];
     this.#isScheduled = false;
     for (const [index, output] of batch.entries()) {
-      if ((index + 1) % flushesPerClockLook === 0 && this.#clock.turnBudget.isOver()) {
+      if ((index + 1) % flushesPerClockCheck === 0 && this.#clock.turnBudget.isOver()) {
         this.#postpone(batch.slice(index));
         return;
       }
@@ -64,8 +64,8 @@ export class FlushQueue {
    * Schedules a flush. `isPriority` marks server-initiated output, such as watch events, which is flushed
    * before responses.
    */
-  add(output: Flushable, isNews = false): void {
-    if (isNews && this.#news.length < newsFirstMax) this.#news.push(output);
+  add(output: Flushable, isPriority = false): void {
+    if (isPriority && this.#priority.length < priorityFlushesMax) this.#priority.push(output);
     else this.#dirty.push(output);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -80,14 +80,14 @@ export class FlushQueue {
   }
 }
 
-const none = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 
 export class Output {
   /**
    * The buffer being filled and its used length. Callers `reserve` space, write to it, and then advance
    * `length`.
    */
-  bytes: Buffer = none;
+  bytes: Buffer = emptyBuffer;
   length = 0;
   /** True while at least `highWaterBytes` are buffered in the socket. */
   blocked = false;
@@ -139,14 +139,14 @@ export class Output {
   /** Writes the encoded bytes to the socket. */
   send(): void {
     const { bytes, length } = this;
-    this.bytes = none;
+    this.bytes = emptyBuffer;
     this.length = 0;
     if (length === 0 || this.#closed) return;
     this.sentBytes += length;
     this.#socket.write(length === bytes.length ? bytes : bytes.subarray(0, length));
     const waiting = this.#socket.writableLength;
     // If nothing is buffered, the kernel has copied the data and the buffer can be reused.
-    if (waiting === 0) this.#pool.give(bytes);
+    if (waiting === 0) this.#pool.release(bytes);
     else if (waiting >= this.#highWaterBytes) this.blocked = true;
   }
 
@@ -158,7 +158,7 @@ export class Output {
   /** Discards buffered and future output. */
   close(): void {
     this.#closed = true;
-    this.bytes = none;
+    this.bytes = emptyBuffer;
     this.length = 0;
   }
 }

@@ -1,7 +1,7 @@
 import { ErrorCode, StreamError } from "./protocol.ts";
 
 /** The parsed contents of a request's header list. */
-export interface RequestHeadParts {
+export interface RequestHeadOptions {
   readonly method: string;
   readonly path: string;
   readonly scheme: string;
@@ -20,7 +20,7 @@ export interface RequestHeadParts {
  * A validated request header list (RFC 9113, 8.2 and 8.3). Many requests may share one, so it must not be
  * modified.
  */
-export class RequestHead implements RequestHeadParts {
+export class RequestHead implements RequestHeadOptions {
   readonly method: string;
   readonly path: string;
   readonly scheme: string;
@@ -34,7 +34,7 @@ export class RequestHead implements RequestHeadParts {
   /** An earlier head that is identical except for its `grpc-timeout`. */
   basis: RequestHead | undefined = undefined;
 
-  constructor(options: RequestHeadParts) {
+  constructor(options: RequestHeadOptions) {
     this.method = options.method;
     this.path = options.path;
     this.scheme = options.scheme;

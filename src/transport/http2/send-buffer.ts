@@ -2,12 +2,12 @@
  * Encodes a header block at send time, because the table entries it can reference depend on the blocks sent
  * before it.
  */
-export type BlockMaker = () => Uint8Array;
+export type BlockEncoder = () => Uint8Array;
 
 /** Sent chunks are removed from the front of the list in batches of at least this size. */
 const compactAfter = 64;
 
-const nothing = new Uint8Array(0);
+const emptyBytes = new Uint8Array(0);
 
 /** Output that a stream has queued but cannot send yet. Most streams never need one. */
 export class SendBuffer {
@@ -17,13 +17,13 @@ export class SendBuffer {
    * If set, END_STREAM follows the queued data: on the trailers, or on the last DATA frame if there are none.
    */
   isFinishing = false;
-  trailers: BlockMaker | undefined = undefined;
+  trailers: BlockEncoder | undefined = undefined;
   pendingBytes = 0;
   isStreaming = false;
   /** For a streaming response, the pending bytes beyond the stream's window. Maintained by the connection. */
   unreadBytes = 0;
   /** Each message is stored as its length in bytes, followed by its chunks. */
-  #pieces: (Uint8Array | number)[] = [];
+  #chunks: (Uint8Array | number)[] = [];
   #first = 0;
   /** Bytes of the first chunk that have been sent. */
   #offset = 0;
@@ -32,8 +32,8 @@ export class SendBuffer {
 
   /** Queues one message of `length` bytes (more than 0), the concatenation of `chunks`. */
   push(chunks: readonly Uint8Array[], length: number): void {
-    this.#pieces.push(length);
-    for (const chunk of chunks) if (chunk.length > 0) this.#pieces.push(chunk);
+    this.#chunks.push(length);
+    for (const chunk of chunks) if (chunk.length > 0) this.#chunks.push(chunk);
     this.pendingBytes += length;
   }
 
@@ -43,7 +43,7 @@ export class SendBuffer {
    */
   nextMessageBytes(): number {
     if (this.#messageBytes === 0 && this.pendingBytes > 0)
-      this.#messageBytes = this.#pieces[this.#first++] as number;
+      this.#messageBytes = this.#chunks[this.#first++] as number;
     return this.#messageBytes;
   }
 
@@ -52,20 +52,20 @@ export class SendBuffer {
     this.pendingBytes -= count;
     this.#messageBytes -= count;
     while (count > 0) {
-      const piece = this.#pieces[this.#first] as Uint8Array;
-      const length = Math.min(count, piece.length - this.#offset);
+      const chunk = this.#chunks[this.#first] as Uint8Array;
+      const length = Math.min(count, chunk.length - this.#offset);
       // Avoid `subarray` where possible: creating a view costs more than copying a small array.
-      target.set(length === piece.length ? piece : piece.subarray(this.#offset, this.#offset + length), at);
+      target.set(length === chunk.length ? chunk : chunk.subarray(this.#offset, this.#offset + length), at);
       at += length;
       count -= length;
       this.#offset += length;
-      if (this.#offset < piece.length) break;
+      if (this.#offset < chunk.length) break;
       this.#offset = 0;
       // Release the sent chunk now instead of at the next compaction.
-      this.#pieces[this.#first++] = nothing;
+      this.#chunks[this.#first++] = emptyBytes;
     }
-    if (this.pendingBytes === 0 || this.#first >= Math.max(compactAfter, this.#pieces.length >> 1)) {
-      this.#pieces.splice(0, this.#first);
+    if (this.pendingBytes === 0 || this.#first >= Math.max(compactAfter, this.#chunks.length >> 1)) {
+      this.#chunks.splice(0, this.#first);
       this.#first = 0;
     }
   }
@@ -73,7 +73,7 @@ export class SendBuffer {
   /** Discards all unsent data and returns its size in bytes. */
   drop(): number {
     const dropped = this.pendingBytes;
-    this.#pieces = [];
+    this.#chunks = [];
     this.#first = 0;
     this.#offset = 0;
     this.#messageBytes = 0;

@@ -19,7 +19,7 @@ export class SendQueue {
   /** The peer's connection-level flow-control window. */
   window = defaultInitialWindow;
   readonly #connection: Http2Connection;
-  #line: Http2Stream[] = [];
+  #queue: Http2Stream[] = [];
   #first = 0;
   #isPumping = false;
 
@@ -36,13 +36,13 @@ export class SendQueue {
     if (outgoing.isScheduled) return true;
     if (outgoing.pendingBytes > 0 ? stream.sendWindow <= 0 : !outgoing.isFinishing) return false;
     outgoing.isScheduled = true;
-    this.#line.push(stream);
+    this.#queue.push(stream);
     return true;
   }
 
   /** Whether a call to `pump` would send anything. */
   get canPump(): boolean {
-    return this.#first < this.#line.length && !this.#connection.output.blocked;
+    return this.#first < this.#queue.length && !this.#connection.output.blocked;
   }
 
   /** Encodes as much as can be sent now. Returns true if it stopped only to yield to other connections. */
@@ -71,7 +71,7 @@ export class SendQueue {
     let budget = maxBytesPerTurn;
     while (this.canPump) {
       if (budget <= 0) return true;
-      const stream = this.#line[this.#first]!;
+      const stream = this.#queue[this.#first]!;
       const { outgoing } = stream;
       // The connection window is exhausted, which blocks this stream and all later ones.
       if (this.window <= 0 && stream.pendingBytes > 0 && !stream.localClosed) return false;
@@ -82,7 +82,7 @@ export class SendQueue {
       outgoing.isScheduled = false;
       if (!stream.localClosed) budget -= this.#sendOne(stream, outgoing);
     }
-    if (this.#first === this.#line.length) this.#compact();
+    if (this.#first === this.#queue.length) this.#compact();
     return false;
   }
 
@@ -101,7 +101,7 @@ export class SendQueue {
       outgoing.take(output.bytes, at, count);
       stream.sendWindow -= count;
       this.window -= count;
-      this.#connection.room.changePending(-count);
+      this.#connection.sendBudget.changePending(-count);
     }
     if (isLast) {
       if (outgoing.trailers !== undefined) frames.headers(stream.id, outgoing.trailers(), true);
@@ -114,7 +114,7 @@ export class SendQueue {
   }
 
   #compact(): void {
-    this.#line.splice(0, this.#first);
+    this.#queue.splice(0, this.#first);
     this.#first = 0;
   }
 }

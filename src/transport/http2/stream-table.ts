@@ -11,7 +11,7 @@ const slotCount = 128;
  */
 export class StreamTable {
   readonly #slots: (Http2Stream | undefined)[] = new Array(slotCount).fill(undefined);
-  readonly #others = new Map<number, Http2Stream>();
+  readonly #overflow = new Map<number, Http2Stream>();
   #count = 0;
 
   get size(): number {
@@ -21,14 +21,14 @@ export class StreamTable {
   get(id: number): Http2Stream | undefined {
     const stream = this.#slots[(id >>> 1) & (slotCount - 1)];
     if (stream !== undefined && stream.id === id) return stream;
-    return this.#others.size > 0 ? this.#others.get(id) : undefined;
+    return this.#overflow.size > 0 ? this.#overflow.get(id) : undefined;
   }
 
   /** The stream's ID must not already be in the table. */
   add(stream: Http2Stream): void {
     const slot = (stream.id >>> 1) & (slotCount - 1);
     if (this.#slots[slot] === undefined) this.#slots[slot] = stream;
-    else this.#others.set(stream.id, stream);
+    else this.#overflow.set(stream.id, stream);
     this.#count++;
   }
 
@@ -36,7 +36,7 @@ export class StreamTable {
   delete(stream: Http2Stream): boolean {
     const slot = (stream.id >>> 1) & (slotCount - 1);
     if (this.#slots[slot] === stream) this.#slots[slot] = undefined;
-    else if (!this.#others.delete(stream.id)) return false;
+    else if (!this.#overflow.delete(stream.id)) return false;
     this.#count--;
     return true;
   }
@@ -49,12 +49,12 @@ export class StreamTable {
     for (const stream of this.#slots) {
       if (stream !== undefined) yield stream;
     }
-    yield* this.#others.values();
+    yield* this.#overflow.values();
   }
 
   clear(): void {
     this.#slots.fill(undefined);
-    this.#others.clear();
+    this.#overflow.clear();
     this.#count = 0;
   }
 }

@@ -1,7 +1,7 @@
 import type { Http2Connection } from "./connection.ts";
 import { type ErrorCode, maxWindow } from "./protocol.ts";
 import type { RequestHead } from "./request-head.ts";
-import { type BlockMaker, SendBuffer } from "./send-buffer.ts";
+import { type BlockEncoder, SendBuffer } from "./send-buffer.ts";
 
 /**
  * One HTTP/2 stream: its state (RFC 9113, 5.1), both flow-control windows, and its queued output. The
@@ -70,7 +70,9 @@ export abstract class Http2Stream {
 
   /** Whether the client has left this stream unread, and such streams have used up the connection's allowance. */
   get isBacklogged(): boolean {
-    return this.outgoing !== undefined && this.outgoing.unreadBytes > 0 && this.connection.room.isBacklogged;
+    return (
+      this.outgoing !== undefined && this.outgoing.unreadBytes > 0 && this.connection.sendBudget.isBacklogged
+    );
   }
 
   /** Body bytes queued for sending. */
@@ -102,7 +104,7 @@ export abstract class Http2Stream {
   }
 
   /** Ends the stream after the queued data, with trailers or a bare END_STREAM. */
-  finish(trailers: BlockMaker | undefined): void {
+  finish(trailers: BlockEncoder | undefined): void {
     if (this.localClosed) return;
     if (this.pendingBytes === 0 && trailers !== undefined) {
       this.sendHeaderBlock(trailers(), true);

@@ -25,7 +25,7 @@ export function connectionsMaxFor(openFilesMax: number, peerConnections = 0): nu
  * At the limit, connections idle for at least this long are closed first. A newer one may be about to send a
  * request, since clients often connect in bursts.
  */
-const patienceMs = 1_000;
+const idleGraceMs = 1_000;
 
 /** A server whose connections count toward the limit. */
 export interface AdmittingServer {
@@ -34,9 +34,9 @@ export interface AdmittingServer {
    * Closes the oldest connection that has never sent a request. Returns false if none is at least `minAgeMs`
    * old.
    */
-  endNewcomer(leastMs: number): boolean;
+  closeOldestNew(minAgeMs: number): boolean;
   /** Closes the connection that has been idle longest. Returns false if none has been idle for `minAgeMs`. */
-  endIdle(leastMs: number): boolean;
+  closeOldestIdle(minAgeMs: number): boolean;
 }
 
 /**
@@ -60,13 +60,13 @@ export class Admission {
   admit(): boolean {
     const open = this.#servers.reduce((sum, { openConnections }) => sum + openConnections, 0);
     if (open < this.#max) return true;
-    return this.#endOne(patienceMs) || this.#endOne(0);
+    return this.#closeOne(idleGraceMs) || this.#closeOne(0);
   }
 
-  #endOne(leastMs: number): boolean {
+  #closeOne(minAgeMs: number): boolean {
     return (
-      this.#servers.some((server) => server.endNewcomer(leastMs)) ||
-      this.#servers.some((server) => server.endIdle(leastMs))
+      this.#servers.some((server) => server.closeOldestNew(minAgeMs)) ||
+      this.#servers.some((server) => server.closeOldestIdle(minAgeMs))
     );
   }
 }

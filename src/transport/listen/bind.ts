@@ -15,7 +15,7 @@ export async function bind(
 ): Promise<void> {
   if (target.kind === "unix") {
     await removeStaleSocket(target.path);
-    await listening(server, { path: target.path, backlog });
+    await listen(server, { path: target.path, backlog });
     return;
   }
   const { port } = target;
@@ -23,16 +23,16 @@ export async function bind(
   if (isWildcard(target.host)) {
     // As in Go, the wildcard address of either family binds both IPv4 and IPv6 if the system supports both.
     try {
-      await listening(server, { ...shared, host: "::" });
+      await listen(server, { ...shared, host: "::" });
       return;
     } catch (cause) {
       const code = (cause as { code?: unknown }).code;
       if (code !== "EAFNOSUPPORT" && code !== "EADDRNOTAVAIL" && code !== "EINVAL") throw cause;
     }
-    await listening(server, { ...shared, host: "0.0.0.0" });
+    await listen(server, { ...shared, host: "0.0.0.0" });
     return;
   }
-  await listening(server, { ...shared, host: await resolve(target.host) });
+  await listen(server, { ...shared, host: await resolve(target.host) });
 }
 
 function isWildcard(host: string): boolean {
@@ -55,7 +55,7 @@ async function removeStaleSocket(path: string): Promise<void> {
   if (stat?.isSocket()) await unlink(path);
 }
 
-type Where = { readonly backlog: number } & (
+type BindOptions = { readonly backlog: number } & (
   | { readonly path: string }
   | { readonly port: number; readonly host: string; readonly reusePort?: boolean }
 );
@@ -64,21 +64,21 @@ type Where = { readonly backlog: number } & (
  * Rewords an error in Go's format, which operators search for: "listen tcp 127.0.0.1:2379: bind: address
  * already in use". Preserves `code`.
  */
-function inGoWords(cause: Error, where: Where): Error {
+function toGoError(cause: Error, options: BindOptions): Error {
   const { code } = cause as NodeJS.ErrnoException;
   if (code === undefined) return cause;
-  const place = "path" in where ? `unix ${where.path}` : `tcp ${hostAndPort(where)}`;
-  return Object.assign(new Error(`listen ${place}: bind: ${errnoMessage(cause)}`, { cause }), { code });
+  const address = "path" in options ? `unix ${options.path}` : `tcp ${hostAndPort(options)}`;
+  return Object.assign(new Error(`listen ${address}: bind: ${errnoMessage(cause)}`, { cause }), { code });
 }
 
 const hostAndPort = ({ host, port }: { readonly host: string; readonly port: number }): string =>
   `${host.includes(":") ? `[${host}]` : host}:${port}`;
 
-function listening(server: Server, where: Where): Promise<void> {
+function listen(server: Server, options: BindOptions): Promise<void> {
   return new Promise((resolve, reject) => {
     const onError = (cause: Error): void => {
       server.removeListener("listening", onListening);
-      reject(inGoWords(cause, where));
+      reject(toGoError(cause, options));
     };
     const onListening = (): void => {
       server.removeListener("error", onError);
@@ -86,6 +86,6 @@ function listening(server: Server, where: Where): Promise<void> {
     };
     server.once("error", onError);
     server.once("listening", onListening);
-    server.listen(where);
+    server.listen(options);
   });
 }

@@ -20,28 +20,28 @@ type ServerOptions = Pick<TlsOptions, "ALPNProtocols" | "handshakeTimeout">;
  * another attempt.
  */
 export class Handshakes {
-  readonly #open: TlsServer;
+  readonly #lenient: TlsServer;
   readonly #strict: TlsServer | undefined;
   #isStrict = false;
   #mayBeStrict = true;
 
   constructor(gate: TlsGate, options: ServerOptions, { onSecure, onFailed }: HandshakeEvents) {
-    const make = (changes: TlsOptions, secured: HandshakeEvents["onSecure"]): TlsServer => {
+    const create = (changes: TlsOptions, secured: HandshakeEvents["onSecure"]): TlsServer => {
       const server = createServer({ ...gate.serverOptions, ...options, ...changes });
       server.on("secureConnection", secured);
       server.on("tlsClientError", onFailed);
       return server;
     };
-    if (!gate.judgesCertificates) {
-      this.#open = make({}, onSecure);
+    if (!gate.verifiesCertificates) {
+      this.#lenient = create({}, onSecure);
       return;
     }
-    this.#open = make({ rejectUnauthorized: false }, (socket) => {
+    this.#lenient = create({ rejectUnauthorized: false }, (socket) => {
       // Read the certificate first, because it is unavailable once the socket has been rejected.
       if (socket.getPeerCertificate()?.raw === undefined) this.#isStrict = this.#mayBeStrict;
       onSecure(socket);
     });
-    this.#strict = make({ rejectUnauthorized: true }, onSecure);
+    this.#strict = create({ rejectUnauthorized: true }, onSecure);
     this.#strict.on("tlsClientError", (_cause, { authorizationError }) => {
       if (!authorizationError) return;
       this.#mayBeStrict = false;
@@ -49,14 +49,14 @@ export class Handshakes {
     });
   }
 
-  begin(socket: Socket): void {
-    const server = this.#isStrict ? this.#strict! : this.#open;
+  start(socket: Socket): void {
+    const server = this.#isStrict ? this.#strict! : this.#lenient;
     server.emit("connection", socket);
   }
 
   /** Sets the certificates for new handshakes. Established connections are not affected. */
   setSecureContext(options: TlsOptions): void {
-    this.#open.setSecureContext(options);
+    this.#lenient.setSecureContext(options);
     this.#strict?.setSecureContext(options);
   }
 }

@@ -5,11 +5,11 @@ import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import type { Admission } from "./admission.ts";
 import { bind } from "./bind.ts";
 import { Handshakes } from "./handshakes.ts";
+import { IdleSockets } from "./idle-sockets.ts";
 import type { ListenAddress } from "./listen-url.ts";
 import { addressOf, plainPeer, securePeer } from "./peer.ts";
 import { type Protocol, sniff } from "./sniff.ts";
 import { isGate, plainGate, type TlsGate } from "./tls-gate.ts";
-import { Waiting } from "./waiting.ts";
 
 /** Receives connections once their protocol is known. `first` holds the bytes that were read to detect it. */
 export interface ConnectionSink {
@@ -18,7 +18,7 @@ export interface ConnectionSink {
   /** Called when a TLS handshake fails and no `TlsGate` is configured. */
   onTlsError(cause: Error, remoteAddress: string): void;
   /** Called when a connection is closed because it started with the wrong protocol. */
-  onWrongStart?(reason: string, remoteAddress: string): void;
+  onProtocolMismatch?(reason: string, remoteAddress: string): void;
 }
 
 export interface ListenerOptions {
@@ -69,13 +69,13 @@ export class Listener {
   readonly #allowsPlain: boolean;
   #isServing: boolean;
   /** Connections whose protocol is still unknown. */
-  readonly undecided: Waiting;
+  readonly undecided: IdleSockets;
   /** Remote addresses of those connections, saved because a closed socket no longer reports its address. */
   readonly #remoteAddresses = new WeakMap<Socket, string>();
 
   private constructor(options: ListenerOptions) {
     this.#options = options;
-    this.undecided = new Waiting(options.undecidedMax ?? defaultUndecidedMax, options.timers);
+    this.undecided = new IdleSockets(options.undecidedMax ?? defaultUndecidedMax, options.timers);
     this.#isServing = options.servesFrom === undefined;
     void options.servesFrom?.then(() => {
       this.#isServing = true;
@@ -86,7 +86,7 @@ export class Listener {
       const { tls, sink } = options;
       if (tls === undefined) throw new Error("a secure address needs a certificate and a key");
       this.#gate = isGate(tls) ? tls : plainGate(tls, (cause, address) => sink.onTlsError(cause, address));
-      this.#handshakes = this.#makeHandshakes(this.#gate);
+      this.#handshakes = this.#createHandshakes(this.#gate);
       this.#gate.onChange((changed) => this.setSecureContext(changed));
     }
     this.#server = createServer({ noDelay: true }, (socket) => this.#onConnection(socket));
@@ -134,10 +134,10 @@ export class Listener {
   /** Stops accepting connections, and closes those whose protocol is still unknown. */
   close(): void {
     this.#server.close();
-    this.undecided.endAll();
+    this.undecided.closeAll();
   }
 
-  #makeHandshakes(gate: TlsGate): Handshakes {
+  #createHandshakes(gate: TlsGate): Handshakes {
     const { prefaceTimeoutMs = handshakeTimeoutMs, alpnProtocols = ["h2", "http/1.1"] } = this.#options;
     const options = {
       ALPNProtocols: [...alpnProtocols],
@@ -146,11 +146,11 @@ export class Listener {
     return new Handshakes(gate, options, {
       onSecure: (socket) => void this.#onSecure(socket, gate),
       onFailed: (cause, socket) => {
-        const bare = bareSocketOf(socket);
-        const known = bare && this.#remoteAddresses.get(bare);
+        const rawSocket = rawSocketOf(socket);
+        const known = rawSocket && this.#remoteAddresses.get(rawSocket);
         gate.rejected(cause, socket, known ?? addressOf(socket));
         socket.destroy();
-        bare?.destroy();
+        rawSocket?.destroy();
       },
     });
   }
@@ -177,7 +177,7 @@ export class Listener {
     sniff(socket, { timers, timeoutMs: prefaceTimeoutMs }, (protocol, first) => {
       if (protocol !== "tls") this.#onPlain(socket, protocol, first);
       else if (this.#handshakes === undefined)
-        this.#onWrongStart(socket, "tls: TLS is not enabled on this port");
+        this.#onProtocolMismatch(socket, "tls: TLS is not enabled on this port");
       else this.#startTls(socket, first);
     });
   }
@@ -186,7 +186,7 @@ export class Listener {
     void this.#gate!.refresh().then(() => {
       if (socket.destroyed) return;
       socket.unshift(first);
-      this.#handshakes!.begin(socket);
+      this.#handshakes!.start(socket);
     });
   }
 
@@ -205,8 +205,8 @@ export class Listener {
     else socket.destroy();
   }
 
-  #onWrongStart(socket: Socket, reason: string): void {
-    this.#options.sink.onWrongStart?.(reason, this.#remoteAddresses.get(socket) ?? "");
+  #onProtocolMismatch(socket: Socket, reason: string): void {
+    this.#options.sink.onProtocolMismatch?.(reason, this.#remoteAddresses.get(socket) ?? "");
     socket.destroy();
   }
 
@@ -215,25 +215,25 @@ export class Listener {
     const remoteAddress = this.#unixPath ?? addressOf(socket);
     this.#track(socket, remoteAddress);
     // The TLS socket replaces the underlying socket in `undecided`.
-    const bare = bareSocketOf(socket);
-    if (bare !== undefined) this.undecided.delete(bare);
+    const rawSocket = rawSocketOf(socket);
+    if (rawSocket !== undefined) this.undecided.delete(rawSocket);
     socket.on("error", () => {});
     const admitted = gate.admit(socket, remoteAddress);
     // Await only if necessary: it may resume in a later event-loop iteration, and clients start sending
     // immediately.
-    const refusal = typeof admitted === "object" ? await admitted : admitted;
-    if (refusal !== undefined) {
-      gate.rejected(refusal, socket, remoteAddress);
+    const rejection = typeof admitted === "object" ? await admitted : admitted;
+    if (rejection !== undefined) {
+      gate.rejected(rejection, socket, remoteAddress);
       socket.destroy();
     }
     if (socket.destroyed) return;
-    const isVerified = gate.judgesCertificates || socket.authorized;
-    const peer = securePeer(socket, this.#unixPath, gate.namesClients && isVerified);
-    const onLeft = () => gate.leftInSilence?.(socket, remoteAddress);
-    socket.once("end", onLeft);
+    const isVerified = gate.verifiesCertificates || socket.authorized;
+    const peer = securePeer(socket, this.#unixPath, gate.usesCommonName && isVerified);
+    const onEnd = () => gate.closedWithoutRequest?.(socket, remoteAddress);
+    socket.once("end", onEnd);
     sniff(socket, { timers, timeoutMs: prefaceTimeoutMs }, (protocol, first) => {
       this.undecided.delete(socket);
-      socket.removeListener("end", onLeft);
+      socket.removeListener("end", onEnd);
       // If ALPN negotiated h2, the connection must be HTTP/2. Otherwise the first bytes decide.
       if (protocol === "http2" || socket.alpnProtocol === "h2") sink.onHttp2(socket, peer, first);
       else if (protocol === "http1") sink.onHttp1(socket, peer, first);
@@ -249,6 +249,6 @@ export class Listener {
 }
 
 /** Returns the socket underlying a TLS socket, or undefined if the runtime does not expose it. */
-function bareSocketOf(socket: TLSSocket): Socket | undefined {
+function rawSocketOf(socket: TLSSocket): Socket | undefined {
   return (socket as { _parent?: Socket })._parent ?? undefined;
 }

@@ -11,11 +11,11 @@ export function plainPeer(socket: Socket, unixPath: string | undefined): Peer {
  * Like `plainPeer`, for a TLS socket. Includes the client certificate's common name if `usesCommonName` is
  * set, which requires a verified certificate.
  */
-export function securePeer(socket: TLSSocket, unixPath: string | undefined, isNamed: boolean): Peer {
+export function securePeer(socket: TLSSocket, unixPath: string | undefined, usesCommonName: boolean): Peer {
   return {
     address: unixPath ?? addressOf(socket),
     secure: true,
-    certificateCommonName: isNamed ? commonNameOf(socket) : undefined,
+    certificateCommonName: usesCommonName ? commonNameOf(socket) : undefined,
   };
 }
 

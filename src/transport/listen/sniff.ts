@@ -31,7 +31,7 @@ function recognize(first: Buffer): Protocol | "unknown" | undefined {
 export function sniff(
   socket: Socket,
   options: { readonly timers: CoarseTimers; readonly timeoutMs: number | undefined },
-  found: (protocol: Protocol | "unknown", first: Buffer) => void,
+  onDetected: (protocol: Protocol | "unknown", first: Buffer) => void,
 ): void {
   let seen: Buffer | undefined;
   const { timers, timeoutMs } = options;
@@ -43,7 +43,7 @@ export function sniff(
     if (protocol === undefined) return;
     stop();
     socket.pause();
-    found(protocol, seen);
+    onDetected(protocol, seen);
   };
   const stop = (): void => {
     timer?.cancel();

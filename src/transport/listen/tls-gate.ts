@@ -5,9 +5,9 @@ export interface TlsGate {
   /** Certificate, key, CAs and other TLS options. */
   readonly serverOptions: TlsOptions;
   /** Whether the common name of a client certificate identifies a user. */
-  readonly namesClients: boolean;
+  readonly usesCommonName: boolean;
   /** Whether `admit`, instead of the runtime, decides which certificates are valid. */
-  readonly judgesCertificates: boolean;
+  readonly verifiesCertificates: boolean;
   /** Registers a callback that receives the new options whenever they change. */
   onChange(listener: (options: TlsOptions) => void): void;
   /** Called and awaited before each handshake. Never rejects. */
@@ -20,7 +20,7 @@ export interface TlsGate {
   /** Reports a client that was rejected during the handshake or by `admit`. */
   rejected(cause: Error | string, socket: TLSSocket | undefined, remoteAddress: string): void;
   /** Reports an admitted client that disconnected without sending a request. */
-  leftInSilence?(socket: TLSSocket, remoteAddress: string): void;
+  closedWithoutRequest?(socket: TLSSocket, remoteAddress: string): void;
 }
 
 /** Returns a gate that admits every client that the runtime accepts. */
@@ -30,8 +30,8 @@ export function plainGate(
 ): TlsGate {
   return {
     serverOptions,
-    namesClients: true,
-    judgesCertificates: false,
+    usesCommonName: true,
+    verifiesCertificates: false,
     onChange() {},
     refresh: () => Promise.resolve(),
     admit: () => undefined,

@@ -21,12 +21,12 @@ function callOver(port: number, tls: object, message = "over tls"): Promise<stri
       "content-type": "application/grpc",
       te: "trailers",
     });
-    const pieces: Buffer[] = [];
-    stream.on("data", (piece: Buffer) => pieces.push(piece));
+    const chunks: Buffer[] = [];
+    stream.on("data", (chunk: Buffer) => chunks.push(chunk));
     stream.on("error", reject);
     stream.on("end", () => {
       session.close();
-      resolve(Buffer.concat(pieces).subarray(5).toString());
+      resolve(Buffer.concat(chunks).subarray(5).toString());
     });
     stream.end(Buffer.concat([Buffer.of(0, 0, 0, 0, message.length), Buffer.from(message)]));
   });
@@ -44,8 +44,8 @@ function getOver(port: number, tls: object): Promise<string> {
     };
     const request = httpsRequest(options, (response) => {
       let text = "";
-      response.on("data", (piece) => {
-        text += piece;
+      response.on("data", (chunk) => {
+        text += chunk;
       });
       response.on("end", () => resolve(text));
     });
@@ -55,7 +55,7 @@ function getOver(port: number, tls: object): Promise<string> {
 }
 
 /** Returns the organization in the subject of the server's certificate. */
-function shownName(port: number): Promise<string> {
+function presentedOrganization(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
     const options = {
       port,
@@ -99,21 +99,21 @@ describe("TLS", () => {
     assert.equal(await callOver(port, { ca: certificates.authority }), "over tls");
     const client = await RawClient.open(port);
     client.unary(1, unaryPath, Buffer.from("plain"));
-    assert.equal((await client.answer(1)).trailers["grpc-status"], "0");
+    assert.equal((await client.response(1)).trailers["grpc-status"], "0");
     client.destroy();
     await server.stop();
   });
 
   it("identifies a client by its certificate, and rejects one without", async () => {
     const peers: Peer[] = [];
-    const who: GrpcHandler = {
+    const recordPeer: GrpcHandler = {
       kind: "single",
       onRequest(call: GrpcCall, message) {
         peers.push(call.peer);
         call.respond(message);
       },
     };
-    const server = await TestServer.start({ routes: new Map([...testRoutes, [unaryPath, who]]) });
+    const server = await TestServer.start({ routes: new Map([...testRoutes, [unaryPath, recordPeer]]) });
     const tls = { ...server1, ca: certificates.authority, requestCert: true, rejectUnauthorized: true };
     const { port } = await server.server.listen("https://127.0.0.1:0", tls);
     const client = {
@@ -132,9 +132,9 @@ describe("TLS", () => {
   it("replaces its certificate while serving", async () => {
     const server = await TestServer.start();
     const listener = await server.server.listen("https://127.0.0.1:0", server1);
-    assert.equal(await shownName(listener.port!), "one");
+    assert.equal(await presentedOrganization(listener.port!), "one");
     listener.setSecureContext(server2);
-    assert.equal(await shownName(listener.port!), "two");
+    assert.equal(await presentedOrganization(listener.port!), "two");
     await server.stop();
   });
 

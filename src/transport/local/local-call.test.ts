@@ -18,7 +18,7 @@ const single = (onRequest: (call: GrpcCall, message: Uint8Array) => void): GrpcH
   kind: "single",
   onRequest,
 });
-const refusal = (code: GrpcCode, message: RegExp) => (error: unknown) =>
+const isEtcdError = (code: GrpcCode, message: RegExp) => (error: unknown) =>
   error instanceof EtcdError && error.code === code && message.test(error.message);
 
 describe("LocalCall", () => {
@@ -32,14 +32,14 @@ describe("LocalCall", () => {
   it("fails when the handler fails or throws", async () => {
     const failing = open(single((c) => c.fail(new EtcdError(GrpcCode.notFound, "no such thing"))));
     await failing.send(bytes(""));
-    await assert.rejects(failing.next(), refusal(GrpcCode.notFound, /no such thing/));
+    await assert.rejects(failing.next(), isEtcdError(GrpcCode.notFound, /no such thing/));
     const throwing = open(
       single(() => {
         throw new Error("broken");
       }),
     );
     await throwing.send(bytes(""));
-    await assert.rejects(throwing.next(), refusal(GrpcCode.unknown, /broken/));
+    await assert.rejects(throwing.next(), isEtcdError(GrpcCode.unknown, /broken/));
   });
 
   it("rejects unknown methods and services with grpc-go's messages", async () => {
@@ -48,17 +48,17 @@ describe("LocalCall", () => {
     await method.send(bytes(""));
     await assert.rejects(
       method.next(),
-      refusal(GrpcCode.unimplemented, /^unknown method Other for service test.Service$/),
+      isEtcdError(GrpcCode.unimplemented, /^unknown method Other for service test.Service$/),
     );
     const service = open(handler, { path: "/test.Other/Method" });
     await service.send(bytes(""));
-    await assert.rejects(service.next(), refusal(GrpcCode.unimplemented, /^unknown service test.Other$/));
+    await assert.rejects(service.next(), isEtcdError(GrpcCode.unimplemented, /^unknown service test.Other$/));
   });
 
   it("fails with EOF if half-closed without a message, like a gRPC call", async () => {
     const call = open(single((c) => c.end()));
     call.halfClose();
-    await assert.rejects(call.next(), refusal(GrpcCode.unknown, /^EOF$/));
+    await assert.rejects(call.next(), isEtcdError(GrpcCode.unknown, /^EOF$/));
   });
 
   it("delivers responses in order, followed by the status", async () => {
@@ -77,20 +77,20 @@ describe("LocalCall", () => {
     handlerCall!.fail(new EtcdError(GrpcCode.aborted, "enough"));
     assert.deepEqual(await waiting, [bytes("2")]);
     assert.deepEqual(await call.next(), [bytes("3")]);
-    await assert.rejects(call.next(), refusal(GrpcCode.aborted, /enough/));
+    await assert.rejects(call.next(), isEtcdError(GrpcCode.aborted, /enough/));
   });
 
   it("signals backpressure and drain to the producer", async () => {
     let drained = 0;
-    let isRoomy = true;
+    let hasCapacity = true;
     const call = open(
       single((c) => {
         c.onDrain(() => drained++);
-        for (let i = 0; i < 4; i++) isRoomy = c.write(new Uint8Array(localHighWaterBytes / 4));
+        for (let i = 0; i < 4; i++) hasCapacity = c.write(new Uint8Array(localHighWaterBytes / 4));
       }),
     );
     await call.send(bytes(""));
-    assert.equal(isRoomy, false);
+    assert.equal(hasCapacity, false);
     assert.equal(call.pendingBytes, localHighWaterBytes);
     await call.next();
     await call.next();
@@ -101,16 +101,16 @@ describe("LocalCall", () => {
 
   it("cancels a producer that ignores backpressure", async () => {
     let cancelled = 0;
-    const piece = new Uint8Array(1024 * 1024);
+    const chunk = new Uint8Array(1024 * 1024);
     const call = open(
       single((c) => {
         c.onCancel(() => cancelled++);
-        while (!c.cancelled && c.pendingBytes <= 2 * localPendingMaxBytes) c.write(piece);
+        while (!c.cancelled && c.pendingBytes <= 2 * localPendingMaxBytes) c.write(chunk);
       }),
     );
     await call.send(bytes(""));
     assert.equal(cancelled, 1);
-    await assert.rejects(call.next(), refusal(GrpcCode.resourceExhausted, /not reading responses/));
+    await assert.rejects(call.next(), isEtcdError(GrpcCode.resourceExhausted, /not reading responses/));
   });
 
   it("blocks the client while the handler has paused the call", async () => {
@@ -150,7 +150,7 @@ describe("LocalCall", () => {
     call.cancel();
     call.cancel();
     assert.equal(cancelled, 1);
-    await assert.rejects(call.next(), refusal(GrpcCode.canceled, /context canceled/));
+    await assert.rejects(call.next(), isEtcdError(GrpcCode.canceled, /context canceled/));
   });
 
   it("notifies the handler when other code fails the call", async () => {
@@ -160,7 +160,7 @@ describe("LocalCall", () => {
     call.fail(new EtcdError(GrpcCode.unavailable, "no leader"));
     call.cancel();
     assert.equal(cancelled, 1);
-    await assert.rejects(call.next(), refusal(GrpcCode.unavailable, /no leader/));
+    await assert.rejects(call.next(), isEtcdError(GrpcCode.unavailable, /no leader/));
   });
 
   it("fails at its deadline", async () => {
@@ -171,14 +171,14 @@ describe("LocalCall", () => {
     );
     assert.ok(call.timeoutMs! <= 5);
     await call.send(bytes(""));
-    await assert.rejects(call.next(), refusal(GrpcCode.deadlineExceeded, /context deadline exceeded/));
+    await assert.rejects(call.next(), isEtcdError(GrpcCode.deadlineExceeded, /context deadline exceeded/));
     assert.equal(cancelled, 1);
     const late = open(
       single(() => assert.fail("reached its handler")),
       { timeoutMs: 1e-6 },
     );
     await late.send(bytes(""));
-    await assert.rejects(late.next(), refusal(GrpcCode.deadlineExceeded, /context deadline exceeded/));
+    await assert.rejects(late.next(), isEtcdError(GrpcCode.deadlineExceeded, /context deadline exceeded/));
   });
 });
 
@@ -192,21 +192,24 @@ describe("LocalCall metrics", () => {
       onSlow: ({ path, request, response }: EndedCall) =>
         slow.push(`${path} ${request.length} ${response.length}`),
     };
-    const answers: GrpcRoutes = new Map([
+    const routes: GrpcRoutes = new Map([
       ["/a/Echo", single((call, message) => call.respond(message))],
       ["/a/Reject", single((call) => call.fail(new EtcdError(GrpcCode.notFound, "no")))],
     ]);
-    const records = new CallRecords(answers.keys(), times);
+    const records = new CallRecords(routes.keys(), times);
     for (const path of ["/a/Echo", "/a/Echo", "/a/Reject", "/a/None"]) {
-      const call = new LocalCall(answers, { path, metadata, peer, records });
+      const call = new LocalCall(routes, { path, metadata, peer, records });
       await call.send(new Uint8Array(3));
       await call.next().catch(() => {});
     }
     const echo = records.methods.get("/a/Echo")!.counters;
     assert.deepEqual([echo.started, echo.messagesReceived, echo.messagesSent], [2, 2, 2]);
     assert.equal(echo.handled[GrpcCode.ok], 2);
-    const refuse = records.methods.get("/a/Reject")!.counters;
-    assert.deepEqual([refuse.started, refuse.messagesSent, refuse.handled[GrpcCode.notFound]], [1, 0, 1]);
+    const rejected = records.methods.get("/a/Reject")!.counters;
+    assert.deepEqual(
+      [rejected.started, rejected.messagesSent, rejected.handled[GrpcCode.notFound]],
+      [1, 0, 1],
+    );
     assert.deepEqual(records.bytes, { receivedBytes: 9, sentBytes: 6 });
     assert.deepEqual(slow, ["/a/Echo 3 1", "/a/Echo 3 1", "/a/Reject 3 0"]);
   });

@@ -14,9 +14,9 @@ export const localHighWaterBytes = 256 * 1024;
 export const localPendingMaxBytes = 128 * 1024 * 1024;
 
 /** Responses up to this size are never exempt from the connection's send budget. */
-const largeAnswerBytes = 1024 * 1024;
+const largeResponseBytes = 1024 * 1024;
 /** Timeouts up to this value are treated as already expired. */
-const leastTimeoutMs = 0.001;
+const minTimeoutMs = 0.001;
 /** Maximum delay that `setTimeout` supports. */
 const timerMsMax = 2 ** 31 - 1;
 
@@ -60,13 +60,13 @@ export class LocalCall implements GrpcCall {
   #sink: StreamSink | undefined;
   #dispatched = false;
 
-  #answers: MessageParts[] = [];
+  #responses: MessageParts[] = [];
   /**
    * Bytes of messages that are queued or that the client is reading. They are charged to the connection's
    * send budget.
    */
-  #roomBytes = 0;
-  #takenBytes = 0;
+  #chargedBytes = 0;
+  #deliveredBytes = 0;
   /** Set by the first `write`. A streaming producer waits for its own reader, not for the connection. */
   #isStreaming = false;
   /** The final status, once known. Queued messages are delivered before it. */
@@ -86,14 +86,14 @@ export class LocalCall implements GrpcCall {
     this.peer = options.peer;
     this.actsFor = options.actsFor;
     this.parentPath = options.parentPath;
-    this.#record = options.records?.begin(options.path);
-    this.#handler = routes.get(options.path) ?? notServed(routes, options.path);
+    this.#record = options.records?.start(options.path);
+    this.#handler = routes.get(options.path) ?? unimplementedHandler(routes, options.path);
     const { timeoutMs } = options;
     this.#deadlineMs = timeoutMs === undefined ? undefined : performance.now() + timeoutMs;
     if (timeoutMs !== undefined) {
       this.#timer = setTimeout(() => this.#expire(), Math.min(timeoutMs, timerMsMax));
       // A call whose deadline has already expired never reaches the handler.
-      if (timeoutMs <= leastTimeoutMs) this.#expire();
+      if (timeoutMs <= minTimeoutMs) this.#expire();
     }
     if (this.isOver) return;
     if (this.#handler.kind === "stream") {
@@ -137,13 +137,13 @@ export class LocalCall implements GrpcCall {
    * @throws EtcdError if the call failed.
    */
   async next(): Promise<MessageParts | undefined> {
-    this.#changeRoom(-this.#takenBytes);
-    this.#takenBytes = 0;
+    this.#charge(-this.#deliveredBytes);
+    this.#deliveredBytes = 0;
     for (;;) {
-      const parts = this.#answers.shift();
+      const parts = this.#responses.shift();
       if (parts !== undefined) {
-        this.#takenBytes = sizeOf(parts);
-        this.#taken(this.#takenBytes);
+        this.#deliveredBytes = sizeOf(parts);
+        this.#onDelivered(this.#deliveredBytes);
         return parts;
       }
       if (this.#status === "ok") return undefined;
@@ -167,13 +167,13 @@ export class LocalCall implements GrpcCall {
 
   /** Discards queued responses and releases their bytes from the send budget. */
   release(): void {
-    this.#answers = [];
-    this.#changeRoom(-this.#roomBytes);
-    this.#takenBytes = 0;
+    this.#responses = [];
+    this.#charge(-this.#chargedBytes);
+    this.#deliveredBytes = 0;
   }
 
-  #kept(): PendingResponse {
-    const bytes = () => this.#roomBytes;
+  #asPendingResponse(): PendingResponse {
+    const bytes = () => this.#chargedBytes;
     return {
       get pendingBytes() {
         return bytes();
@@ -182,12 +182,12 @@ export class LocalCall implements GrpcCall {
   }
 
   /** Charges `bytes` to the connection's send budget, or releases them if negative. */
-  #changeRoom(bytes: number): void {
+  #charge(bytes: number): void {
     if (bytes === 0) return;
-    this.#roomBytes += bytes;
-    const { room } = this.peer;
-    if (room !== undefined && this.#isStreaming) room.unreadBytes += bytes;
-    room?.changePending(bytes);
+    this.#chargedBytes += bytes;
+    const { sendBudget } = this.peer;
+    if (sendBudget !== undefined && this.#isStreaming) sendBudget.unreadBytes += bytes;
+    sendBudget?.changePending(bytes);
   }
 
   #expire(): void {
@@ -198,10 +198,10 @@ export class LocalCall implements GrpcCall {
   #cancelWith(status: EtcdError): void {
     this.release();
     this.#finish(status);
-    this.#tellCancelled();
+    this.#notifyCancelled();
   }
 
-  #tellCancelled(): void {
+  #notifyCancelled(): void {
     this.cancelled = true;
     const callbacks = this.#onCancel;
     this.#onCancel = [];
@@ -235,8 +235,9 @@ export class LocalCall implements GrpcCall {
     if (this.isOver) return;
     this.#response = parts;
     this.#queue(parts);
-    const { room } = this.peer;
-    if (room !== undefined && this.pendingBytes > largeAnswerBytes) room.addLarge(this.#kept());
+    const { sendBudget } = this.peer;
+    if (sendBudget !== undefined && this.pendingBytes > largeResponseBytes)
+      sendBudget.addLarge(this.#asPendingResponse());
     this.#finish("ok");
   }
 
@@ -246,8 +247,8 @@ export class LocalCall implements GrpcCall {
     return this.#write([message]);
   }
 
-  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
-    return this.#write([head, ...news]);
+  writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]): boolean {
+    return this.#write([head, ...payload]);
   }
 
   #write(parts: MessageParts): boolean {
@@ -263,7 +264,7 @@ export class LocalCall implements GrpcCall {
   }
 
   waitIfUnread(): boolean {
-    if (this.pendingBytes === 0 || this.peer.room?.isBacklogged !== true) return false;
+    if (this.pendingBytes === 0 || this.peer.sendBudget?.isBacklogged !== true) return false;
     this.#wantsDrain = true;
     return true;
   }
@@ -276,7 +277,7 @@ export class LocalCall implements GrpcCall {
     if (this.isOver) return;
     this.#finish(error);
     // The handler may not be the caller, so notify it.
-    this.#tellCancelled();
+    this.#notifyCancelled();
   }
 
   pause(): void {
@@ -296,15 +297,15 @@ export class LocalCall implements GrpcCall {
   }
 
   #queue(parts: MessageParts): void {
-    this.#answers.push(parts);
+    this.#responses.push(parts);
     const bytes = sizeOf(parts);
     this.#record?.sent(bytes);
-    this.#changeRoom(bytes);
+    this.#charge(bytes);
     this.pendingBytes += bytes;
     this.#notify();
   }
 
-  #taken(bytes: number): void {
+  #onDelivered(bytes: number): void {
     this.pendingBytes -= bytes;
     if (!this.#wantsDrain || this.pendingBytes >= localHighWaterBytes / 2 || this.isOver) return;
     if (this.waitIfUnread()) return;
@@ -315,12 +316,12 @@ export class LocalCall implements GrpcCall {
   #finish(status: EtcdError | "ok"): void {
     this.#status = status;
     clearTimeout(this.#timer);
-    this.#tell(status === "ok" ? GrpcCode.ok : status.code);
+    this.#recordEnd(status === "ok" ? GrpcCode.ok : status.code);
     this.resume();
     this.#notify();
   }
 
-  #tell(code: GrpcCode): void {
+  #recordEnd(code: GrpcCode): void {
     const { path, peer } = this;
     this.#record?.ended(code, { path, peer, request: this.#request, response: this.#response });
     this.#request = undefined;
@@ -355,7 +356,7 @@ export function sizeOf(parts: MessageParts): number {
   return bytes;
 }
 
-function notServed(routes: GrpcRoutes, path: string): GrpcHandler {
+function unimplementedHandler(routes: GrpcRoutes, path: string): GrpcHandler {
   const slash = path.lastIndexOf("/");
   const service = path.slice(1, slash);
   const isKnown = [...routes.keys()].some((route) => route.startsWith(`/${service}/`));

@@ -16,7 +16,7 @@ export interface Frame {
 }
 
 /** A decoded response. */
-export interface Answer {
+export interface RawResponse {
   readonly status: string | undefined;
   readonly headers: Record<string, string>;
   readonly trailers: Record<string, string>;
@@ -26,7 +26,7 @@ export interface Answer {
 }
 
 /** Timeout for each wait. */
-const patienceMs = 60_000;
+const timeoutMs = 60_000;
 
 export class RawClient {
   readonly socket: Socket;
@@ -62,7 +62,7 @@ export class RawClient {
   /** Connects, then sends the preface and `settings`. */
   static async open(port: number, settings: readonly (readonly [number, number])[] = []): Promise<RawClient> {
     const client = await RawClient.plain(port);
-    client.begin(settings);
+    client.sendPreface(settings);
     return client;
   }
 
@@ -75,12 +75,12 @@ export class RawClient {
       socket.once("secureConnect", resolve);
       socket.once("error", reject);
     });
-    client.begin([]);
+    client.sendPreface([]);
     return client;
   }
 
   /** Sends the preface and `settings`. */
-  begin(settings: readonly (readonly [number, number])[]): void {
+  sendPreface(settings: readonly (readonly [number, number])[]): void {
     this.send(clientPreface);
     this.settings(settings);
   }
@@ -207,19 +207,19 @@ export class RawClient {
    * connection closes.
    */
   async until<T>(what: string, find: () => T | undefined): Promise<T> {
-    const endMs = performance.now() + patienceMs;
+    const endMs = performance.now() + timeoutMs;
     for (;;) {
       const found = find();
       if (found !== undefined && found !== false) return found;
       if (this.isClosed)
         throw new Error(`connection closed while waiting for ${what}; got ${this.#summary()}`);
-      const leftMs = endMs - performance.now();
-      if (leftMs <= 0) throw new Error(`timed out waiting for ${what}; got ${this.#summary()}`);
-      await this.#change(leftMs);
+      const remainingMs = endMs - performance.now();
+      if (remainingMs <= 0) throw new Error(`timed out waiting for ${what}; got ${this.#summary()}`);
+      await this.#waitForChange(remainingMs);
     }
   }
 
-  #change(withinMs: number): Promise<void> {
+  #waitForChange(withinMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, withinMs);
       this.#waiters.push(() => {
@@ -234,11 +234,11 @@ export class RawClient {
   }
 
   async closed(): Promise<void> {
-    const endMs = performance.now() + patienceMs;
+    const endMs = performance.now() + timeoutMs;
     while (!this.isClosed) {
-      const leftMs = endMs - performance.now();
-      if (leftMs <= 0) throw new Error(`connection still open; got ${this.#summary()}`);
-      await this.#change(leftMs);
+      const remainingMs = endMs - performance.now();
+      if (remainingMs <= 0) throw new Error(`connection still open; got ${this.#summary()}`);
+      await this.#waitForChange(remainingMs);
     }
   }
 
@@ -271,8 +271,8 @@ export class RawClient {
     this.settings([]);
     const expected = this.#settingsSent;
     await this.until("SETTINGS acknowledgement", () => {
-      const answers = this.frames.filter(({ type, flags }) => type === 4 && flags === 1);
-      return answers.length >= expected || undefined;
+      const acks = this.frames.filter(({ type, flags }) => type === 4 && flags === 1);
+      return acks.length >= expected || undefined;
     });
   }
 
@@ -285,12 +285,12 @@ export class RawClient {
 
   /** Returns the body bytes received on a stream so far. */
   bodyOf(streamId: number): Buffer {
-    const pieces = this.frames.filter(({ type, streamId: id }) => type === 0 && id === streamId);
-    return Buffer.concat(pieces.map(({ payload }) => payload));
+    const chunks = this.frames.filter(({ type, streamId: id }) => type === 0 && id === streamId);
+    return Buffer.concat(chunks.map(({ payload }) => payload));
   }
 
   /** Waits for a stream to end and returns its response. */
-  async answer(streamId: number): Promise<Answer> {
+  async response(streamId: number): Promise<RawResponse> {
     const last = await this.until(`end of stream ${streamId}`, () =>
       this.frames.find(
         ({ type, flags, streamId: id }) =>

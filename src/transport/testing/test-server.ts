@@ -17,32 +17,32 @@ export const testLimits: GrpcLimits = {
 export class TestServer {
   readonly server: RpcServer;
   readonly listener: Listener;
-  readonly faults: unknown[];
+  readonly internalErrors: unknown[];
   readonly errors: string[];
 
-  private constructor(server: RpcServer, listener: Listener, faults: unknown[], errors: string[]) {
+  private constructor(server: RpcServer, listener: Listener, internalErrors: unknown[], errors: string[]) {
     this.server = server;
     this.listener = listener;
-    this.faults = faults;
+    this.internalErrors = internalErrors;
     this.errors = errors;
   }
 
   static async start(
     options: Partial<RpcServerOptions> & { fetch?: FetchHandler } = {},
   ): Promise<TestServer> {
-    const faults: unknown[] = [];
+    const internalErrors: unknown[] = [];
     const errors: string[] = [];
     const server = new RpcServer({
       routes: testRoutes,
       fetch: () => new Response("hello\n"),
       limits: testLimits,
       observer: {
-        onFault: (cause) => faults.push(cause),
+        onInternalError: (cause) => internalErrors.push(cause),
         onConnectionError: (cause: ConnectionError, _peer: Peer) => errors.push(cause.message),
       },
       ...options,
     });
-    return new TestServer(server, await server.listen("http://127.0.0.1:0"), faults, errors);
+    return new TestServer(server, await server.listen("http://127.0.0.1:0"), internalErrors, errors);
   }
 
   get port(): number {

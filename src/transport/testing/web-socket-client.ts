@@ -5,7 +5,7 @@
 import { connect, type Socket } from "node:net";
 
 /** Timeout for each wait. */
-const patienceMs = 20_000;
+const timeoutMs = 20_000;
 
 export interface ServerFrame {
   readonly opcode: number;
@@ -52,7 +52,7 @@ export class WebSocketClient {
   }
 
   /** Connects and sends an upgrade request. Resolves to the client and the response head. */
-  static async ask(
+  static async upgrade(
     port: number,
     path: string,
     { method = "GET", headers = {} }: { method?: string; headers?: Record<string, string> } = {},
@@ -68,7 +68,7 @@ export class WebSocketClient {
     };
     const lines = Object.entries(fields).map(([name, value]) => `${name}: ${value}\r\n`);
     client.socket.write(`${method} ${path} HTTP/1.1\r\n${lines.join("")}\r\n`);
-    const head = await client.#taken(() => {
+    const head = await client.#take(() => {
       const end = client.#received.indexOf("\r\n\r\n");
       return end < 0 ? undefined : end + 4;
     });
@@ -77,7 +77,7 @@ export class WebSocketClient {
 
   /** Like `upgrade`, but throws unless the upgrade is accepted. */
   static async open(port: number, path: string): Promise<WebSocketClient> {
-    const { client, head } = await WebSocketClient.ask(port, path);
+    const { client, head } = await WebSocketClient.upgrade(port, path);
     if (!head.startsWith("HTTP/1.1 101 ")) throw new Error(head);
     return client;
   }
@@ -88,7 +88,7 @@ export class WebSocketClient {
 
   /** Resolves to the next frame, or undefined once the server has closed the connection. */
   async next(): Promise<ServerFrame | undefined> {
-    const bytes = await this.#taken(() => {
+    const bytes = await this.#take(() => {
       const all = this.#received;
       if (all.length < 2) return undefined;
       const size = all[1]!;
@@ -118,7 +118,7 @@ export class WebSocketClient {
     await this.#until(() => this.isClosed);
   }
 
-  async #taken(lengthOf: () => number | undefined): Promise<Buffer | undefined> {
+  async #take(lengthOf: () => number | undefined): Promise<Buffer | undefined> {
     await this.#until(() => lengthOf() !== undefined || this.isClosed);
     const length = lengthOf();
     if (length === undefined) return undefined;
@@ -128,7 +128,7 @@ export class WebSocketClient {
   }
 
   async #until(isTrue: () => boolean): Promise<void> {
-    const endMs = performance.now() + patienceMs;
+    const endMs = performance.now() + timeoutMs;
     while (!isTrue()) {
       if (performance.now() > endMs) throw new Error("timed out waiting for the server");
       await new Promise<void>((resolve) => {

@@ -24,14 +24,14 @@ export function withClient(
       client.destroy();
       await server.stop();
     }
-    assert.deepEqual(server.faults, []);
+    assert.deepEqual(server.internalErrors, []);
   };
 }
 
 /** Asserts that the connection still serves calls. */
 export async function assertServes(client: RawClient, streamId: number): Promise<void> {
   client.unary(streamId, unaryPath, Buffer.from("alive"));
-  const { trailers, body } = await client.answer(streamId);
+  const { trailers, body } = await client.response(streamId);
   assert.equal(trailers["grpc-status"], "0");
   assert.deepEqual(grpcMessages(body), [Buffer.from("alive")]);
 }

@@ -16,13 +16,14 @@ describe("CoarseTimers", () => {
     for (let index = 0; index < 2_000; index++) {
       const delayMs = random(random(2) === 0 ? 2_000 : 7_200_000);
       const dueMs = host.nowMs + delayMs;
-      const grainMs = delayMs < 1_000 ? 8 : delayMs < 60_000 ? 128 : delayMs < 3_600_000 ? 1_024 : 16_384;
+      const resolutionMs =
+        delayMs < 1_000 ? 8 : delayMs < 60_000 ? 128 : delayMs < 3_600_000 ? 1_024 : 16_384;
       const entry: TimerEntry = timers.arm(delayMs, {
         onTimer() {
           fired.push(`${index}`);
           assert.ok(host.nowMs >= dueMs, `seed ${seed}: early`);
           assert.ok(
-            host.nowMs <= dueMs + grainMs + 1,
+            host.nowMs <= dueMs + resolutionMs + 1,
             `seed ${seed}: late by ${host.nowMs - dueMs} of ${delayMs}`,
           );
           entry.cancel();

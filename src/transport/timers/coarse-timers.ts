@@ -10,12 +10,12 @@
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 
 /** Delays below each limit are rounded up to the corresponding resolution. */
-const grains: readonly (readonly [delayBelowMs: number, resolutionMs: number])[] = [
+const resolutions: readonly (readonly [delayBelowMs: number, resolutionMs: number])[] = [
   [1_000, 8],
   [60_000, 128],
   [3_600_000, 1_024],
 ];
-const coarsestGrainMs = 16_384;
+const coarsestResolutionMs = 16_384;
 /** Runtime timers fire immediately if the delay exceeds 31 bits, so longer waits are split. */
 const longestSleepMs = 2 ** 31 - 1;
 /** Entries fired before yielding to the event loop. */
@@ -69,7 +69,7 @@ export class TimerEntry {
   cancel(): void {
     if (this.bucket === undefined) return;
     this.unlink();
-    this.#owner.entryGone();
+    this.#owner.onEntryCancelled();
   }
 
   unlink(): void {
@@ -106,8 +106,8 @@ export class CoarseTimers {
 
   /** Calls `target.onTimer()` once, after `delayMs` or slightly later. */
   arm(delayMs: number, target: TimerTarget): TimerEntry {
-    const grain = grains.find(([below]) => delayMs < below)?.[1] ?? coarsestGrainMs;
-    const atMs = Math.ceil((this.#host.now() + delayMs) / grain) * grain;
+    const resolutionMs = resolutions.find(([below]) => delayMs < below)?.[1] ?? coarsestResolutionMs;
+    const atMs = Math.ceil((this.#host.now() + delayMs) / resolutionMs) * resolutionMs;
     let bucket = this.#buckets.get(atMs);
     if (bucket === undefined) {
       bucket = new Bucket(atMs);
@@ -120,7 +120,7 @@ export class CoarseTimers {
   }
 
   /** Called only by `TimerEntry.cancel`. */
-  entryGone(): void {
+  onEntryCancelled(): void {
     this.#armed--;
     // Leave the runtime timer armed. Cancelling and re-arming it for every isolated call would cost more.
   }

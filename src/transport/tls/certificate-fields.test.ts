@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import type { Extension } from "@peculiar/x509";
 import { Prng } from "../../lib/prng.ts";
 import { fieldsOf } from "./certificate-fields.ts";
-import { alternativeNamesOf, isFor } from "./certificate-names.ts";
+import { alternativeNamesOf, isValidForHost } from "./certificate-names.ts";
 import { loadX509 } from "./load-x509.ts";
 
 const x509 = await loadX509();
@@ -12,13 +12,13 @@ const x509 = await loadX509();
 async function certificateWith(extensions: Extension[]): Promise<X509Certificate> {
   const signingAlgorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
   const keys = await webcrypto.subtle.generateKey(signingAlgorithm, true, ["sign", "verify"]);
-  const made = await x509.X509CertificateGenerator.createSelfSigned({
+  const generated = await x509.X509CertificateGenerator.createSelfSigned({
     name: "CN=odd",
     keys,
     signingAlgorithm,
     extensions,
   });
-  return new X509Certificate(made.toString("pem"));
+  return new X509Certificate(generated.toString("pem"));
 }
 
 describe("certificate parsing", () => {
@@ -34,7 +34,7 @@ describe("certificate parsing", () => {
     const certificate = await certificateWith([names]);
     const hosts = ["a", "b", "c", "d", "e", "f"].map((name) => `${name}.example`);
     assert.deepEqual(
-      hosts.filter((host) => isFor(certificate, host)),
+      hosts.filter((host) => isValidForHost(certificate, host)),
       ["f.example"],
     );
     assert.deepEqual(alternativeNamesOf(certificate), {
@@ -48,14 +48,14 @@ describe("certificate parsing", () => {
     const certificate = await certificateWith([new x509.SubjectAlternativeNameExtension(dns)]);
     const hosts = ["a.example", "a.example.", "b.example", "b.example."];
     assert.deepEqual(
-      hosts.filter((host) => isFor(certificate, host)),
+      hosts.filter((host) => isValidForHost(certificate, host)),
       ["a.example", "a.example.", "b.example."],
     );
   });
 
   it("rejects duplicate extensions", async () => {
-    const [no, yes] = [false, true].map((isAuthority) => new x509.BasicConstraintsExtension(isAuthority));
-    assert.equal(fieldsOf(await certificateWith([yes!])).isAuthority, true);
+    const [no, yes] = [false, true].map((isCa) => new x509.BasicConstraintsExtension(isCa));
+    assert.equal(fieldsOf(await certificateWith([yes!])).isCa, true);
     const both = await certificateWith([no!, yes!]);
     assert.throws(() => fieldsOf(both), /x509: certificate contains duplicate extensions/);
   });
@@ -63,21 +63,21 @@ describe("certificate parsing", () => {
   it("throws only x509 errors for truncated or corrupt input", async () => {
     const names = new x509.SubjectAlternativeNameExtension([{ type: "dns", value: "a.example" }]);
     const { raw } = await certificateWith([new x509.BasicConstraintsExtension(true, 1), names]);
-    const whole = Buffer.from(raw);
-    for (let length = 0; length < whole.length; length++) {
+    const intact = Buffer.from(raw);
+    for (let length = 0; length < intact.length; length++) {
       assert.throws(
-        () => fieldsOf({ raw: whole.subarray(0, length) }),
+        () => fieldsOf({ raw: intact.subarray(0, length) }),
         /^Error: x509: malformed certificate$/,
       );
     }
     const seed = Number(process.env["SEED"] ?? Date.now());
     const prng = new Prng(seed);
     for (let round = 0; round < 5_000; round++) {
-      const damaged = Buffer.from(whole);
+      const corrupt = Buffer.from(intact);
       for (let left = 1 + prng.below(3); left > 0; left--)
-        damaged[prng.below(whole.length)] = prng.below(256);
+        corrupt[prng.below(intact.length)] = prng.below(256);
       try {
-        fieldsOf({ raw: damaged });
+        fieldsOf({ raw: corrupt });
       } catch (cause) {
         assert.match(String(cause), /^Error: x509: /, `seed ${seed}, round ${round}`);
       }

@@ -34,13 +34,13 @@ export interface CertificateFields {
   readonly issuer: Buffer;
   readonly subject: Buffer;
   /** Object identifier of the signature algorithm. */
-  readonly signedWith: string;
+  readonly signatureAlgorithm: string;
   /** Hex-encoded contents of the signature algorithm's parameters; empty if there are none. */
   readonly signatureParameters: string;
   /** Maps the object identifier of each extension to whether it is critical. */
   readonly extensions: ReadonlyMap<string, boolean>;
   /** The CA flag of the basic constraints. */
-  readonly isAuthority: boolean;
+  readonly isCa: boolean;
   /** Maximum number of intermediate CAs between this certificate and a leaf; undefined means unlimited. */
   readonly pathLength: number | undefined;
   /** Undefined if the certificate has no key usage extension. */
@@ -50,13 +50,13 @@ export interface CertificateFields {
   readonly alternativeNames: readonly AlternativeName[];
   /** Hex-encoded subject and authority key identifiers; empty if absent. */
   readonly keyId: string;
-  readonly signerKeyId: string;
+  readonly authorityKeyId: string;
 }
 
 export interface AlternativeName {
   /** The `GeneralName` tag, which may be one that `nameKind` does not list. */
   readonly kind: number;
-  readonly octets: Buffer;
+  readonly bytes: Buffer;
 }
 
 /** Tags of a `GeneralName`. */
@@ -68,7 +68,7 @@ interface Element {
   readonly tag: number;
   readonly body: Buffer;
   /** The element including its tag and length. */
-  readonly whole: Buffer;
+  readonly encoded: Buffer;
 }
 
 /**
@@ -77,15 +77,15 @@ interface Element {
  */
 export function fieldsOf({ raw }: Pick<X509Certificate, "raw">): CertificateFields {
   const der = Buffer.from(raw);
-  const [signed, algorithm] = elementsOf(onlyIn(der).body);
+  const [signed, algorithm] = elementsOf(singleElement(der).body);
   const parts = elementsOf(signed?.body);
-  const version = parts[0]?.tag === tag.version ? numberIn(onlyIn(parts.shift()!.body)) + 1 : 1;
+  const version = parts[0]?.tag === tag.version ? parseUnsigned(singleElement(parts.shift()!.body)) + 1 : 1;
   const [_serialNumber, _algorithm, issuer, _validity, subject] = parts;
   if (issuer === undefined || subject === undefined) throw malformed();
   const extensions = new Map<string, boolean>();
   const values = new Map<string, Buffer>();
   const list = parts.find((part) => part.tag === tag.extensions);
-  for (const extension of list === undefined ? [] : elementsOf(onlyIn(list.body).body)) {
+  for (const extension of list === undefined ? [] : elementsOf(singleElement(list.body).body)) {
     const [id, ...rest] = elementsOf(extension.body);
     const name = hexOf(id);
     if (extensions.has(name)) throw new Error("x509: certificate contains duplicate extensions");
@@ -93,27 +93,27 @@ export function fieldsOf({ raw }: Pick<X509Certificate, "raw">): CertificateFiel
     values.set(name, rest.at(-1)?.body ?? Buffer.alloc(0));
   }
   // Parse values on demand, because an unknown extension may contain anything.
-  const valueIn = (name: string) => (values.has(name) ? onlyIn(values.get(name)!) : undefined);
-  const inside = (name: string) => elementsOf(valueIn(name)?.body);
-  const constraints = inside(oid.basicConstraints);
+  const valueIn = (name: string) => (values.has(name) ? singleElement(values.get(name)!) : undefined);
+  const established = (name: string) => elementsOf(valueIn(name)?.body);
+  const constraints = established(oid.basicConstraints);
   const pathLength = constraints.find((part) => part.tag === tag.integer);
   const usage = valueIn(oid.keyUsage);
   return {
     der,
     version,
-    issuer: issuer.whole,
-    subject: subject.whole,
-    signedWith: hexOf(elementsOf(algorithm?.body)[0]),
+    issuer: issuer.encoded,
+    subject: subject.encoded,
+    signatureAlgorithm: hexOf(elementsOf(algorithm?.body)[0]),
     signatureParameters: hexOf(elementsOf(algorithm?.body)[1]),
     extensions,
-    isAuthority: constraints[0]?.tag === tag.boolean && isTrue(constraints[0]),
-    pathLength: pathLength && numberIn(pathLength),
+    isCa: constraints[0]?.tag === tag.boolean && isTrue(constraints[0]),
+    pathLength: pathLength && parseUnsigned(pathLength),
     // The first byte of a bit string is the number of unused bits.
     keyUsage: usage && (usage.body[1] ?? 0),
-    extendedUsages: inside(oid.extendedKeyUsage).map(hexOf),
-    alternativeNames: inside(oid.subjectAltName).map(({ tag: kind, body }) => ({ kind, octets: body })),
+    extendedUsages: established(oid.extendedKeyUsage).map(hexOf),
+    alternativeNames: established(oid.subjectAltName).map(({ tag: kind, body }) => ({ kind, bytes: body })),
     keyId: hexOf(valueIn(oid.subjectKeyIdentifier)),
-    signerKeyId: hexOf(inside(oid.authorityKeyIdentifier).find((part) => part.tag === tag.keyId)),
+    authorityKeyId: hexOf(established(oid.authorityKeyIdentifier).find((part) => part.tag === tag.keyId)),
   };
 }
 
@@ -127,12 +127,12 @@ function isTrue({ body }: Element): boolean {
 }
 
 /** Decodes a non-negative INTEGER. */
-function numberIn(integer: Element): number {
+function parseUnsigned(integer: Element): number {
   if (!(integer.body[0]! < 0x80)) throw malformed();
   return Number.parseInt(hexOf(integer), 16);
 }
 
-function onlyIn(der: Buffer): Element {
+function singleElement(der: Buffer): Element {
   const [only, ...others] = elementsOf(der);
   if (only === undefined || others.length > 0) throw malformed();
   return only;
@@ -150,7 +150,7 @@ function elementsOf(der: Buffer | undefined): Element[] {
     const length = lengthBytes === 0 ? first : der.readUIntBE(at + 2, lengthBytes);
     const end = start + length;
     if (end > der.length) throw malformed();
-    found.push({ tag: der[at]!, body: der.subarray(start, end), whole: der.subarray(at, end) });
+    found.push({ tag: der[at]!, body: der.subarray(start, end), encoded: der.subarray(at, end) });
     at = end;
   }
   return found;

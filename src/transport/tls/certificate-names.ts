@@ -5,7 +5,7 @@ import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { fieldsOf, nameKind } from "./certificate-fields.ts";
 
 /** Returns the peer's certificate, if it presented one. */
-export function shownCertificate(socket: TLSSocket): X509Certificate | undefined {
+export function peerCertificate(socket: TLSSocket): X509Certificate | undefined {
   const { raw } = (socket.getPeerCertificate() ?? {}) as { raw?: Buffer };
   return raw === undefined || raw.length === 0 ? undefined : new X509Certificate(raw);
 }
@@ -26,7 +26,7 @@ export function chainOf(socket: TLSSocket): DetailedPeerCertificate[] {
  * Formats a distinguished name on one line. Some runtimes return undefined for a certificate that has
  * alternative names but no subject.
  */
-export const nameInLine = (name: string | undefined): string => (name ?? "").replaceAll("\n", ",");
+export const formatName = (name: string | undefined): string => (name ?? "").replaceAll("\n", ",");
 
 /**
  * Returns the peer's common name like Go's `CommonName`: the last one if there are several, or empty if there
@@ -49,15 +49,14 @@ export interface AlternativeNames {
  */
 export function alternativeNamesOf(certificate: X509Certificate): AlternativeNames {
   const names = fieldsOf(certificate).alternativeNames;
-  const bytesOf = (wanted: number) =>
-    names.filter(({ kind }) => kind === wanted).map(({ octets: bytes }) => bytes);
+  const bytesOf = (wanted: number) => names.filter(({ kind }) => kind === wanted).map(({ bytes }) => bytes);
   return {
     dns: bytesOf(nameKind.dns).map((bytes) => bytes.toString("latin1")),
-    ips: bytesOf(nameKind.ip).map(addressIn),
+    ips: bytesOf(nameKind.ip).map(formatIpAddress),
   };
 }
 
-function addressIn(bytes: Buffer): string {
+function formatIpAddress(bytes: Buffer): string {
   if (bytes.length === 4) return bytes.join(".");
   if (bytes.length !== 16) throw new Error(`x509: cannot parse IP address of length ${bytes.length}`);
   const groups = bytes.toString("hex").match(/.{4}/g)!;
@@ -66,7 +65,7 @@ function addressIn(bytes: Buffer): string {
 }
 
 /** Whether the certificate is valid for a host name or IP address. As in Go, the common name is ignored. */
-export function isFor(certificate: X509Certificate, host: string): boolean {
+export function isValidForHost(certificate: X509Certificate, host: string): boolean {
   const plain = host.replace(/^\[(.*)\]$/, "$1");
   if (isIP(plain) !== 0) return certificate.checkIP(plain) !== undefined;
   // Avoid `checkHost`, because not every runtime can be made to ignore the common name.
@@ -74,8 +73,8 @@ export function isFor(certificate: X509Certificate, host: string): boolean {
 }
 
 /** Returns Go's error message if the certificate is not valid for `host`, otherwise undefined. */
-export function whyNotFor(certificate: X509Certificate, host: string): string | undefined {
-  if (isFor(certificate, host)) return undefined;
+export function hostnameError(certificate: X509Certificate, host: string): string | undefined {
+  if (isValidForHost(certificate, host)) return undefined;
   const { dns, ips } = alternativeNamesOf(certificate);
   if (dns.length + ips.length === 0 && /^CN=/m.test(certificate.subject)) {
     return "x509: certificate relies on legacy Common Name field, use SANs instead";

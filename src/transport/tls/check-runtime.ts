@@ -27,7 +27,7 @@ export function checkRuntime({ cipherSuites }: TlsSettings): string[] {
  * Whether this runtime rejects the certificate because its key usage lacks "digital signature". Only Bun
  * (BoringSSL) does.
  */
-export function mayNotSign(certificate: X509Certificate): boolean {
+export function hasUnsupportedKeyUsage(certificate: X509Certificate): boolean {
   if (!("bun" in process.versions)) return false;
   const { keyUsage = keyUsageBit.digitalSignature } = fieldsOf(certificate);
   return (keyUsage & keyUsageBit.digitalSignature) === 0;

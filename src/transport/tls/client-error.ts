@@ -3,7 +3,7 @@
 const unknownAuthority = "tls: failed to verify certificate: x509: certificate signed by unknown authority";
 
 /** Includes the remedy, because etcd accepts these certificates. */
-export const keyUsageFault =
+export const keyUsageMessage =
   'the key usage of the certificate lacks "digital signature", which Bun requires; reissue it with ' +
   "keyUsage = digitalSignature, keyEncipherment";
 
@@ -12,7 +12,7 @@ const byCode: Readonly<Record<string, string>> = {
   CERT_NOT_YET_VALID: "tls: failed to verify certificate: x509: certificate has expired or is not yet valid",
   INVALID_PURPOSE: "tls: failed to verify certificate: x509: certificate specifies an incompatible key usage",
   // Only BoringSSL reports this, during the handshake.
-  ERR_SSL_KEY_USAGE_BIT_INCORRECT: `tls: failed to verify certificate: x509: ${keyUsageFault}`,
+  ERR_SSL_KEY_USAGE_BIT_INCORRECT: `tls: failed to verify certificate: x509: ${keyUsageMessage}`,
   CERT_REVOKED: "tls: failed to verify certificate: x509: certificate is revoked",
   // Without a trusted issuer the chain cannot be verified further, regardless of any other problem.
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: unknownAuthority,
@@ -51,7 +51,8 @@ export interface HandshakeError {
 export function handshakeErrorOf(cause: Error, authorizationError: unknown): HandshakeError {
   const reason = codeOf(authorizationError);
   const code = reason ?? (cause as { code?: string }).code ?? "";
-  const text = byCode[code] ?? (code === "ECONNRESET" ? hangUp : inGoWords(withoutPlaces(cause.message)));
+  const text =
+    byCode[code] ?? (code === "ECONNRESET" ? hangUp : toGoMessage(withoutSourceLocation(cause.message)));
   return { text, isHangUp: text === hangUp };
 }
 
@@ -65,7 +66,7 @@ export function verificationErrorOf(authorizationError: unknown): string {
  * Like `verificationErrorOf`, for a handshake that the runtime aborted. Returns undefined if the certificate
  * was not the cause.
  */
-export function certificateFaultOf(cause: Error): string | undefined {
+export function certificateErrorOf(cause: Error): string | undefined {
   const text = byCode[codeOf(cause) ?? ""];
   return text?.includes("x509") ? text : undefined;
 }
@@ -79,14 +80,14 @@ function codeOf(error: unknown): string | undefined {
  * In TLS 1.3, a client that rejects the server's certificate sends its alert before it starts encrypting.
  * OpenSSL can read that alert, but Go and BoringSSL cannot and report an unrelated error.
  */
-const inGoWords = (text: string): string =>
+const toGoMessage = (text: string): string =>
   text === "tls: bad packet length" ? "local error: tls: bad record MAC" : text;
 
 /**
  * Extracts the reason from an OpenSSL error, dropping the source location: `1A2B:error:0A000102:SSL
  * routines:f:reason:file:line:`.
  */
-function withoutPlaces(message: string): string {
+function withoutSourceLocation(message: string): string {
   const match = /error:[0-9a-fA-F]+:[^:]*:[^:]*:([^:\n]+)/.exec(message);
   return `tls: ${match === null ? message.trim() : match[1]!.toLowerCase().replaceAll("_", " ")}`;
 }

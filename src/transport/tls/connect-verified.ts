@@ -1,8 +1,8 @@
 /** Outgoing TLS connections that verify the server's certificate as etcd does. */
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
 import { hostForRequest } from "../../lib/request-host.ts";
-import { shownCertificate, whyNotFor } from "./certificate-names.ts";
-import { whyNotVerified } from "./verify-shown.ts";
+import { hostnameError, peerCertificate } from "./certificate-names.ts";
+import { peerCertificateError } from "./verify-peer-certificate.ts";
 
 /** The event that a `connectVerified` socket emits when ready. Use it instead of "secureConnect". */
 export const verified = "verified";
@@ -16,16 +16,16 @@ export function connectVerified(options: ConnectionOptions): TLSSocket {
   // Otherwise the runtime would close the connection before the certificate could be verified here.
   const socket = connect({ ...options, rejectUnauthorized: false });
   socket.once("secureConnect", () => {
-    const fault = options.rejectUnauthorized === false ? undefined : faultOf(socket, options);
-    if (fault === undefined) socket.emit(verified);
-    else socket.destroy(fault);
+    const error = options.rejectUnauthorized === false ? undefined : verifyServer(socket, options);
+    if (error === undefined) socket.emit(verified);
+    else socket.destroy(error);
   });
   return socket;
 }
 
-function faultOf(socket: TLSSocket, options: ConnectionOptions): Error | undefined {
+function verifyServer(socket: TLSSocket, options: ConnectionOptions): Error | undefined {
   try {
-    const reason = whyNotServer(socket, options);
+    const reason = serverCertificateError(socket, options);
     return reason === undefined ? undefined : new Error(reason);
   } catch (cause) {
     // The runtime accepted the certificate in the handshake but cannot parse it.
@@ -33,11 +33,14 @@ function faultOf(socket: TLSSocket, options: ConnectionOptions): Error | undefin
   }
 }
 
-function whyNotServer(socket: TLSSocket, options: ConnectionOptions): string | undefined {
-  const certificate = shownCertificate(socket);
+function serverCertificateError(socket: TLSSocket, options: ConnectionOptions): string | undefined {
+  const certificate = peerCertificate(socket);
   if (certificate === undefined) return "tls: received empty certificates message";
   // Always check the host name, because some runtimes fall back to the common name.
-  const misnamed = whyNotFor(certificate, hostForRequest(options.servername ?? options.host ?? "localhost"));
-  if (misnamed !== undefined) return `tls: failed to verify certificate: ${misnamed}`;
-  return whyNotVerified(socket, options.ca, "serverAuth");
+  const mismatch = hostnameError(
+    certificate,
+    hostForRequest(options.servername ?? options.host ?? "localhost"),
+  );
+  if (mismatch !== undefined) return `tls: failed to verify certificate: ${mismatch}`;
+  return peerCertificateError(socket, options.ca, "serverAuth");
 }

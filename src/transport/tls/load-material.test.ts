@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { createPrivateKey } from "node:crypto";
 import { after, before, describe, it } from "node:test";
-import { TestAuthority } from "../testing/make-certificates.ts";
+import { TestCa } from "../testing/test-ca.ts";
 import { loadMaterial } from "./load-material.ts";
-import { TlsDir } from "./testing/tls-world.ts";
+import { TlsDir } from "./testing/tls-fixtures.ts";
 
 let dir: TlsDir;
-let authority: TestAuthority;
+let authority: TestCa;
 
 before(async () => {
-  dir = await TlsDir.make();
-  authority = await TestAuthority.make();
+  dir = await TlsDir.create();
+  authority = await TestCa.create();
   await dir.putPair("server", await authority.issue({ dns: ["localhost"] }));
   await dir.putPair("client", await authority.issue({ commonName: "c" }));
   await dir.put("ca.crt", authority.cert);
@@ -23,7 +23,7 @@ describe("loadMaterial", () => {
   it("rejects unusable files and gives the reason", async () => {
     const { path } = dir;
     const at = path.bind(dir);
-    const refused: [object, RegExp][] = [
+    const cases: [object, RegExp][] = [
       [{ keyFile: "" }, /^Error: KeyFile and CertFile must both be present\[key: , cert: .*server\.crt\]$/],
       [{ certFile: "" }, /KeyFile and CertFile must both be present/],
       [
@@ -43,7 +43,7 @@ describe("loadMaterial", () => {
       [{ crlFile: at("none") }, /no such file or directory/],
       [{ clientCertFile: at("client.crt"), clientKeyFile: at("server.key") }, /does not match/],
     ];
-    for (const [changes, reason] of refused) {
+    for (const [changes, reason] of cases) {
       await assert.rejects(loadMaterial(dir.settings(changes)), reason);
     }
   });
@@ -59,10 +59,11 @@ describe("loadMaterial", () => {
   });
 
   it("requests client certificates if a CA file or clientCertAuth is set", async () => {
-    const asks = async (changes: object) => (await loadMaterial(dir.settings(changes))).server.requestCert;
-    assert.equal(await asks({}), false);
-    assert.equal(await asks({ clientCertAuth: true }), true);
-    assert.equal(await asks({ trustedCaFile: dir.path("ca.crt") }), true);
+    const requestsCert = async (changes: object) =>
+      (await loadMaterial(dir.settings(changes))).server.requestCert;
+    assert.equal(await requestsCert({}), false);
+    assert.equal(await requestsCert({ clientCertAuth: true }), true);
+    assert.equal(await requestsCert({ trustedCaFile: dir.path("ca.crt") }), true);
   });
 
   it("uses the client certificate for outgoing connections, or else the server's", async () => {

@@ -2,11 +2,11 @@
 import { constants, createPrivateKey, type X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { type ConnectionOptions, createSecureContext, type TlsOptions } from "node:tls";
-import { mayNotSign } from "./check-runtime.ts";
-import { keyUsageFault } from "./client-error.ts";
+import { hasUnsupportedKeyUsage } from "./check-runtime.ts";
+import { keyUsageMessage } from "./client-error.ts";
 import { type RevocationList, readRevocationList } from "./read-crl.ts";
 import { certificatesIn } from "./read-pem.ts";
-import { asksForCertificates, type TlsSettings } from "./tls-settings.ts";
+import { requiresClientCertificates, type TlsSettings } from "./tls-settings.ts";
 
 /** The contents of the TLS files at one point in time. */
 export interface TlsMaterial {
@@ -37,9 +37,9 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
         `cert: ${clientCertFile}`,
     );
   }
-  const own = await readPair(certFile, keyFile);
-  const shown = clientCertFile === "" ? own : await readPair(clientCertFile, clientKeyFile);
-  const ca = trustedCaFile === "" ? undefined : await readAuthorities(trustedCaFile);
+  const serverPair = await readPair(certFile, keyFile);
+  const clientPair = clientCertFile === "" ? serverPair : await readPair(clientCertFile, clientKeyFile);
+  const ca = trustedCaFile === "" ? undefined : await readCaBundle(trustedCaFile);
   const revoked = crlFile === "" ? undefined : await readRevocationList(await read(crlFile));
   // As in etcd, every certificate in the file is a trust anchor, even if it is not self-signed.
   const common = {
@@ -48,21 +48,21 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
   };
   const server: TlsOptions = {
     ...common,
-    ...own,
-    requestCert: asksForCertificates(settings),
-    rejectUnauthorized: asksForCertificates(settings),
+    ...serverPair,
+    requestCert: requiresClientCertificates(settings),
+    rejectUnauthorized: requiresClientCertificates(settings),
     // Disable session resumption, which would skip verification of a certificate that has since expired.
-    ...(asksForCertificates(settings) && { secureOptions: constants.SSL_OP_NO_TICKET }),
+    ...(requiresClientCertificates(settings) && { secureOptions: constants.SSL_OP_NO_TICKET }),
   };
   const client: ConnectionOptions = {
     ...common,
-    ...shown,
+    ...clientPair,
     rejectUnauthorized: !settings.selfSigned,
     ...(settings.serverName !== "" && { servername: settings.serverName }),
   };
   // Surface any runtime errors now instead of during a handshake.
   createSecureContext(server);
-  createSecureContext({ ...common, ...shown });
+  createSecureContext({ ...common, ...clientPair });
   return { server, client, revoked };
 }
 
@@ -70,14 +70,14 @@ export async function loadMaterial(settings: TlsSettings): Promise<TlsMaterial> 
 const curves = "bun" in process.versions ? { ecdhCurve: "X25519:P-256:P-384:P-521" } : {};
 
 /** As in Go, TLS 1.3 cipher suites are not configurable and are always enabled. */
-const suitesOfTls13 = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
+const tls13Suites = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 
 function versionsAndCiphers({ minVersion, maxVersion, cipherSuites }: TlsSettings) {
   return {
     minVersion,
     ...curves,
     ...(maxVersion !== undefined && { maxVersion }),
-    ...(cipherSuites.length > 0 && { ciphers: [suitesOfTls13, ...cipherSuites].join(":") }),
+    ...(cipherSuites.length > 0 && { ciphers: [tls13Suites, ...cipherSuites].join(":") }),
   };
 }
 
@@ -108,8 +108,8 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
     throw new Error(`tls: private key does not match public key (${certFile}, ${keyFile})`);
   }
   // Bun can still present such a certificate if its key is RSA. Only peers running on Bun reject it.
-  if (mayNotSign(leaf) && privateKey.asymmetricKeyType === "ec") {
-    throw new Error(`x509: ${keyUsageFault} (${certFile})`);
+  if (hasUnsupportedKeyUsage(leaf) && privateKey.asymmetricKeyType === "ec") {
+    throw new Error(`x509: ${keyUsageMessage} (${certFile})`);
   }
   // Return only the relevant PEM blocks, since a file may contain both, and others.
   return { cert: chain.map(String).join("\n"), key: keyPem[0] };
@@ -119,7 +119,7 @@ export async function readPair(certFile: string, keyFile: string): Promise<{ cer
  * Reads a CA bundle. Rejects if it has no certificates, whereas etcd accepts such a file and then rejects
  * every client.
  */
-export async function readAuthorities(path: string): Promise<string[]> {
+export async function readCaBundle(path: string): Promise<string[]> {
   const found = await readCertificates(path);
   if (found.length === 0) throw new Error(`no CA certificates in ${path}`);
   return found.map((certificate) => certificate.toString());

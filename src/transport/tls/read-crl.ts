@@ -19,7 +19,7 @@ export async function readRevocationList(list: Uint8Array): Promise<RevocationLi
     const crl = new X509Crl(text.includes("-----BEGIN") ? text : new Uint8Array(list));
     return {
       issuer: Buffer.from(crl.issuerName.toArrayBuffer()),
-      serials: new Set(crl.entries.map(({ serialNumber }) => plainSerial(serialNumber))),
+      serials: new Set(crl.entries.map(({ serialNumber }) => normalizeSerial(serialNumber))),
     };
   } catch (cause) {
     throw new Error("x509: malformed crl (expected a certificate revocation list in DER or PEM format)", {
@@ -28,6 +28,6 @@ export async function readRevocationList(list: Uint8Array): Promise<RevocationLi
   }
 }
 
-export function plainSerial(hex: string): string {
+export function normalizeSerial(hex: string): string {
   return hex.toLowerCase().replace(/^0+(?=.)/, "");
 }

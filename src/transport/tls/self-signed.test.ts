@@ -5,26 +5,26 @@ import { dirname } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { loadMaterial } from "./load-material.ts";
 import { selfSigned } from "./self-signed.ts";
-import { recordingLogger, TlsDir, TlsPort } from "./testing/tls-world.ts";
+import { recordingLogger, TlsDir, TlsPort } from "./testing/tls-fixtures.ts";
 
-let folder: TlsDir;
+let tlsDir: TlsDir;
 before(async () => {
-  folder = await TlsDir.make();
+  tlsDir = await TlsDir.create();
 });
-after(() => folder.remove());
+after(() => tlsDir.remove());
 
 const nowMs = Date.UTC(2026, 5, 1);
 
-function make(dir: string, validityYears = 2) {
+function generate(dir: string, validityYears = 2) {
   const { lines, logger } = recordingLogger();
-  const options = { dir: folder.path(dir), hosts: ["127.0.0.1", "::1", "localhost", "localhost", ""] };
+  const options = { dir: tlsDir.path(dir), hosts: ["127.0.0.1", "::1", "localhost", "localhost", ""] };
   const files = selfSigned({ ...options, validityYears, logger, nowMs });
   return { lines, files };
 }
 
 describe("a self-signed certificate", () => {
   it("covers the given hosts and validity period", async () => {
-    const { lines, files } = make("fixtures/client");
+    const { lines, files } = generate("fixtures/client");
     const { certFile, keyFile } = await files;
     const certificate = new X509Certificate(await readFile(certFile));
     assert.match(certificate.subject, /O=etcd/);
@@ -34,47 +34,47 @@ describe("a self-signed certificate", () => {
     assert.equal(Date.parse(certificate.validTo) - Date.parse(certificate.validFrom), 2 * 365 * 86_400_000);
     assert.equal((await stat(keyFile)).mode & 0o777, 0o600);
     assert.equal(lines[0]?.msg, "automatically generate certificates");
-    await loadMaterial(folder.settings({ certFile, keyFile }));
+    await loadMaterial(tlsDir.settings({ certFile, keyFile }));
   });
 
   it("can be used to serve TLS clients", async () => {
     const { certFile, keyFile } = await selfSigned({
-      dir: folder.path("usable"),
+      dir: tlsDir.path("usable"),
       hosts: ["127.0.0.1"],
       validityYears: 1,
       logger: recordingLogger().logger,
       nowMs: Date.now(),
     });
-    const port = await TlsPort.open(folder.settings({ certFile, keyFile }));
-    assert.equal((await port.attempt({ rejectUnauthorized: false })).answer, "secure anonymous");
+    const port = await TlsPort.open(tlsDir.settings({ certFile, keyFile }));
+    assert.equal((await port.attempt({ rejectUnauthorized: false })).response, "secure anonymous");
     assert.equal((await port.attempt({ rejectUnauthorized: false })).organization, "etcd");
     port.close();
   });
 
   it("is reused", async () => {
-    const first = await make("again").files;
+    const first = await generate("again").files;
     const before = await readFile(first.certFile, "utf8");
-    const { lines, files } = make("again", 5);
+    const { lines, files } = generate("again", 5);
     assert.deepEqual(await files, first);
     assert.equal(await readFile(first.certFile, "utf8"), before);
     assert.deepEqual(lines, []);
   });
 
   it("is regenerated if one of its files is missing", async () => {
-    const { certFile, keyFile } = await make("half").files;
+    const { certFile, keyFile } = await generate("half").files;
     const before = await readFile(keyFile, "utf8");
     await rm(certFile);
-    await make("half").files;
+    await generate("half").files;
     assert.notEqual(await readFile(keyFile, "utf8"), before);
     assert.deepEqual((await readdir(dirname(keyFile))).toSorted(), ["cert.pem", "key.pem"]);
-    await loadMaterial(folder.settings({ certFile, keyFile }));
+    await loadMaterial(tlsDir.settings({ certFile, keyFile }));
   });
 
   it("needs a nonzero validity period, which is capped at the year 9999", async () => {
-    const { lines, files } = make("never", 0);
+    const { lines, files } = generate("never", 0);
     await assert.rejects(files, /^Error: selfSignedCertValidity is invalid,it should be greater than 0$/);
     assert.equal(lines[0]?.msg, "cannot generate cert");
-    const { certFile } = await make("for-ever", 100_000).files;
+    const { certFile } = await generate("for-ever", 100_000).files;
     assert.match(new X509Certificate(await readFile(certFile)).validTo, /9999/);
   });
 });

@@ -57,25 +57,25 @@ export async function selfSigned(options: SelfSignedOptions): Promise<Certificat
   // until both are complete.
   await rm(certFile, { force: true });
   await nodeDisk.syncDir(dir);
-  await writeWhole(keyFile, key, 0o600);
+  await writeAtomically(keyFile, key, 0o600);
   logger.info("created key file", { path: keyFile });
-  await writeWhole(certFile, cert, 0o644);
+  await writeAtomically(certFile, cert, 0o644);
   logger.info("created cert file", { path: certFile });
   await nodeDisk.syncDir(dir);
   return { certFile, keyFile };
 }
 
 /** Writes to a temporary file, syncs it, and renames it to `path`. */
-async function writeWhole(path: string, text: string, mode: number): Promise<void> {
-  const unfinished = `${path}.new`;
-  const file = await open(unfinished, "w", mode);
+async function writeAtomically(path: string, text: string, mode: number): Promise<void> {
+  const tempPath = `${path}.new`;
+  const file = await open(tempPath, "w", mode);
   try {
     await file.writeFile(text);
     await file.sync();
   } finally {
     await file.close();
   }
-  await rename(unfinished, path);
+  await rename(tempPath, path);
 }
 
 async function generate(hosts: readonly string[], notBefore: Date, notAfter: Date) {

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { stat, utimes } from "node:fs/promises";
 import { after, before, describe, it } from "node:test";
 import { connect, type TLSSocket } from "node:tls";
-import { type Issued, TestAuthority } from "../testing/make-certificates.ts";
 import { RawClient } from "../testing/raw-client.ts";
+import { type Issued, TestCa } from "../testing/test-ca.ts";
 import { waitFor } from "../testing/wait-for.ts";
-import { TlsDir, TlsPort } from "./testing/tls-world.ts";
+import { TlsDir, TlsPort } from "./testing/tls-fixtures.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
 const isDeno = "deno" in process.versions;
@@ -13,12 +13,12 @@ const generic = "tls: failed to verify certificate: x509: certificate signed by 
 const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
 let dir: TlsDir;
-let authority: TestAuthority;
+let authority: TestCa;
 let client: Issued;
 
 before(async () => {
-  dir = await TlsDir.make();
-  authority = await TestAuthority.make();
+  dir = await TlsDir.create();
+  authority = await TestCa.create();
   client = await authority.issue({ commonName: "alice", ...host });
   await dir.put("ca.crt", authority.cert);
   await dir.putPair("server", await authority.issue({ organization: "one", ...host }));
@@ -48,24 +48,24 @@ async function rejection(port: TlsPort) {
 describe("a port with TLS", () => {
   it("accepts clients without certificates if it requires none", async () => {
     await withPort(dir.settings(), async (port) => {
-      assert.equal((await port.attempt({ ca: authority.cert })).answer, "secure anonymous");
-      assert.equal((await port.attempt(credentials(client))).answer, "secure anonymous");
+      assert.equal((await port.attempt({ ca: authority.cert })).response, "secure anonymous");
+      assert.equal((await port.attempt(credentials(client))).response, "secure anonymous");
     });
   });
 
   it("exposes the common name only with clientCertAuth", async () => {
     await withPort(mutual(), async (port) => {
-      assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
+      assert.equal((await port.attempt(credentials(client))).response, "secure alice");
     });
     await withPort(mutual({ clientCertAuth: false }), async (port) => {
-      assert.equal((await port.attempt(credentials(client))).answer, "secure anonymous");
+      assert.equal((await port.attempt(credentials(client))).response, "secure anonymous");
     });
   });
 
   it("logs a client that presents no certificate", async () => {
     await withPort(mutual(), async (port) => {
-      const { answer } = await port.attempt({ ca: authority.cert, servername: "localhost" });
-      assert.equal(answer, undefined);
+      const { response } = await port.attempt({ ca: authority.cert, servername: "localhost" });
+      assert.equal(response, undefined);
       const line = await rejection(port);
       assert.equal(line.level, "warn");
       assert.equal(line.msg, "rejected connection on client endpoint");
@@ -78,28 +78,28 @@ describe("a port with TLS", () => {
   it('sends the "certificate required" alert after the first client without a certificate', async () => {
     await withPort(mutual(), async (port) => {
       const bare = { ca: authority.cert };
-      assert.equal((await port.attempt(bare)).answer, undefined);
+      assert.equal((await port.attempt(bare)).response, undefined);
       for (let i = 0; i < 2; i++) {
         assert.match((await port.attempt(bare)).error ?? "", /CERTIFICATE_REQUIRED/);
-        assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
+        assert.equal((await port.attempt(credentials(client))).response, "secure alice");
       }
       // etcd accepts this certificate but the runtimes do not, so it may be rejected once, and never again.
       const any = credentials(await authority.issue({ commonName: "any", usage: "any" }));
       await port.attempt(any);
       for (let i = 0; i < 2; i++) {
-        assert.equal((await port.attempt(any)).answer, "secure any");
-        assert.equal((await port.attempt(bare)).answer, undefined);
+        assert.equal((await port.attempt(any)).response, "secure any");
+        assert.equal((await port.attempt(bare)).response, undefined);
       }
     });
   });
 
   it("logs the certificate error and the remote address", async () => {
-    const stranger = await (await TestAuthority.make("stranger")).issue({ commonName: "bob" });
+    const untrusted = await (await TestCa.create("stranger")).issue({ commonName: "bob" });
     const expired = await authority.issue({ commonName: "bob", fromDays: -9, untilDays: -1 });
     const early = await authority.issue({ commonName: "bob", fromDays: 1 });
     const serverOnly = await authority.issue({ commonName: "bob", usage: "server" });
     const cases: [Issued, string][] = [
-      [stranger, generic],
+      [untrusted, generic],
       [expired, "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"],
       [early, "tls: failed to verify certificate: x509: certificate has expired or is not yet valid"],
       [
@@ -109,7 +109,7 @@ describe("a port with TLS", () => {
     ];
     for (const [certificate, text] of cases) {
       await withPort(mutual(), async (port) => {
-        assert.equal((await port.attempt(credentials(certificate))).answer, undefined);
+        assert.equal((await port.attempt(credentials(certificate))).response, undefined);
         const line = await rejection(port);
         assert.equal(line["error"], text);
         assert.match(String(line["remote-addr"]), /^127\.0\.0\.1:\d+$/);
@@ -147,8 +147,8 @@ describe("a port with TLS", () => {
   it("accepts only certificates for allowed host names", async () => {
     const other = await authority.issue({ commonName: "localhost", dns: ["other.example"] });
     await withPort(mutual({ allowedHostnames: ["no.example", "localhost"] }), async (port) => {
-      assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
-      assert.equal((await port.attempt(credentials(other))).answer, undefined);
+      assert.equal((await port.attempt(credentials(client))).response, "secure alice");
+      assert.equal((await port.attempt(credentials(other))).response, undefined);
       const line = await rejection(port);
       assert.equal(line["error"], "client certificate authentication failed");
       assert.deepEqual(line["dns-names"], ["other.example"]);
@@ -156,19 +156,19 @@ describe("a port with TLS", () => {
     });
     const wild = await authority.issue({ commonName: "w", dns: ["*.example.com"] });
     await withPort(mutual({ allowedHostnames: ["a.example.com"] }), async (port) => {
-      assert.equal((await port.attempt(credentials(wild))).answer, "secure w");
+      assert.equal((await port.attempt(credentials(wild))).response, "secure w");
     });
     await withPort(mutual({ allowedHostnames: ["a.b.example.com"] }), async (port) => {
-      assert.equal((await port.attempt(credentials(wild))).answer, undefined);
+      assert.equal((await port.attempt(credentials(wild))).response, undefined);
     });
   });
 
   it("accepts only allowed common names", async () => {
     await withPort(mutual({ allowedCommonNames: ["bob"] }), async (port) => {
-      assert.equal((await port.attempt(credentials(client))).answer, undefined);
+      assert.equal((await port.attempt(credentials(client))).response, undefined);
     });
     await withPort(mutual({ allowedCommonNames: ["bob", "alice"] }), async (port) => {
-      assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
+      assert.equal((await port.attempt(credentials(client))).response, "secure alice");
     });
   });
 
@@ -178,8 +178,8 @@ describe("a port with TLS", () => {
     const pem = `-----BEGIN X509 CRL-----\n${Buffer.from(der).toString("base64")}\n-----END X509 CRL-----\n`;
     for (const list of [der, pem]) {
       await withPort(mutual({ crlFile: await dir.put("revoked.crl", list) }), async (port) => {
-        assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
-        assert.equal((await port.attempt(credentials(revoked))).answer, undefined);
+        assert.equal((await port.attempt(credentials(client))).response, "secure alice");
+        assert.equal((await port.attempt(credentials(revoked))).response, undefined);
         const { error } = await rejection(port);
         assert.equal(error, `transport: certificate serial ${revoked.serialNumber} revoked`);
       });
@@ -190,19 +190,19 @@ describe("a port with TLS", () => {
     const { cert } = authority;
     await withPort(dir.settings({ minVersion: "TLSv1.3" }), async (port) => {
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.3");
-      assert.equal((await port.attempt({ ca: cert, maxVersion: "TLSv1.2" })).answer, undefined);
+      assert.equal((await port.attempt({ ca: cert, maxVersion: "TLSv1.2" })).response, undefined);
     });
     await withPort(dir.settings({ maxVersion: "TLSv1.2" }), async (port) => {
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.2");
-      assert.equal((await port.attempt({ ca: cert, minVersion: "TLSv1.3" })).answer, undefined);
+      assert.equal((await port.attempt({ ca: cert, minVersion: "TLSv1.3" })).response, undefined);
     });
     if (isDeno) return; // On Deno, check-runtime.ts rejects cipher suites at startup.
     const cipherSuites = ["ECDHE-ECDSA-CHACHA20-POLY1305"];
     await withPort(dir.settings({ cipherSuites }), async (port) => {
       const old = { ca: cert, maxVersion: "TLSv1.2" as const };
-      assert.equal((await port.attempt(old)).answer, "secure anonymous");
+      assert.equal((await port.attempt(old)).response, "secure anonymous");
       const other = await port.attempt({ ...old, ciphers: "ECDHE-ECDSA-AES128-GCM-SHA256" });
-      assert.equal(other.answer, undefined);
+      assert.equal(other.response, undefined);
       const { error } = await rejection(port);
       assert.equal(error, "tls: no cipher suite supported by both client and server");
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.3");
@@ -210,22 +210,25 @@ describe("a port with TLS", () => {
   });
 
   it("supports TLS 1.2 with a P-521 key, as generated by etcd", async () => {
-    const etcds = await TlsDir.make();
-    await etcds.putPair("server", await authority.issue({ organization: "etcd", keyType: "P-521", ...host }));
-    const trustedCaFile = await etcds.put("ca.crt", authority.cert);
-    await withPort(etcds.settings({ maxVersion: "TLSv1.2", trustedCaFile }), async (port) => {
-      const { protocol, organization, answer } = await port.attempt(await port.identity.clientOptions());
-      assert.deepEqual([protocol, organization, answer], ["TLSv1.2", "etcd", "secure anonymous"]);
+    const etcdDir = await TlsDir.create();
+    await etcdDir.putPair(
+      "server",
+      await authority.issue({ organization: "etcd", keyType: "P-521", ...host }),
+    );
+    const trustedCaFile = await etcdDir.put("ca.crt", authority.cert);
+    await withPort(etcdDir.settings({ maxVersion: "TLSv1.2", trustedCaFile }), async (port) => {
+      const { protocol, organization, response } = await port.attempt(await port.identity.clientOptions());
+      assert.deepEqual([protocol, organization, response], ["TLSv1.2", "etcd", "secure anonymous"]);
     });
-    await etcds.remove();
+    await etcdDir.remove();
   });
 
   it("responds to plaintext HTTP/1.1 with an explanation, and logs it", async () => {
     await withPort(dir.settings(), async (port) => {
       const socket = await port.plain();
       let text = "";
-      socket.on("data", (piece) => {
-        text += piece;
+      socket.on("data", (chunk) => {
+        text += chunk;
       });
       const closed = new Promise((resolve) => socket.on("close", resolve));
       socket.write("GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
@@ -239,7 +242,7 @@ describe("a port with TLS", () => {
 
 describe("TLS file reloading", () => {
   it("applies a new certificate to the next handshake", async () => {
-    const changing = await TlsDir.make();
+    const changing = await TlsDir.create();
     await changing.putPair("server", await authority.issue({ organization: "one", ...host }));
     await withPort(changing.settings(), async (port) => {
       const { ca } = credentials(client);
@@ -251,8 +254,8 @@ describe("TLS file reloading", () => {
   });
 
   it("applies new CAs and revocation lists to the next handshake", async () => {
-    const changing = await TlsDir.make();
-    const next = await TestAuthority.make("next");
+    const changing = await TlsDir.create();
+    const next = await TestCa.create("next");
     const fromNext = await next.issue({ commonName: "carol" });
     await changing.putPair("server", await authority.issue({ ...host }));
     const trustedCaFile = await changing.put("ca.crt", authority.cert);
@@ -260,22 +263,22 @@ describe("TLS file reloading", () => {
     const settings = changing.settings({ trustedCaFile, crlFile, clientCertAuth: true });
     await withPort(settings, async (port) => {
       const carol = { ca: authority.cert, cert: fromNext.cert, key: fromNext.key };
-      assert.equal((await port.attempt(carol)).answer, undefined);
-      assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
+      assert.equal((await port.attempt(carol)).response, undefined);
+      assert.equal((await port.attempt(credentials(client))).response, "secure alice");
       await changing.put("ca.crt", `${authority.cert}\n${next.cert}\n`);
-      assert.equal((await port.attempt(carol)).answer, "secure carol");
-      assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
+      assert.equal((await port.attempt(carol)).response, "secure carol");
+      assert.equal((await port.attempt(credentials(client))).response, "secure alice");
       await changing.put("crl", await authority.revoke([client.serialNumber]));
-      assert.equal((await port.attempt(credentials(client))).answer, undefined);
+      assert.equal((await port.attempt(credentials(client))).response, undefined);
       await changing.put("ca.crt", authority.cert);
-      assert.equal((await port.attempt(carol)).answer, undefined);
+      assert.equal((await port.attempt(carol)).response, undefined);
     });
     await changing.remove();
   });
 
   it("also applies to clients that try to resume a session", async () => {
-    const changing = await TlsDir.make();
-    const next = await TestAuthority.make("next");
+    const changing = await TlsDir.create();
+    const next = await TestCa.create("next");
     await changing.putPair("server", await authority.issue({ ...host }));
     const trustedCaFile = await changing.put("ca.crt", authority.cert);
     const crlFile = await changing.put("crl", await authority.revoke([]));
@@ -285,21 +288,21 @@ describe("TLS file reloading", () => {
       await changing.put("crl", await authority.revoke([]));
       await withPort(settings, async (port) => {
         const first = await port.attempt(credentials(client));
-        assert.equal(first.answer, "secure alice");
+        assert.equal(first.response, "secure alice");
         const again = { ...credentials(client), ...(first.session && { session: first.session }) };
-        assert.equal((await port.attempt(again)).answer, "secure alice");
+        assert.equal((await port.attempt(again)).response, "secure alice");
         await changing.put("crl", await authority.revoke([client.serialNumber]));
-        assert.equal((await port.attempt(again)).answer, undefined);
+        assert.equal((await port.attempt(again)).response, undefined);
         await changing.put("crl", await authority.revoke([]));
         await changing.put("ca.crt", next.cert);
-        assert.equal((await port.attempt(again)).answer, undefined);
+        assert.equal((await port.attempt(again)).response, undefined);
       });
     }
     await changing.remove();
   });
 
   it("keeps the previous files if the new ones are invalid, and logs the error once", async () => {
-    const changing = await TlsDir.make();
+    const changing = await TlsDir.create();
     const one = await authority.issue({ organization: "one", ...host });
     const two = await authority.issue({ organization: "two", ...host });
     await changing.putPair("server", one);
@@ -330,14 +333,14 @@ describe("TLS file reloading", () => {
 
   it("happens only when the files have changed", async () => {
     await withPort(dir.settings(), async ({ identity, lines }) => {
-      const taken = () => lines.filter(({ msg }) => msg === "reloaded TLS files").length;
+      const reloadCount = () => lines.filter(({ msg }) => msg === "reloaded TLS files").length;
       const before = identity.serverOptions;
       await Promise.all([identity.refresh(), identity.refresh(), identity.refresh()]);
       assert.equal(identity.serverOptions, before);
       const { atime, mtime } = await stat(dir.path("server.crt"));
       await utimes(dir.path("server.crt"), atime, new Date(mtime.getTime() + 1_000));
       await Promise.all([identity.refresh(), identity.refresh(), identity.refresh()]);
-      assert.equal(taken(), 1);
+      assert.equal(reloadCount(), 1);
     });
   });
 });
@@ -352,7 +355,7 @@ describe("a port under attack", () => {
     garbage.send(Buffer.from([0x16, 3, 1, 0, 5, 1, 2, 3, 4, 5]));
     await Promise.all([slow.closed(), silent.closed(), garbage.closed()]);
     // On a slow host, a valid handshake can also exceed the timeout.
-    while ((await port.attempt({ ca: authority.cert })).answer !== "secure anonymous");
+    while ((await port.attempt({ ca: authority.cert })).response !== "secure anonymous");
     port.close();
   });
 
@@ -365,25 +368,25 @@ describe("a port under attack", () => {
       slow.push(one);
     }
     await Promise.all(slow.slice(0, 8).map((one) => one.closed()));
-    assert.equal((await port.attempt({ ca: authority.cert })).answer, "secure anonymous");
+    assert.equal((await port.attempt({ ca: authority.cert })).response, "secure anonymous");
     port.close();
     await Promise.all(slow.map((one) => one.closed()));
   });
 
   it("does not close established connections", async () => {
     const port = await TlsPort.open(dir.settings(), { undecidedMax: 2, hold: true });
-    const inside = [];
-    for (let i = 0; i < 6; i++) inside.push(await port.held({ ca: authority.cert }));
-    const ended = inside.map(
+    const established = [];
+    for (let i = 0; i < 6; i++) established.push(await port.connectAndHold({ ca: authority.cert }));
+    const ended = established.map(
       (socket) => new Promise<string>((resolve) => socket.once("close", () => resolve("ended"))),
     );
     // A connection evicted for this one would close before this one is established.
-    const another = port.held({ ca: authority.cert }).then((socket) => {
-      inside.push(socket);
+    const another = port.connectAndHold({ ca: authority.cert }).then((socket) => {
+      established.push(socket);
       return "another connected";
     });
     assert.equal(await Promise.race([...ended, another]), "another connected");
-    for (const socket of inside) socket.destroy();
+    for (const socket of established) socket.destroy();
     port.close();
   });
 });

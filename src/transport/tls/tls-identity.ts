@@ -7,23 +7,23 @@ import { stat } from "node:fs/promises";
 import type { ConnectionOptions, TLSSocket, TlsOptions } from "node:tls";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import type { TlsGate } from "../listen/tls-gate.ts";
-import { alternativeNamesOf, nameInLine, shownCertificate } from "./certificate-names.ts";
-import { whyNotAllowed } from "./check-shown.ts";
+import { alternativeNamesOf, formatName, peerCertificate } from "./certificate-names.ts";
+import { peerIdentityError } from "./check-peer-identity.ts";
 import { handshakeErrorOf } from "./client-error.ts";
 import { loadMaterial, type TlsMaterial } from "./load-material.ts";
-import { asksForCertificates, filesOf, type TlsSettings } from "./tls-settings.ts";
-import { type Resolver, systemResolver, whyNotFrom } from "./verify-address.ts";
-import { whyNotVerified } from "./verify-shown.ts";
+import { filesOf, requiresClientCertificates, type TlsSettings } from "./tls-settings.ts";
+import { addressMismatchError, type Resolver, systemResolver } from "./verify-address.ts";
+import { peerCertificateError } from "./verify-peer-certificate.ts";
 
 /**
  * On most runtimes, a peer that rejects this server's certificate disconnects without an alert. This message
  * gives operators the likely cause.
  */
-const hungUp =
+const earlyDisconnectMessage =
   "EOF before the first request; the peer may have rejected this certificate (remote error: tls: bad certificate)";
 
 /** Rate limit for that warning, because the peer retries continuously. */
-const hungUpIntervalMs = 1_000;
+const disconnectWarningIntervalMs = 1_000;
 
 export class TlsIdentity implements TlsGate {
   readonly settings: TlsSettings;
@@ -34,7 +34,7 @@ export class TlsIdentity implements TlsGate {
   #material: TlsMaterial;
   /** Fingerprint of the files at the last check, whether or not they were usable. */
   #fingerprint: string;
-  #hungUpMs = Number.NEGATIVE_INFINITY;
+  #lastDisconnectWarningMs = Number.NEGATIVE_INFINITY;
   #running: Promise<void> | undefined;
   #waiting: Promise<void> | undefined;
 
@@ -69,7 +69,7 @@ export class TlsIdentity implements TlsGate {
   }
 
   /** Options for outgoing connections, as of the last check. */
-  get shownToOthers(): ConnectionOptions {
+  get cachedClientOptions(): ConnectionOptions {
     return this.#material.client;
   }
 
@@ -79,12 +79,12 @@ export class TlsIdentity implements TlsGate {
     return this.#material.client;
   }
 
-  get namesClients(): boolean {
+  get usesCommonName(): boolean {
     return this.settings.clientCertAuth;
   }
 
-  get judgesCertificates(): boolean {
-    return asksForCertificates(this.settings);
+  get verifiesCertificates(): boolean {
+    return requiresClientCertificates(this.settings);
   }
 
   onChange(listener: (options: TlsOptions) => void): void {
@@ -97,7 +97,7 @@ export class TlsIdentity implements TlsGate {
    */
   refresh(): Promise<void> {
     if (this.#running === undefined) {
-      this.#running = this.#look().finally(() => {
+      this.#running = this.#reloadIfChanged().finally(() => {
         this.#running = undefined;
       });
       return this.#running;
@@ -109,7 +109,7 @@ export class TlsIdentity implements TlsGate {
     return this.#waiting;
   }
 
-  async #look(): Promise<void> {
+  async #reloadIfChanged(): Promise<void> {
     const fingerprint = await fingerprintOf(this.#files);
     if (fingerprint === this.#fingerprint) return;
     try {
@@ -140,17 +140,18 @@ export class TlsIdentity implements TlsGate {
    * lookup may be needed.
    */
   admit(socket: TLSSocket, remoteAddress: string): Promise<string | undefined> | string | undefined {
-    if (!asksForCertificates(this.settings)) return undefined;
+    if (!requiresClientCertificates(this.settings)) return undefined;
     try {
       // A resumed session must not bypass the certificate checks.
-      const certificate = shownCertificate(socket);
+      const certificate = peerCertificate(socket);
       if (certificate === undefined) return "tls: client didn't provide a certificate";
       const { server, revoked } = this.#material;
-      const refusal =
-        whyNotVerified(socket, server.ca, "clientAuth") ?? whyNotAllowed(socket, this.settings, revoked);
-      if (refusal !== undefined || !this.settings.verifyClientAddress) return refusal;
+      const rejection =
+        peerCertificateError(socket, server.ca, "clientAuth") ??
+        peerIdentityError(socket, this.settings, revoked);
+      if (rejection !== undefined || !this.settings.verifyClientAddress) return rejection;
       const host = remoteAddress.replace(/:\d*$/, "").replace(/^\[(.*)\]$/, "$1");
-      return whyNotFrom(host, certificate, this.#resolver).catch(messageOf);
+      return addressMismatchError(host, certificate, this.#resolver).catch(messageOf);
     } catch (cause) {
       // The runtime accepted the certificate in the handshake but cannot parse it.
       return messageOf(cause);
@@ -161,7 +162,7 @@ export class TlsIdentity implements TlsGate {
   serverIdentityError(socket: TLSSocket): string | undefined {
     return this.settings.selfSigned
       ? undefined
-      : whyNotAllowed(socket, this.settings, this.#material.revoked);
+      : peerIdentityError(socket, this.settings, this.#material.revoked);
   }
 
   rejected(cause: Error | string, socket: TLSSocket | undefined, remoteAddress: string): void {
@@ -171,32 +172,35 @@ export class TlsIdentity implements TlsGate {
       typeof cause === "string"
         ? { text: cause, isHangUp: false }
         : handshakeErrorOf(cause, authorizationError);
-    const fields = fieldsOf(socket, remoteAddress);
-    if (error.isHangUp) this.#hungUp(fields);
+    const fields = logFieldsOf(socket, remoteAddress);
+    if (error.isHangUp) this.#logDisconnect(fields);
     else this.#logger.warn(message, { ...fields, error: error.text });
   }
 
-  leftInSilence(socket: TLSSocket, remoteAddress: string): void {
-    this.#hungUp(fieldsOf(socket, remoteAddress));
+  closedWithoutRequest(socket: TLSSocket, remoteAddress: string): void {
+    this.#logDisconnect(logFieldsOf(socket, remoteAddress));
   }
 
   /**
    * Logs a disconnect before the first request. On the client port this is routine for load balancers and
    * scanners. Only members dial the peer port, so there it is a warning.
    */
-  #hungUp(fields: LogFields): void {
+  #logDisconnect(fields: LogFields): void {
     const message = `rejected connection on ${this.settings.side} endpoint`;
     const nowMs = performance.now();
-    if (this.settings.side === "client" || nowMs - this.#hungUpMs < hungUpIntervalMs) {
+    if (
+      this.settings.side === "client" ||
+      nowMs - this.#lastDisconnectWarningMs < disconnectWarningIntervalMs
+    ) {
       this.#logger.debug(message, { ...fields, error: "EOF" });
       return;
     }
-    this.#hungUpMs = nowMs;
-    this.#logger.warn(message, { ...fields, error: hungUp });
+    this.#lastDisconnectWarningMs = nowMs;
+    this.#logger.warn(message, { ...fields, error: earlyDisconnectMessage });
   }
 }
 
-const fieldsOf = (socket: TLSSocket | undefined, remoteAddress: string): LogFields => ({
+const logFieldsOf = (socket: TLSSocket | undefined, remoteAddress: string): LogFields => ({
   "remote-addr": remoteAddress,
   "server-name": serverNameOf(socket),
   ...namesIn(socket),
@@ -211,10 +215,10 @@ function serverNameOf(socket: TLSSocket | undefined): string {
 
 function namesIn(socket: TLSSocket | undefined): LogFields {
   try {
-    const certificate = socket && shownCertificate(socket);
+    const certificate = socket && peerCertificate(socket);
     if (certificate === undefined) return {};
     const { dns, ips } = alternativeNamesOf(certificate);
-    return { subject: nameInLine(certificate.subject), "ip-addresses": ips, "dns-names": dns };
+    return { subject: formatName(certificate.subject), "ip-addresses": ips, "dns-names": dns };
   } catch {
     // A closed socket no longer reports its certificate.
     return {};

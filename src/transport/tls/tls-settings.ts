@@ -56,7 +56,7 @@ export function withoutTls(side: TlsSettings["side"]): TlsSettings {
 }
 
 /** Whether a port requires client certificates. */
-export const asksForCertificates = ({ trustedCaFile, clientCertAuth }: TlsSettings): boolean =>
+export const requiresClientCertificates = ({ trustedCaFile, clientCertAuth }: TlsSettings): boolean =>
   trustedCaFile !== "" || clientCertAuth;
 
 /** Returns the configured file paths, without duplicates. */

@@ -6,7 +6,7 @@ import type { X509Certificate } from "node:crypto";
 import { reverse } from "node:dns/promises";
 import { goQuote } from "../../lib/go-quote.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
-import { alternativeNamesOf, isFor } from "./certificate-names.ts";
+import { alternativeNamesOf, isValidForHost } from "./certificate-names.ts";
 
 export interface Resolver {
   /** Returns the host names of an address. */
@@ -24,7 +24,7 @@ export const systemResolver: Resolver = {
  * Returns etcd's error message if `address` (without a port) does not match the certificate, otherwise
  * undefined.
  */
-export async function whyNotFrom(
+export async function addressMismatchError(
   address: string,
   certificate: X509Certificate,
   resolver: Resolver,
@@ -32,40 +32,40 @@ export async function whyNotFrom(
   const { dns, ips } = alternativeNamesOf(certificate);
   if (ips.length === 0 && dns.length === 0) return undefined;
   if (ips.length > 0) {
-    if (isFor(certificate, address)) return undefined;
+    if (isValidForHost(certificate, address)) return undefined;
     if (dns.length === 0) {
       return `x509: certificate is valid for ${ips.join(", ")}, not ${address}`;
     }
   }
-  const found = await isOneOf(dns, address, resolver);
+  const found = await matchesDnsName(dns, address, resolver);
   if (found === true) return undefined;
   const names = dns.map((name) => goQuote(name)).join(" ");
-  const why = found === false ? "" : ` (${found})`;
-  return `tls: ${goQuote(address)} does not match any of DNSNames [${names}]${why}`;
+  const detail = found === false ? "" : ` (${found})`;
+  return `tls: ${goQuote(address)} does not match any of DNSNames [${names}]${detail}`;
 }
 
 /**
  * Returns whether `address` belongs to one of the DNS names. If there is no match and a lookup failed,
  * returns the last lookup error instead.
  */
-async function isOneOf(
+async function matchesDnsName(
   dns: readonly string[],
   address: string,
   resolver: Resolver,
 ): Promise<boolean | string> {
   let failure: string | undefined;
-  const noted = (what: string) => (cause: Error) => {
+  const recordFailure = (what: string) => (cause: Error) => {
     failure = `lookup ${what}: ${cause.message}`;
     return [] as readonly string[];
   };
-  const endings = dns.filter((name) => name.startsWith("*.")).map((name) => name.slice(1));
+  const suffixes = dns.filter((name) => name.startsWith("*.")).map((name) => name.slice(1));
   const names = dns.filter((name) => !name.startsWith("*."));
-  for (const found of await resolver.reverse(address).catch(noted(address))) {
+  for (const found of await resolver.reverse(address).catch(recordFailure(address))) {
     const name = found.replace(/\.$/, "");
-    if (names.includes(name) || endings.some((ending) => name.endsWith(ending))) return true;
+    if (names.includes(name) || suffixes.some((suffix) => name.endsWith(suffix))) return true;
   }
   for (const name of names) {
-    if ((await resolver.lookup(name).catch(noted(name))).includes(address)) return true;
+    if ((await resolver.lookup(name).catch(recordFailure(name))).includes(address)) return true;
   }
   return failure ?? false;
 }

@@ -9,7 +9,7 @@ import type { X509Certificate } from "node:crypto";
 import { type CertificateFields, fieldsOf, keyUsageBit, oid } from "./certificate-fields.ts";
 
 /** A certificate with its parsed fields. */
-export interface Link {
+export interface ParsedCertificate {
   readonly certificate: X509Certificate;
   readonly fields: CertificateFields;
 }
@@ -18,24 +18,24 @@ export interface Link {
  * Parses a certificate.
  * @throws Error if it is malformed.
  */
-export const linkOf = (certificate: X509Certificate): Link => ({
+export const parseCertificate = (certificate: X509Certificate): ParsedCertificate => ({
   certificate,
   fields: fieldsOf(certificate),
 });
 
 export interface ChainOptions {
   /** The trust anchors. Each is trusted regardless of who signed it. */
-  readonly authorities: readonly Link[];
+  readonly trustAnchors: readonly ParsedCertificate[];
   /** The extended key usage that the peer needs. */
   readonly usage: "clientAuth" | "serverAuth";
   readonly nowMs: number;
   /** Whether the runtime has already verified name and policy constraints. */
-  readonly areConstraintsKept?: boolean;
+  readonly areConstraintsVerified?: boolean;
 }
 
 export const unknownAuthority = "x509: certificate signed by unknown authority";
-const outOfDate = "x509: certificate has expired or is not yet valid";
-const otherUse = "x509: certificate specifies an incompatible key usage";
+const expiredError = "x509: certificate has expired or is not yet valid";
+const incompatibleUsageError = "x509: certificate specifies an incompatible key usage";
 
 /**
  * The peer chooses how many certificates to send, and verifying one P-521 signature blocks the event loop for
@@ -64,12 +64,12 @@ const rsaPssParameters = Object.entries({ "01": "20", "02": "30", "03": "40" }).
   },
 );
 
-const isSecureAlgorithm = ({ signedWith, signatureParameters }: CertificateFields): boolean =>
-  signatureAlgorithms.has(signedWith) ||
-  (signedWith === rsaPss && rsaPssParameters.some((pattern) => pattern.test(signatureParameters)));
+const isSecureAlgorithm = ({ signatureAlgorithm, signatureParameters }: CertificateFields): boolean =>
+  signatureAlgorithms.has(signatureAlgorithm) ||
+  (signatureAlgorithm === rsaPss && rsaPssParameters.some((pattern) => pattern.test(signatureParameters)));
 
 /** Extensions that may be critical, because they are checked here or impose no requirement. */
-const understood: ReadonlySet<string> = new Set([
+const handledExtensions: ReadonlySet<string> = new Set([
   oid.keyUsage,
   oid.subjectAltName,
   oid.basicConstraints,
@@ -82,82 +82,89 @@ const understood: ReadonlySet<string> = new Set([
  * Extensions that only the runtime can check. A CA that has one is accepted only if the runtime accepted the
  * chain.
  */
-const leftToRuntimes = [oid.nameConstraints, oid.policyConstraints, oid.inhibitAnyPolicy];
+const runtimeOnlyExtensions = [oid.nameConstraints, oid.policyConstraints, oid.inhibitAnyPolicy];
 
 /**
  * Verifies the first certificate of `presented`, using the rest as intermediates. Returns Go's error message,
  * or undefined if it is valid.
  */
-export function whyNotTrusted(shown: readonly X509Certificate[], options: ChainOptions): string | undefined {
-  const [leaf, ...between] = shown.map(linkOf);
-  return leaf === undefined ? unknownAuthority : new Search(options, leaf, between).whyNot();
+export function chainVerificationError(
+  presented: readonly X509Certificate[],
+  options: ChainOptions,
+): string | undefined {
+  const [leaf, ...intermediates] = presented.map(parseCertificate);
+  return leaf === undefined ? unknownAuthority : new ChainBuilder(options, leaf, intermediates).verify();
 }
 
 /**
  * Searches from the trust anchors down to the leaf, so that signatures are verified only with keys that are
  * already trusted. An untrusted peer therefore cannot choose an expensive key.
  */
-class Search {
+class ChainBuilder {
   readonly #options: ChainOptions;
-  readonly #leaf: Link;
-  readonly #shown: readonly Link[];
+  readonly #leaf: ParsedCertificate;
+  readonly #presented: readonly ParsedCertificate[];
   #signatureChecks = 0;
 
-  constructor(options: ChainOptions, leaf: Link, between: readonly Link[]) {
+  constructor(options: ChainOptions, leaf: ParsedCertificate, intermediates: readonly ParsedCertificate[]) {
     this.#options = options;
     this.#leaf = leaf;
     // A trusted certificate starts a path of its own. Trying it as an intermediate too would only use up signature checks.
-    const isTrusted = (link: Link) => options.authorities.some((authority) => isSame(authority, link));
-    this.#shown = [leaf, ...between.filter((link) => !isTrusted(link))];
+    const isTrusted = (candidate: ParsedCertificate) =>
+      options.trustAnchors.some((anchor) => isSame(anchor, candidate));
+    this.#presented = [leaf, ...intermediates.filter((candidate) => !isTrusted(candidate))];
   }
 
-  whyNot(): string | undefined {
-    const fault = this.#whyNotByItself(this.#leaf);
-    if (fault !== undefined) return fault;
-    const { authorities } = this.#options;
-    if (authorities.some((authority) => isSame(authority, this.#leaf))) return this.#whyNotUsed([this.#leaf]);
-    const keyIds = new Set(this.#shown.map((link) => link.fields.signerKeyId));
-    const isLikely = ({ fields }: Link) => keyIds.has(fields.keyId);
-    return whyNone(authorities, isLikely, (authority) => this.#whyNotBelow([authority]));
+  verify(): string | undefined {
+    const error = this.#checkCertificate(this.#leaf);
+    if (error !== undefined) return error;
+    const { trustAnchors } = this.#options;
+    if (trustAnchors.some((anchor) => isSame(anchor, this.#leaf))) return this.#checkUsage([this.#leaf]);
+    const keyIds = new Set(this.#presented.map((candidate) => candidate.fields.authorityKeyId));
+    const isLikely = ({ fields }: ParsedCertificate) => keyIds.has(fields.keyId);
+    return tryCandidates(trustAnchors, isLikely, (anchor) => this.#extendPath([anchor]));
   }
 
   /**
    * Extends the path `signers` with each certificate that its last element issued, recursing until it reaches
    * the leaf.
    */
-  #whyNotBelow(signers: readonly Link[]): string | undefined {
+  #extendPath(signers: readonly ParsedCertificate[]): string | undefined {
     const signer = signers.at(-1)!;
     const { subject, keyId } = signer.fields;
-    const named = this.#shown.filter(
-      (link) => link.fields.issuer.equals(subject) && !signers.some((other) => isSame(other, link)),
+    const issued = this.#presented.filter(
+      (candidate) =>
+        candidate.fields.issuer.equals(subject) && !signers.some((other) => isSame(other, candidate)),
     );
-    if (named.length === 0) return unknownAuthority;
-    const fault = this.#whyNotSigner(signer, signers.length === 1);
-    if (fault !== undefined) return fault;
-    const isLikely = ({ fields }: Link) => fields.signerKeyId === keyId;
-    return whyNone(named, isLikely, (signed) => {
+    if (issued.length === 0) return unknownAuthority;
+    const error = this.#checkIssuer(signer, signers.length === 1);
+    if (error !== undefined) return error;
+    const isLikely = ({ fields }: ParsedCertificate) => fields.authorityKeyId === keyId;
+    return tryCandidates(issued, isLikely, (signed) => {
       const chain = [...signers, signed];
       return (
-        this.#whyNotSigned(signed, signer) ??
-        (signed === this.#leaf ? (whyTooLong(chain) ?? this.#whyNotUsed(chain)) : this.#whyNotBelow(chain))
+        this.#checkSignature(signed, signer) ??
+        (signed === this.#leaf
+          ? (checkPathLength(chain) ?? this.#checkUsage(chain))
+          : this.#extendPath(chain))
       );
     });
   }
 
-  #whyNotSigner(signer: Link, isTrusted: boolean): string | undefined {
-    const fault = this.#whyNotByItself(signer);
-    if (fault !== undefined) return fault;
-    const { version, isAuthority, keyUsage = keyUsageBit.certSign, extensions } = signer.fields;
+  #checkIssuer(signer: ParsedCertificate, isTrusted: boolean): string | undefined {
+    const error = this.#checkCertificate(signer);
+    if (error !== undefined) return error;
+    const { version, isCa, keyUsage = keyUsageBit.certSign, extensions } = signer.fields;
     // Certificates before version 3 have no CA flag.
-    if (!(isAuthority || (isTrusted && version < 3)) || (keyUsage & keyUsageBit.certSign) === 0) {
+    if (!(isCa || (isTrusted && version < 3)) || (keyUsage & keyUsageBit.certSign) === 0) {
       return "x509: certificate is not authorized to sign other certificates";
     }
-    return !this.#options.areConstraintsKept && leftToRuntimes.some((name) => extensions.has(name))
+    return !this.#options.areConstraintsVerified && runtimeOnlyExtensions.some((name) => extensions.has(name))
       ? "x509: the CA's name or policy constraints cannot be checked"
       : undefined;
   }
 
-  #whyNotSigned(signed: Link, signer: Link): string | undefined {
+  #checkSignature(signed: ParsedCertificate, signer: ParsedCertificate): string | undefined {
     if (!isSecureAlgorithm(signed.fields)) {
       return "x509: cannot verify signature: insecure or unknown algorithm";
     }
@@ -165,13 +172,17 @@ class Search {
     return signed.certificate.verify(signer.certificate.publicKey) ? undefined : unknownAuthority;
   }
 
-  #whyNotByItself({ certificate, fields }: Link): string | undefined {
+  #checkCertificate({ certificate, fields }: ParsedCertificate): string | undefined {
     const { nowMs } = this.#options;
     // Test for validity instead of expiry, so that an unparsable date (NaN) fails.
-    const isNow = Date.parse(certificate.validFrom) <= nowMs && nowMs <= Date.parse(certificate.validTo);
-    if (!isNow) return outOfDate;
+    const isCurrent = Date.parse(certificate.validFrom) <= nowMs && nowMs <= Date.parse(certificate.validTo);
+    if (!isCurrent) return expiredError;
     for (const [name, isCritical] of fields.extensions) {
-      if (isCritical && !understood.has(name) && !leftToRuntimes.some((other) => other === name)) {
+      if (
+        isCritical &&
+        !handledExtensions.has(name) &&
+        !runtimeOnlyExtensions.some((other) => other === name)
+      ) {
         return "x509: unhandled critical extension";
       }
     }
@@ -182,38 +193,42 @@ class Search {
   /**
    * Every certificate in the chain must allow the required usage or any usage, or have no extended key usage.
    */
-  #whyNotUsed(chain: readonly Link[]): string | undefined {
+  #checkUsage(chain: readonly ParsedCertificate[]): string | undefined {
     const allowed: readonly string[] = [oid.anyUsage, oid[this.#options.usage]];
-    const isFor = ({ fields: { extendedUsages } }: Link) =>
+    const allowsUsage = ({ fields: { extendedUsages } }: ParsedCertificate) =>
       extendedUsages.length === 0 || extendedUsages.some((usage) => allowed.includes(usage));
-    return chain.every(isFor) ? undefined : otherUse;
+    return chain.every(allowsUsage) ? undefined : incompatibleUsageError;
   }
 }
 
-const isSame = (one: Link, other: Link): boolean => one.fields.der.equals(other.fields.der);
+const isSame = (one: ParsedCertificate, other: ParsedCertificate): boolean =>
+  one.fields.der.equals(other.fields.der);
 
 /**
  * Returns undefined if `verify` accepts any candidate. Otherwise returns an error, preferring a specific one
  * to "unknown authority". Candidates with a matching key identifier are tried first, because a re-keyed CA
  * often keeps its name.
  */
-function whyNone(
-  links: readonly Link[],
-  isLikely: (link: Link) => boolean,
-  whyNot: (link: Link) => string | undefined,
+function tryCandidates(
+  candidates: readonly ParsedCertificate[],
+  isLikely: (candidate: ParsedCertificate) => boolean,
+  verify: (candidate: ParsedCertificate) => string | undefined,
 ): string | undefined {
-  let fault = unknownAuthority;
-  for (const link of [...links.filter(isLikely), ...links.filter((other) => !isLikely(other))]) {
-    const found = whyNot(link);
+  let error = unknownAuthority;
+  for (const candidate of [
+    ...candidates.filter(isLikely),
+    ...candidates.filter((other) => !isLikely(other)),
+  ]) {
+    const found = verify(candidate);
     if (found === undefined) return undefined;
-    if (fault === unknownAuthority) fault = found;
+    if (error === unknownAuthority) error = found;
   }
-  return fault;
+  return error;
 }
 
 /** Checks the path length constraints of `chain`, which runs from the trust anchor to the leaf. */
-function whyTooLong(chain: readonly Link[]): string | undefined {
-  const isShort = ({ fields: { pathLength = Number.POSITIVE_INFINITY } }: Link, at: number) =>
+function checkPathLength(chain: readonly ParsedCertificate[]): string | undefined {
+  const isExceeded = ({ fields: { pathLength = Number.POSITIVE_INFINITY } }: ParsedCertificate, at: number) =>
     chain.length - at - 2 > pathLength;
-  return chain.some(isShort) ? "x509: too many intermediates for path length constraint" : undefined;
+  return chain.some(isExceeded) ? "x509: too many intermediates for path length constraint" : undefined;
 }

@@ -14,7 +14,7 @@ import { gateEntries } from "../../../src/config/feature-gates.ts";
 import type { Option } from "../../../src/config/option.ts";
 import { loadValid, warnings } from "../../../src/config/testing/load.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
-import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 
 /** Flags that need other servers or make the server exit immediately, with the test that covers each. */
 const elsewhere: Readonly<Record<string, string>> = {
@@ -122,7 +122,7 @@ describe("a server with one flag", () => {
   let dir = "";
   before(async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-each-"));
-    const authority = await TestAuthority.make();
+    const authority = await TestCa.create();
     const { cert, key } = await authority.issue({ organization: "server", ips: ["127.0.0.1"] });
     const files = { "server.crt": cert, "server.key": key, "ca.crt": authority.cert, password: "secret" };
     for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);

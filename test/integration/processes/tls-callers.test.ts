@@ -29,7 +29,7 @@ import {
   PutRequestSchema,
   StatusRequestSchema,
 } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { type Issued, TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
@@ -43,7 +43,7 @@ const slow = { timeout: 120_000 };
 
 describe("a server with TLS and authentication", () => {
   let dir = "";
-  let authority: TestAuthority;
+  let authority: TestCa;
   let server: ServerProcess;
   let httpPort = 0;
   const identities: Record<string, Issued> = {};
@@ -58,7 +58,7 @@ describe("a server with TLS and authentication", () => {
   // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-callers-"));
-    authority = await TestAuthority.make();
+    authority = await TestCa.create();
     for (const commonName of ["root", "alice", "mallory"]) {
       identities[commonName] = await authority.issue({ commonName, usage: "client" });
     }

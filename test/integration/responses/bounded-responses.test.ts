@@ -59,7 +59,7 @@ describe("unread responses", () => {
     const id = nextId;
     nextId += 2;
     bystander.unary(id, rangePath, rangeMessage(init));
-    const { trailers, body } = await bystander.answer(id);
+    const { trailers, body } = await bystander.response(id);
     assert.equal(trailers["grpc-status"], "0");
     return body.length;
   }
@@ -80,20 +80,23 @@ describe("unread responses", () => {
       for (let i = 0; i < calls; i++) client.unary(2 * i + 1, path, message);
       await client.sync();
       await server.waitUntilIdle(path, handledBefore + calls);
-      assert.ok(server.ports.answers.waitingCalls > 0, "some calls are waiting");
+      assert.ok(server.ports.sendBudget.waitingCalls > 0, "some calls are waiting");
       // The connection's budget, plus its largest response, plus the output of the last time slice.
       assert.ok(server.usedBytes <= limits.connectionBytes + 3 * responseBytes, `${server.usedBytes} bytes`);
       assert.ok((await request({ key: text("a000000") })) > 1000);
       assert.ok((await request(all("a"))) > rows * 1000);
 
       // Cancelled calls leave the queue.
-      const waiting = server.ports.answers.waitingCalls;
+      const waiting = server.ports.sendBudget.waitingCalls;
       for (let i = calls - 10; i < calls; i++) client.reset(2 * i + 1);
-      await waitFor("ten calls to leave the queue", () => server.ports.answers.waitingCalls === waiting - 10);
+      await waitFor(
+        "ten calls to leave the queue",
+        () => server.ports.sendBudget.waitingCalls === waiting - 10,
+      );
 
       server.read(client);
       for (let i = 0; i < calls - 10; i++) {
-        const { trailers, body } = await client.answer(2 * i + 1);
+        const { trailers, body } = await client.response(2 * i + 1);
         assert.equal(trailers["grpc-status"], "0");
         assert.equal(grpcMessages(body).length, 1);
         assert.ok(body.length > (name === "gets" ? 1000 : rows * 1000));
@@ -110,19 +113,19 @@ describe("unread responses", () => {
     const client = await server.stalledClient();
     const message = rangeMessage(all("a"));
     for (let i = 0; i < 30; i++) client.unary(2 * i + 1, rangePath, message);
-    await waitFor("calls to wait", () => server.ports.answers.waitingCalls > 0);
+    await waitFor("calls to wait", () => server.ports.sendBudget.waitingCalls > 0);
     const id = 61;
     client.call(id, rangePath, [["grpc-timeout", "50m"]]);
     const prefix = Buffer.alloc(5);
     prefix.writeUInt32BE(message.length, 1);
     client.data(id, Buffer.concat([prefix, message]), true);
-    assert.equal((await client.answer(id)).trailers["grpc-status"], "4");
+    assert.equal((await client.response(id)).trailers["grpc-status"], "4");
     client.destroy();
     await waitFor(
       "all memory to be released",
       () => server.usedBytes === 0 && server.server.scheduler.active === 0,
     );
-    assert.equal(server.ports.answers.waitingCalls, 0);
+    assert.equal(server.ports.sendBudget.waitingCalls, 0);
   });
 
   it("do not block compaction", async () => {
@@ -130,13 +133,13 @@ describe("unread responses", () => {
     const client = await server.stalledClient();
     const calls = 20;
     for (let i = 0; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
-    await waitFor("reads to block", () => scheduler.active > 0 && server.ports.answers.waitingCalls > 0);
+    await waitFor("reads to block", () => scheduler.active > 0 && server.ports.sendBudget.waitingCalls > 0);
     await server.fill("b", 1);
     // Compaction does this to readers that hold an old revision for too long.
     store.expireReads(store.revision);
     server.read(client);
     const codes = new Set<string | undefined>();
-    for (let i = 0; i < calls; i++) codes.add((await client.answer(2 * i + 1)).trailers["grpc-status"]);
+    for (let i = 0; i < calls; i++) codes.add((await client.response(2 * i + 1)).trailers["grpc-status"]);
     assert.deepEqual([...codes].sort(), ["0", "11"]);
     client.destroy();
     await waitFor("all memory to be released", () => server.usedBytes === 0 && scheduler.active === 0);

@@ -55,14 +55,14 @@ export class BoundedServer {
         keepaliveIntervalMs: 0,
         keepaliveTimeoutMs: 20_000,
       },
-      answerLimits: sendLimits,
+      sendLimits,
     });
     const { port } = await ports.listen("http://127.0.0.1:0");
     return new BoundedServer(server, ports, port!);
   }
 
   get usedBytes(): number {
-    return this.ports.answers.usedBytes;
+    return this.ports.sendBudget.usedBytes;
   }
 
   /** Opens a client whose stream window is 0, so it receives no response data until it opens the window. */
@@ -96,14 +96,17 @@ export class BoundedServer {
       const message = toBinary(PutRequestSchema, create(PutRequestSchema, { key, value }));
       client.unary(2 * i + 1, "/etcdserverpb.KV/Put", message);
     }
-    await client.answer(2 * keys - 1);
+    await client.response(2 * keys - 1);
     client.destroy();
   }
 
   /** Waits until each of `calls` calls to `path` has either been handled or is waiting for send budget. */
   async waitUntilIdle(path: string, calls: number): Promise<void> {
     const { handled } = this.ports.methods.get(path)!.counters;
-    await waitFor(`${calls} calls of ${path}`, () => handled[0]! + this.ports.answers.waitingCalls === calls);
+    await waitFor(
+      `${calls} calls of ${path}`,
+      () => handled[0]! + this.ports.sendBudget.waitingCalls === calls,
+    );
   }
 
   async stop(): Promise<void> {

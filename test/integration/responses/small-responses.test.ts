@@ -41,7 +41,7 @@ describe("small responses", () => {
   async function request(path: string, message: Uint8Array): Promise<Buffer> {
     const id = open(path);
     client.data(id, grpcMessage(message), true);
-    const { trailers, body } = await client.answer(id);
+    const { trailers, body } = await client.response(id);
     assert.equal(trailers["grpc-status"], "0");
     return grpcMessages(body)[0]!;
   }
@@ -59,7 +59,7 @@ describe("small responses", () => {
     client = await server.stalledClient();
     const all = create(RangeRequestSchema, { key: text("l"), rangeEnd: text("m") });
     for (let id = 1; id < 41; id += 2) client.unary(id, rangePath, toBinary(RangeRequestSchema, all));
-    await waitFor("reads to block", () => server.ports.answers.waitingCalls >= 15);
+    await waitFor("reads to block", () => server.ports.sendBudget.waitingCalls >= 15);
   });
   after(() => server.stop());
 
@@ -110,7 +110,7 @@ describe("small responses", () => {
   it("leave the large responses intact", async () => {
     server.read(client);
     for (let id = 1; id < 41; id += 2) {
-      const { trailers, body } = await client.answer(id);
+      const { trailers, body } = await client.response(id);
       assert.equal(trailers["grpc-status"], "0");
       assert.ok(body.length > 200 * 10_000);
     }

@@ -74,10 +74,10 @@ describe("unread streams", () => {
         "/etcdserverpb.KV/Put",
         toBinary(PutRequestSchema, create(PutRequestSchema, { key })),
       );
-      assert.equal((await client.answer(103)).trailers["grpc-status"], "0");
+      assert.equal((await client.response(103)).trailers["grpc-status"], "0");
       await client.until("the event", () => grpcMessages(client.bodyOf(101))[1]);
       start(client, 105, "/etcdserverpb.KV/Range", range);
-      assert.ok((await client.answer(105)).body.length > 1_500_000);
+      assert.ok((await client.response(105)).body.length > 1_500_000);
 
       client.windowUpdate(19, wideWindow);
       await client.until("the rest of a stream", () => client.bodyOf(19).length > 1_500_000);

@@ -65,7 +65,7 @@ export class SimCall implements GrpcCall {
     return !this.isFull;
   }
 
-  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
+  writeSharedPayload(head: Uint8Array, news: readonly Uint8Array[]): boolean {
     return this.write(Uint8Array.from([head, ...news].flatMap((part) => [...part])));
   }
 

@@ -1,21 +1,21 @@
 /** Issues the hosts' certificates into files that the running servers reload. */
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import type { Settings } from "./host.ts";
 
 export class Certificates {
-  readonly ca: TestAuthority;
+  readonly ca: TestCa;
   readonly #addresses: readonly string[];
 
-  private constructor(authority: TestAuthority, addresses: readonly string[]) {
+  private constructor(authority: TestCa, addresses: readonly string[]) {
     this.ca = authority;
     this.#addresses = addresses;
   }
 
   /** `addresses` lists every address that a host may be assigned. */
   static async create(addresses: readonly string[]): Promise<Certificates> {
-    return new Certificates(await TestAuthority.make("machines"), addresses);
+    return new Certificates(await TestCa.create("machines"), addresses);
   }
 
   /**

@@ -9,7 +9,7 @@ import { openTarget } from "../../../src/backup/open-target.ts";
 import { s3Variables, TestProxy, webIdentityResponse } from "../../../src/backup/testing/aws-environment.ts";
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
 import { listAll } from "../../../src/backup/testing/target-suite.ts";
-import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { killOnExit, mustExec } from "../../support/exec.ts";
 import { postJson } from "../../support/http.ts";
 import { repository } from "../../support/paths.ts";
@@ -121,7 +121,7 @@ export async function checkClientSettings(report: Report, binary: string, dir: s
     writeFileSync(join(dir, name), text);
     return join(dir, name);
   };
-  const ca = await TestAuthority.make();
+  const ca = await TestCa.create();
   const caFile = write("ca.pem", ca.cert);
   const s3 = new SmallS3(await ca.issue({ commonName: "s3", dns: ["s3.test", "backups.s3.test"] }));
   const proxy = new TestProxy();

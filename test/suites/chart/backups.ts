@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { createServer } from "node:tls";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
-import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { commandsOf } from "../../support/script-run.ts";
 import { Seaweed, s3Keys } from "../backup/seaweed.ts";
@@ -81,7 +81,7 @@ async function exposeBucket({ s3Port }: Seaweed, node: Node): Promise<Secrets> {
       () => false,
     );
   await eventually("the bucket is created", create, { intervalMs: 200, timeoutMs: 60_000 });
-  const ca = await TestAuthority.make();
+  const ca = await TestCa.create();
   const { cert, key } = await ca.issue({ commonName: "s3", dns: ["s3.storage.svc"] });
   const proxy = createServer({ cert, key }, (socket) => {
     const upstream = connect(s3Port, "127.0.0.1");

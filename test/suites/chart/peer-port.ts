@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { get as httpGet } from "node:http";
 import { get as httpsGet, type RequestOptions } from "node:https";
-import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import type { Release } from "./release.ts";
 
 /** Resolves to the response body, or to `rejected` if there is no response with status 200. */
@@ -20,7 +20,7 @@ export async function assertOnlyMembersReachPeerPort(release: Release): Promise<
   const secret = release.secrets["etclite-members-generated-tls"]!;
   const member = { cert: secret["tls.crt"]!, key: secret["tls.key"]! };
   const dns = ["*.etclite-members.default.svc", "peer.identity.etclite-members.default.svc"];
-  const { cert, key } = await (await TestAuthority.make()).issue({ commonName: "etclite peer", dns });
+  const { cert, key } = await (await TestCa.create()).issue({ commonName: "etclite peer", dns });
   for (const { address: host } of release.pods.values()) {
     const target = { host, port: 2380, path: "/members" };
     assert.match(await request(httpsGet, { ...target, ...member }), /etclite-2/, "the peer certificate");

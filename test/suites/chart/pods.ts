@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { commandsOf } from "../../support/script-run.ts";
 import { backupChecks } from "./backups.ts";
@@ -222,7 +222,7 @@ async function runNotesCommands(release: Release): Promise<void> {
 
 async function createSecrets(): Promise<Secrets> {
   const secret = async (dns: readonly string[]): Promise<Record<string, string>> => {
-    const ca = await TestAuthority.make();
+    const ca = await TestCa.create();
     const { cert, key } = await ca.issue({ organization: "test", dns });
     return { "tls.crt": cert, "tls.key": key, "ca.crt": ca.cert };
   };

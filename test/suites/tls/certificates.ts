@@ -1,11 +1,7 @@
 /** Compares which certificates etclite and a real etcd accept from clients, peers and servers. */
 import assert from "node:assert/strict";
 import { request } from "node:https";
-import {
-  type CertificateSpec,
-  type Issued,
-  TestAuthority,
-} from "../../../src/transport/testing/make-certificates.ts";
+import { type CertificateSpec, type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { exec } from "../../support/exec.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { cleanEnvironment } from "../../support/server-process.ts";
@@ -49,10 +45,10 @@ const withSigners = (leaf: Issued, ...signers: readonly Pem[]): Issued => ({
 });
 
 async function groups(): Promise<Group[]> {
-  const root = await TestAuthority.make("root");
-  const intermediate = await TestAuthority.make("middle", { signer: root });
+  const root = await TestCa.create("root");
+  const intermediate = await TestCa.create("middle", { signer: root });
   const expired = { fromDays: -9, untilDays: -1 };
-  const issue = (by: TestAuthority, spec: CertificateSpec = {}) =>
+  const issue = (by: TestCa, spec: CertificateSpec = {}) =>
     by.issue({ commonName: "shown", ...host, ...spec });
   const valid = async (name: string, presented: Issued | Promise<Issued>): Promise<CertificateCase> => ({
     name,
@@ -72,12 +68,12 @@ async function groups(): Promise<Group[]> {
     failsOnBun: true,
   });
   const below = await issue(intermediate);
-  const short = await TestAuthority.make("root", { keysOf: root, pathLength: 0 });
-  const other = await TestAuthority.make("root");
-  const next = await TestAuthority.make("next");
-  const crossed = await TestAuthority.make("next", { signer: root, keysOf: next });
-  const narrow = await TestAuthority.make("narrow", { signer: root, permitted: ["localhost"] });
-  const outside = await TestAuthority.make("outside", { signer: root, permitted: ["example.com"] });
+  const short = await TestCa.create("root", { keysOf: root, pathLength: 0 });
+  const other = await TestCa.create("root");
+  const next = await TestCa.create("next");
+  const crossed = await TestCa.create("next", { signer: root, keysOf: next });
+  const narrow = await TestCa.create("narrow", { signer: root, permitted: ["localhost"] });
+  const outside = await TestCa.create("outside", { signer: root, permitted: ["example.com"] });
   return [
     {
       name: "a root",
@@ -141,7 +137,7 @@ async function groups(): Promise<Group[]> {
     },
     {
       name: "an expired root with its intermediate CA",
-      cas: [await TestAuthority.make("root", { keysOf: root, ...expired }), intermediate],
+      cas: [await TestCa.create("root", { keysOf: root, ...expired }), intermediate],
       cases: [
         await valid("signed by the intermediate", below),
         await invalid("signed by the root", issue(root)),

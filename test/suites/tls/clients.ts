@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { join } from "node:path";
-import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
@@ -162,7 +162,7 @@ async function rotation(world: World): Promise<void> {
   const secure = `https://127.0.0.1:${server.clientPort}`;
   const put = async (...flags: string[]) => (await world.ctl(secure, ...flags, "put", "a", "1")).status;
   assert.equal(await put(...world.clientFlags("client")), 0);
-  const next = await TestAuthority.make("next");
+  const next = await TestCa.create("next");
   world.put("next-ca.crt", next.cert);
   world.putPair("next", await next.issue({ commonName: "dave", usage: "client" }));
   const byNext = ["next", "next-ca"].map((name) => world.path(name));

@@ -1,6 +1,6 @@
 /** Peer TLS in etclite clusters and in mixed clusters with etcd. */
 import assert from "node:assert/strict";
-import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
@@ -56,7 +56,7 @@ const stopAll = (servers: readonly ServerProcess[]) => Promise.all(servers.map((
 
 export async function memberChecks(world: World, report: Report): Promise<void> {
   world.putPair("member", await world.ca.issue({ commonName: "member", ...host }));
-  const intermediate = await TestAuthority.make("middle", { signer: world.ca });
+  const intermediate = await TestCa.create("middle", { signer: world.ca });
   world.put("middle.crt", intermediate.cert);
   world.putPair("any", await intermediate.issue({ usage: "any", ...host }));
   const mutualWith = (pair: string, ca: string): string[] => [

@@ -1,7 +1,7 @@
 /** Runs servers and etcdctl over TLS, with certificates generated for the run. */
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Issued, TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
+import { type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { type ExecResult, exec } from "../../support/exec.ts";
 import { eventually } from "../../support/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
@@ -12,11 +12,11 @@ export const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 export class World {
   readonly dir: string;
   readonly binary: string;
-  readonly ca: TestAuthority;
+  readonly ca: TestCa;
   readonly #etcdctl: string;
   #servers = 0;
 
-  private constructor(dir: string, binary: string, ca: TestAuthority, etcdctl: string) {
+  private constructor(dir: string, binary: string, ca: TestCa, etcdctl: string) {
     this.dir = dir;
     this.binary = binary;
     this.ca = ca;
@@ -24,7 +24,7 @@ export class World {
   }
 
   static async create(dir: string, binary: string): Promise<World> {
-    const world = new World(dir, binary, await TestAuthority.make(), await tool("etcdctl"));
+    const world = new World(dir, binary, await TestCa.create(), await tool("etcdctl"));
     world.put("ca.crt", world.ca.cert);
     world.putPair("server", await world.ca.issue({ organization: "server", ...host }));
     world.putPair("client", await world.ca.issue({ commonName: "client", usage: "client" }));

@@ -2,8 +2,12 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { parseArgs } from "node:util";
-import { isFor } from "../../../src/transport/tls/certificate-names.ts";
-import { type ChainOptions, linkOf, whyNotTrusted } from "../../../src/transport/tls/verify-chain.ts";
+import { isValidForHost } from "../../../src/transport/tls/certificate-names.ts";
+import {
+  type ChainOptions,
+  chainVerificationError,
+  parseCertificate,
+} from "../../../src/transport/tls/verify-chain.ts";
 import { mustExec } from "../../support/exec.ts";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
@@ -54,14 +58,18 @@ for (const [
   { roots, presented, usage, host, nowMs, traits, chainError, hostError },
 ] of chains.entries()) {
   const certificates = presented.map(parse);
-  const error = whyNotTrusted(certificates, { authorities: roots.map(parse).map(linkOf), usage, nowMs });
+  const error = chainVerificationError(certificates, {
+    trustAnchors: roots.map(parse).map(parseCertificate),
+    usage,
+    nowMs,
+  });
   const label = `chain ${at} (${traits.join("; ")})`;
   if (error === undefined && chainError !== "") wronglyAccepted.push(`${label}: Go reports ${chainError}`);
   if (error !== undefined && chainError === "") {
     if (leftToRuntime.test(error)) constrained++;
     else wronglyRejected.push(`${label}: ${error}`);
   }
-  if (isFor(certificates[0]!, host) !== (hostError === ""))
+  if (isValidForHost(certificates[0]!, host) !== (hostError === ""))
     wrongHosts.push(
       `chain ${at}: ${host} against ${certificates[0]!.subjectAltName}: Go reports ${hostError || "a match"}`,
     );

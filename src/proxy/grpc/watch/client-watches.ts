@@ -248,7 +248,7 @@ export class ClientWatches {
 
   /** Returns false if the client has too many unread bytes. */
   #write(head: Uint8Array, events: readonly Uint8Array[]): boolean {
-    return this.#call.writeNews(head, events) || this.#call.pendingBytes <= slowBytesMax;
+    return this.#call.writeSharedPayload(head, events) || this.#call.pendingBytes <= slowBytesMax;
   }
 
   /** Detaches the client's watches from their broadcasts, so that no events are buffered for it. */

@@ -47,7 +47,7 @@ describe("WebSocket client frames", () => {
       close(1000, "bye"),
       clientFrame(1, "after the end"),
     ]);
-    const wanted = [
+    const expected = [
       "message hello",
       "ping are you there",
       "message hello",
@@ -59,7 +59,7 @@ describe("WebSocket client frames", () => {
     for (const size of [1, 3, 1000, all.length]) {
       const chunks: Buffer[] = [];
       for (let at = 0; at < all.length; at += size) chunks.push(all.subarray(at, at + size));
-      assert.deepEqual(events(chunks), wanted, `in chunks of ${size}`);
+      assert.deepEqual(events(chunks), expected, `in chunks of ${size}`);
     }
   });
 
@@ -86,7 +86,7 @@ describe("WebSocket client frames", () => {
         "1009 a message is larger than 1000 bytes",
       ],
     ];
-    for (const [frame, wanted] of cases) assert.deepEqual(events([frame], 1000), [wanted]);
+    for (const [frame, expected] of cases) assert.deepEqual(events([frame], 1000), [expected]);
     assert.deepEqual(events([clientFrame(8, "")]), ["close undefined"]);
   });
 });
@@ -108,7 +108,7 @@ describe("LineFrames", () => {
   it("fragments a long line", () => {
     const lines = new LineFrames();
     const chunk = Buffer.alloc(40_000, 0x61);
-    const frames = [chunk, chunk, chunk, Buffer.from("b\nc\n")].flatMap((piece) => lines.push(piece));
+    const frames = [chunk, chunk, chunk, Buffer.from("b\nc\n")].flatMap((chunk) => lines.push(chunk));
     const heads = frames.map((frame) => frame[0]);
     assert.deepEqual(heads, [Opcode.text, 0x80 | Opcode.continuation, 0x80 | Opcode.text]);
     const [first, second] = frames;

@@ -26,7 +26,7 @@ export class FrameError extends Error {
   }
 }
 
-const broken = (what: string): FrameError => new FrameError(CloseCode.protocolError, what);
+const protocolError = (what: string): FrameError => new FrameError(CloseCode.protocolError, what);
 
 /** Largest frame header: 2 fixed bytes, an 8-byte length and a 4-byte mask. */
 const headBytesMax = 14;
@@ -41,13 +41,13 @@ export class ClientFrameReader {
   /** Opcode of the current frame; undefined between frames. */
   #opcode: Opcode | undefined;
   #isLast = true;
-  #left = 0;
-  #maskAt = 0;
+  #remainingBytes = 0;
+  #maskOffset = 0;
   #control = Buffer.alloc(0);
   /** Set from the start of a message until its final frame ends. */
   #isInMessage = false;
   #messageBytes = 0;
-  #isOver = false;
+  #isClosed = false;
 
   /** Messages larger than `messageBytesMax` are rejected. */
   constructor(sink: FrameSink, messageBytesMax: number) {
@@ -61,14 +61,14 @@ export class ClientFrameReader {
    */
   read(chunk: Buffer): void {
     let at = 0;
-    while (at < chunk.length && !this.#isOver) {
+    while (at < chunk.length && !this.#isClosed) {
       if (this.#opcode === undefined) at = this.#readHead(chunk, at);
       else {
-        const end = Math.min(chunk.length, at + this.#left);
+        const end = Math.min(chunk.length, at + this.#remainingBytes);
         this.#payload(chunk.subarray(at, end));
         at = end;
       }
-      if (this.#opcode !== undefined && this.#left === 0) this.#endFrame();
+      if (this.#opcode !== undefined && this.#remainingBytes === 0) this.#endFrame();
     }
   }
 
@@ -82,7 +82,7 @@ export class ClientFrameReader {
         this.#headNeeded = 2 + (size === 127 ? 8 : size === 126 ? 2 : 0) + maskBytes;
       }
     }
-    if (this.#headLength === this.#headNeeded) this.#begin();
+    if (this.#headLength === this.#headNeeded) this.#startFrame();
     return at;
   }
 
@@ -90,39 +90,40 @@ export class ClientFrameReader {
   #check(first: number, second: number): void {
     const opcode = first & 0x0f;
     const isLast = (first & 0x80) !== 0;
-    const wrongs: string[] = [];
+    const problems: string[] = [];
     for (const [bit, name] of [
       [0x40, "RSV1 set"],
       [0x20, "RSV2 set"],
       [0x10, "RSV3 set"],
     ] as const) {
-      if ((first & bit) !== 0) wrongs.push(name);
+      if ((first & bit) !== 0) problems.push(name);
     }
     if (opcode === Opcode.close || opcode === Opcode.ping || opcode === Opcode.pong) {
-      if ((second & 0x7f) > controlBytesMax) wrongs.push("len > 125 for control");
-      if (!isLast) wrongs.push("FIN not set on control");
+      if ((second & 0x7f) > controlBytesMax) problems.push("len > 125 for control");
+      if (!isLast) problems.push("FIN not set on control");
     } else if (opcode === Opcode.text || opcode === Opcode.binary) {
-      if (this.#isInMessage) wrongs.push("data before FIN");
+      if (this.#isInMessage) problems.push("data before FIN");
     } else if (opcode === Opcode.continuation) {
-      if (!this.#isInMessage) wrongs.push("continuation after FIN");
-    } else wrongs.push(`bad opcode ${opcode}`);
-    if ((second & 0x80) === 0) wrongs.push("bad MASK");
-    if (wrongs.length > 0) throw broken(wrongs.join(", "));
+      if (!this.#isInMessage) problems.push("continuation after FIN");
+    } else problems.push(`bad opcode ${opcode}`);
+    if ((second & 0x80) === 0) problems.push("bad MASK");
+    if (problems.length > 0) throw protocolError(problems.join(", "));
   }
 
-  #begin(): void {
+  #startFrame(): void {
     const head = this.#head;
     const size = head[1]! & 0x7f;
     this.#opcode = (head[0]! & 0x0f) as Opcode;
     this.#isLast = (head[0]! & 0x80) !== 0;
-    this.#left = size < 126 ? size : size === 126 ? head.readUInt16BE(2) : lengthOf(head.readBigUInt64BE(2));
-    this.#maskAt = 0;
+    this.#remainingBytes =
+      size < 126 ? size : size === 126 ? head.readUInt16BE(2) : lengthOf(head.readBigUInt64BE(2));
+    this.#maskOffset = 0;
     if (this.#opcode >= Opcode.close) {
       this.#control = Buffer.alloc(0);
       return;
     }
     this.#isInMessage = true;
-    this.#messageBytes += this.#left;
+    this.#messageBytes += this.#remainingBytes;
     if (this.#messageBytes > this.#messageBytesMax) {
       throw new FrameError(CloseCode.tooBig, `a message is larger than ${this.#messageBytesMax} bytes`);
     }
@@ -131,10 +132,10 @@ export class ClientFrameReader {
   #payload(bytes: Buffer): void {
     const mask = this.#headNeeded - maskBytes;
     for (let at = 0; at < bytes.length; at++) {
-      bytes[at]! ^= this.#head[mask + (this.#maskAt++ & 3)]!;
+      bytes[at]! ^= this.#head[mask + (this.#maskOffset++ & 3)]!;
     }
-    this.#maskAt &= 3;
-    this.#left -= bytes.length;
+    this.#maskOffset &= 3;
+    this.#remainingBytes -= bytes.length;
     if (this.#opcode! >= Opcode.close) this.#control = Buffer.concat([this.#control, bytes]);
     else this.#sink.onPayload(bytes);
   }
@@ -146,7 +147,7 @@ export class ClientFrameReader {
     this.#headNeeded = 2;
     if (opcode === Opcode.ping) this.#sink.onPing(this.#control);
     else if (opcode === Opcode.close) {
-      this.#isOver = true;
+      this.#isClosed = true;
       this.#sink.onClose(closeCodeOf(this.#control));
     } else if (opcode !== Opcode.pong && this.#isLast) {
       this.#isInMessage = false;
@@ -169,13 +170,13 @@ function isCloseCode(code: number): boolean {
 
 function closeCodeOf(payload: Buffer): number | undefined {
   if (payload.length === 0) return undefined;
-  if (payload.length === 1) throw broken("invalid close payload");
+  if (payload.length === 1) throw protocolError("invalid close payload");
   const code = payload.readUInt16BE(0);
-  if (!isCloseCode(code)) throw broken(`bad close code ${code}`);
+  if (!isCloseCode(code)) throw protocolError(`bad close code ${code}`);
   try {
     new TextDecoder("utf-8", { fatal: true }).decode(payload.subarray(2));
   } catch {
-    throw broken("invalid utf8 payload in close frame");
+    throw protocolError("invalid utf8 payload in close frame");
   }
   return code;
 }

@@ -8,7 +8,7 @@ const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 /**
  * Returns the HTTP status with which to reject an invalid handshake, or undefined if the handshake is valid.
  */
-export function refusalStatus({ method, headers }: IncomingMessage): 400 | 405 | undefined {
+export function handshakeErrorStatus({ method, headers }: IncomingMessage): 400 | 405 | undefined {
   if (method !== "GET") return 405;
   const versions = String(headers["sec-websocket-version"] ?? "").split(",");
   if (!versions.some((version) => version.trim() === "13")) return 400;
@@ -17,14 +17,14 @@ export function refusalStatus({ method, headers }: IncomingMessage): 400 | 405 |
 }
 
 /** Returns the 101 response to a valid handshake. */
-export function acceptance({ headers }: IncomingMessage): string {
+export function handshakeResponse({ headers }: IncomingMessage): string {
   const accept = createHash("sha1").update(`${headers["sec-websocket-key"]}${keySuffix}`).digest("base64");
-  const named = headers["sec-websocket-protocol"]?.startsWith("Bearer")
+  const protocolHeader = headers["sec-websocket-protocol"]?.startsWith("Bearer")
     ? "Sec-WebSocket-Protocol: Bearer\r\n"
     : "";
   return (
     "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n" +
-    `Sec-WebSocket-Accept: ${accept}\r\n${named}\r\n`
+    `Sec-WebSocket-Accept: ${accept}\r\n${protocolHeader}\r\n`
   );
 }
 
@@ -33,17 +33,17 @@ export function acceptance({ headers }: IncomingMessage): string {
  * WebSocket, so the auth token arrives as the subprotocol list "Bearer, TOKEN" or as a cookie named `token`.
  */
 export function requestHeaders({ headers }: IncomingMessage): Headers {
-  const own = new Headers();
+  const result = new Headers();
   const protocol = headers["sec-websocket-protocol"];
   if (protocol !== undefined && protocol !== "") {
     const at = protocol.indexOf("Bearer,");
-    own.set("authorization", at < 0 ? "" : `Bearer ${protocol.slice(at + "Bearer,".length).trim()}`);
+    result.set("authorization", at < 0 ? "" : `Bearer ${protocol.slice(at + "Bearer,".length).trim()}`);
   }
   for (const name of ["host", "origin", "referer"] as const) {
     const value = headers[name];
-    if (typeof value === "string") own.set(name, value);
+    if (typeof value === "string") result.set(name, value);
   }
   const cookie = /(?:^|;)\s*token=("?)([^;"\s]*)\1\s*(?:;|$)/.exec(headers.cookie ?? "");
-  if (cookie) own.set("authorization", `Bearer ${cookie[2]}`);
-  return own;
+  if (cookie) result.set("authorization", `Bearer ${cookie[2]}`);
+  return result;
 }

@@ -11,7 +11,7 @@ export class LineFrames {
   #held: Uint8Array[] = [];
   #heldBytes = 0;
   /** Whether a fragment of the current line has been sent. */
-  #isBegun = false;
+  #isFragmented = false;
 
   /** Appends `chunk` and returns the frames that are ready to send. */
   push(chunk: Uint8Array): Buffer[] {
@@ -29,9 +29,9 @@ export class LineFrames {
 
   /** Ends the current line and returns its final frame. An empty line produces no message. */
   end(): Buffer[] {
-    if (this.#heldBytes === 0 && !this.#isBegun) return [];
+    if (this.#heldBytes === 0 && !this.#isFragmented) return [];
     const last = this.#take(true);
-    this.#isBegun = false;
+    this.#isFragmented = false;
     return [last];
   }
 
@@ -42,10 +42,10 @@ export class LineFrames {
   }
 
   #take(isLast: boolean): Buffer {
-    const frame = encodeFrame(this.#isBegun ? Opcode.continuation : Opcode.text, this.#held, isLast);
+    const frame = encodeFrame(this.#isFragmented ? Opcode.continuation : Opcode.text, this.#held, isLast);
     this.#held = [];
     this.#heldBytes = 0;
-    this.#isBegun = true;
+    this.#isFragmented = true;
     return frame;
   }
 }

@@ -1,32 +1,33 @@
 /** Accepts or rejects a WebSocket upgrade request. */
 import { STATUS_CODES } from "node:http";
 import type { Http1Head } from "../http1-head.ts";
-import { refusalStatus } from "./handshake.ts";
+import { handshakeErrorStatus } from "./handshake.ts";
 import { WebSocketConnection, type WebSocketOptions } from "./web-socket.ts";
 
-type Opening = Pick<WebSocketOptions, "incoming" | "socket" | "peer"> & Http1Head & { readonly head: Buffer };
+type UpgradeRequest = Pick<WebSocketOptions, "incoming" | "socket" | "peer"> &
+  Http1Head & { readonly head: Buffer };
 
 /** Resolves to the WebSocket, or to undefined if the upgrade was rejected and the connection closed. */
 export async function openWebSocket(
-  opening: Opening,
-  service: Omit<WebSocketOptions, keyof Opening>,
+  upgrade: UpgradeRequest,
+  service: Omit<WebSocketOptions, keyof UpgradeRequest>,
 ): Promise<WebSocketConnection | undefined> {
-  const { incoming, socket, head, url, headers, peer } = opening;
+  const { incoming, socket, head, url, headers, peer } = upgrade;
   const request = new Request(url, { headers });
-  const refusal = await service.handler.webSockets!.check(request, peer);
+  const rejection = await service.handler.webSockets!.check(request, peer);
   if (socket.destroyed) return undefined;
-  if (refusal !== undefined) {
-    await refuse(opening, refusal);
+  if (rejection !== undefined) {
+    await rejectUpgrade(upgrade, rejection);
     return undefined;
   }
-  const status = refusalStatus(incoming);
+  const status = handshakeErrorStatus(incoming);
   if (status !== undefined) {
     const headers = {
       "Content-Type": "text/plain; charset=utf-8",
       "Sec-WebSocket-Version": "13",
       "X-Content-Type-Options": "nosniff",
     };
-    await refuse(opening, new Response(`${STATUS_CODES[status]}\n`, { status, headers }));
+    await rejectUpgrade(upgrade, new Response(`${STATUS_CODES[status]}\n`, { status, headers }));
     return undefined;
   }
   // As in etcd, close the connection if the client sent frames before the handshake response.
@@ -34,10 +35,10 @@ export async function openWebSocket(
     socket.destroy();
     return undefined;
   }
-  return new WebSocketConnection({ ...opening, ...service });
+  return new WebSocketConnection({ ...upgrade, ...service });
 }
 
-async function refuse({ socket }: Opening, response: Response): Promise<void> {
+async function rejectUpgrade({ socket }: UpgradeRequest, response: Response): Promise<void> {
   const body = await response.text();
   const { status, headers } = response;
   headers.set("connection", "close");

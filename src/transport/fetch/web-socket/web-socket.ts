@@ -6,13 +6,13 @@
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Peer } from "../../grpc.ts";
-import type { Unsent } from "../../http2/unsent.ts";
+import type { UnsentBytes } from "../../http2/unsent-bytes.ts";
 import type { CoarseTimers } from "../../timers/coarse-timers.ts";
 import { BodyQueue } from "../body-queue.ts";
 import type { FetchService } from "../http2-exchange.ts";
 import { ClientFrameReader, FrameError, type FrameSink } from "./frame-reader.ts";
 import { CloseCode, encodeClose, encodeFrame, Opcode } from "./frames.ts";
-import { acceptance, requestHeaders } from "./handshake.ts";
+import { handshakeResponse, requestHeaders } from "./handshake.ts";
 import { LineFrames } from "./line-frames.ts";
 
 /** How long to wait for the client's reply to a close frame. */
@@ -26,25 +26,25 @@ export interface WebSocketOptions extends FetchService {
   readonly peer: Peer;
   readonly timers: CoarseTimers;
   /** Tracks the bytes buffered in `socket`. */
-  readonly unsent: Unsent;
+  readonly unsent: UnsentBytes;
 }
 
 export class WebSocketConnection implements FrameSink {
   readonly #socket: Duplex;
   readonly #options: WebSocketOptions;
-  readonly #gone = new AbortController();
+  readonly #controller = new AbortController();
   readonly #reader: ClientFrameReader;
   readonly #body: BodyQueue;
   #heldBytes = 0;
   #isClosing = false;
   /** Payload of a pong that is deferred until the socket drains. */
-  #owedPong: Buffer | undefined;
+  #pendingPong: Buffer | undefined;
   #wake: (() => void) | undefined;
 
   /** Completes the handshake and starts the request. */
   constructor(options: WebSocketOptions) {
     this.#options = options;
-    const { socket, limits, underWay } = options;
+    const { socket, limits, inFlight } = options;
     this.#socket = socket;
     this.#reader = new ClientFrameReader(this, limits.maxBodyBytes);
     this.#body = new BodyQueue((bytes) => {
@@ -55,24 +55,24 @@ export class WebSocketConnection implements FrameSink {
     socket.on("drain", () => this.#onDrain());
     socket.on("error", () => {});
     socket.on("end", () => this.#socket.destroy());
-    underWay.add(this.#gone);
+    inFlight.add(this.#controller);
     socket.on("close", () => {
-      underWay.delete(this.#gone);
-      this.#gone.abort();
+      inFlight.delete(this.#controller);
+      this.#controller.abort();
       this.#body.fail(new Error("client disconnected"));
       this.#onDrain();
     });
-    socket.write(acceptance(options.incoming));
+    socket.write(handshakeResponse(options.incoming));
     socket.resume();
     void this.#serve();
   }
 
   /** Sends a close frame and gives the client `closeWaitMs` to reply. */
   close(code: CloseCode, reason?: string): void {
-    this.#farewell(encodeClose(code, reason));
+    this.#sendClose(encodeClose(code, reason));
   }
 
-  #farewell(frame: Buffer): void {
+  #sendClose(frame: Buffer): void {
     if (this.#isClosing || this.#socket.destroyed) return;
     this.#isClosing = true;
     this.#socket.write(frame);
@@ -92,14 +92,14 @@ export class WebSocketConnection implements FrameSink {
       const { code, message } =
         error instanceof FrameError ? error : { code: CloseCode.internalError, message: "" };
       this.close(code, message);
-      this.#gone.abort();
+      this.#controller.abort();
       // The next frame boundary is unknown, so parsing cannot continue.
       this.#socket.end();
     }
   }
 
   onPayload(bytes: Uint8Array): void {
-    if (this.#isClosing || !this.#body.isWanted) return;
+    if (this.#isClosing || !this.#body.isOpen) return;
     this.#heldBytes += bytes.length;
     this.#body.push(bytes);
     if (this.#heldBytes >= this.#options.limits.bodyHighWaterBytes) this.#socket.pause();
@@ -111,13 +111,13 @@ export class WebSocketConnection implements FrameSink {
 
   onPing(payload: Buffer): void {
     if (this.#isClosing) return;
-    if (this.#isFull) this.#owedPong = payload;
+    if (this.#isFull) this.#pendingPong = payload;
     else this.#socket.write(encodeFrame(Opcode.pong, [payload]));
   }
 
   onClose(code: number | undefined): void {
-    if (!this.#isClosing) this.#farewell(encodeClose(code));
-    this.#gone.abort();
+    if (!this.#isClosing) this.#sendClose(encodeClose(code));
+    this.#controller.abort();
     this.#socket.end();
   }
 
@@ -128,10 +128,10 @@ export class WebSocketConnection implements FrameSink {
   }
 
   #onDrain(): void {
-    if (this.#owedPong !== undefined && !this.#isClosing) {
-      this.#socket.write(encodeFrame(Opcode.pong, [this.#owedPong]));
+    if (this.#pendingPong !== undefined && !this.#isClosing) {
+      this.#socket.write(encodeFrame(Opcode.pong, [this.#pendingPong]));
     }
-    this.#owedPong = undefined;
+    this.#pendingPong = undefined;
     const wake = this.#wake;
     this.#wake = undefined;
     wake?.();
@@ -139,7 +139,7 @@ export class WebSocketConnection implements FrameSink {
 
   async #serve(): Promise<void> {
     const { handler, peer, url, incoming, onError } = this.#options;
-    const { signal } = this.#gone;
+    const { signal } = this.#controller;
     try {
       const headers = requestHeaders(incoming);
       const body = this.#body.stream;
@@ -151,7 +151,7 @@ export class WebSocketConnection implements FrameSink {
         duplex: "half",
       } as RequestInit);
       const response = await handler(request, peer);
-      await this.#answer(response);
+      await this.#sendResponse(response);
       // If the request was aborted while the client is still connected, the server is shutting down.
       this.close(signal.aborted ? CloseCode.goingAway : CloseCode.normal);
     } catch (cause) {
@@ -160,7 +160,7 @@ export class WebSocketConnection implements FrameSink {
     }
   }
 
-  async #answer({ body }: Response): Promise<void> {
+  async #sendResponse({ body }: Response): Promise<void> {
     const lines = new LineFrames();
     const reader = body?.getReader();
     for (;;) {

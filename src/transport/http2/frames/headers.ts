@@ -135,13 +135,13 @@ function readHead(
   const { cache } = connection;
   const { table } = connection.hpack;
   const generation = table.generation;
-  const isWatched = connection.environment.onFields !== undefined;
-  const known = isWatched ? undefined : cache.find(block, start, end, generation);
+  const hasFieldsHook = connection.environment.onFields !== undefined;
+  const known = hasFieldsHook ? undefined : cache.find(block, start, end, generation);
   if (known !== undefined) return known;
   const list = decode(connection, block, start, end);
   if (list.truncated) throw tooLarge(streamId);
   const head = connection.heads.read(streamId, list.fields);
-  if (table.generation === generation && !isWatched) cache.keep(block, start, end, generation, head);
+  if (table.generation === generation && !hasFieldsHook) cache.store(block, start, end, generation, head);
   return head;
 }
 

@@ -13,7 +13,7 @@ export function onPing(
   if (streamId !== 0) throw new ConnectionError(ErrorCode.protocolError, "PING on a stream");
   if (end - start !== 8) throw new ConnectionError(ErrorCode.frameSizeError, "invalid PING length");
   if (flags & flagAck) {
-    connection.onPingAnswer(bytes, start);
+    connection.onPingAck(bytes, start);
     return;
   }
   connection.guard.onAck();

@@ -18,14 +18,14 @@ function payloadOf(windows: readonly number[]): Buffer {
 describe("a SETTINGS frame", () => {
   it("with many initial window sizes visits each stream once and applies the last value", () => {
     const streams = Array.from({ length: 10 }, () => ({ sendWindow: 65_535 }));
-    let looked = 0;
+    let visited = 0;
     let acks = 0;
     const connection = {
       peerInitialWindow: 65_535,
       streams: {
         *values() {
           for (const stream of streams) {
-            looked++;
+            visited++;
             yield stream;
           }
         },
@@ -37,7 +37,7 @@ describe("a SETTINGS frame", () => {
     const windows = Array.from({ length: 2730 }, (_, index) => (index % 2 === 0 ? 0 : 100_000));
     const payload = payloadOf([...windows.slice(1), 70_000]);
     onSettings(connection as unknown as Http2Connection, 0, 0, payload, 0, payload.length);
-    assert.equal(looked, streams.length);
+    assert.equal(visited, streams.length);
     assert.equal(acks, 1);
     assert.equal(connection.peerInitialWindow, 70_000);
     assert.ok(streams.every(({ sendWindow }) => sendWindow === 70_000));

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { TestAuthority } from "../../../../src/transport/testing/make-certificates.ts";
+import { TestCa } from "../../../../src/transport/testing/test-ca.ts";
 import { exec } from "../../../support/exec.ts";
 import type { Report } from "../../../support/report.ts";
 import { cleanEnvironment, type ServerProcess } from "../../../support/server-process.ts";
@@ -22,7 +22,7 @@ export interface Tls {
 
 export async function createTls(dir: string, clientPort: number): Promise<Tls> {
   mkdirSync(dir, { recursive: true });
-  const [testCa, other] = [await TestAuthority.make(), await TestAuthority.make("another authority")];
+  const [testCa, other] = [await TestCa.create(), await TestCa.create("another authority")];
   const put = (name: string, contents: string): string => {
     writeFileSync(join(dir, name), contents);
     return join(dir, name);

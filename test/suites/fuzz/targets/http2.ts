@@ -95,7 +95,7 @@ export async function open(): Promise<Target> {
       // The probe's response arrives only after the server has read the earlier input.
       await assertResponds();
       client.destroy();
-      const failures = server.faults.splice(0);
+      const failures = server.internalErrors.splice(0);
       assert.deepEqual(failures, [], "a handler or the transport has failed");
     },
     async close() {

@@ -1,23 +1,23 @@
 /** Certificate chain validation. The first byte of an input selects the presented certificate that the rest of the input replaces. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { TestAuthority } from "../../../../src/transport/testing/make-certificates.ts";
-import { whyNotFor } from "../../../../src/transport/tls/certificate-names.ts";
-import { linkOf, whyNotTrusted } from "../../../../src/transport/tls/verify-chain.ts";
+import { TestCa } from "../../../../src/transport/testing/test-ca.ts";
+import { hostnameError } from "../../../../src/transport/tls/certificate-names.ts";
+import { chainVerificationError, parseCertificate } from "../../../../src/transport/tls/verify-chain.ts";
 import { catchExpected, type Target } from "../target.ts";
 
 export async function open(): Promise<Target> {
-  const root = await TestAuthority.make("root");
-  const middle = await TestAuthority.make("middle", { signer: root, pathLength: 0, usage: "both" });
+  const root = await TestCa.create("root");
+  const middle = await TestCa.create("middle", { signer: root, pathLength: 0, usage: "both" });
   const leaf = await middle.issue({
     commonName: "leaf",
     dns: ["a.test", "*.a.test"],
     ips: ["127.0.0.1", "::1"],
   });
   const genuine = [leaf, middle].map(({ cert }) => new X509Certificate(cert));
-  const authorities = [linkOf(new X509Certificate(root.cert))];
+  const authorities = [parseCertificate(new X509Certificate(root.cert))];
   const options = { authorities, usage: "clientAuth", nowMs: Date.now() } as const;
-  assert.equal(whyNotTrusted(genuine, options), undefined);
+  assert.equal(chainVerificationError(genuine, options), undefined);
   return {
     seeds: genuine.map(({ raw }, at) => Buffer.concat([Uint8Array.of(at), raw])),
     run(input) {
@@ -28,8 +28,8 @@ export async function open(): Promise<Target> {
       const presented = genuine.with(at, changed);
       let isTrusted = false;
       try {
-        for (const host of ["b.a.test", "::1"]) whyNotFor(changed, host);
-        isTrusted = whyNotTrusted(presented, options) === undefined;
+        for (const host of ["b.a.test", "::1"]) hostnameError(changed, host);
+        isTrusted = chainVerificationError(presented, options) === undefined;
       } catch (error) {
         if (!(error as Error).message.startsWith("x509: ")) throw error;
       }

@@ -5,7 +5,7 @@ import type { CoarseTimers } from "../timers/coarse-timers.ts";
  * Connections that are waiting for their client to send, oldest first. They never time out. At the limit, the
  * oldest is closed.
  */
-export class Waiting {
+export class IdleSockets {
   readonly #max: number;
   readonly #timers: Pick<CoarseTimers, "now">;
   /** Maps each socket to the time it became idle. */
@@ -26,7 +26,7 @@ export class Waiting {
   }
 
   add(socket: Socket): void {
-    if (this.#sockets.size >= this.#max) this.endLongest();
+    if (this.#sockets.size >= this.#max) this.closeOldest();
     this.#sockets.set(socket, this.#timers.now());
   }
 
@@ -36,9 +36,9 @@ export class Waiting {
   }
 
   /** Closes the oldest connection. Returns false if none has been idle for `minAgeMs`. */
-  endLongest(leastMs = 0): boolean {
+  closeOldest(minAgeMs = 0): boolean {
     for (const [socket, sinceMs] of this.#sockets) {
-      if (this.#timers.now() - sinceMs < leastMs) return false;
+      if (this.#timers.now() - sinceMs < minAgeMs) return false;
       this.#sockets.delete(socket);
       socket.destroy();
       return true;
@@ -46,7 +46,7 @@ export class Waiting {
     return false;
   }
 
-  endAll(): void {
-    while (this.endLongest());
+  closeAll(): void {
+    while (this.closeOldest());
   }
 }

@@ -4,39 +4,44 @@
  */
 import { X509Certificate } from "node:crypto";
 import type { SecureContextOptions, TLSSocket } from "node:tls";
-import { chainOf, shownCertificate } from "./certificate-names.ts";
+import { chainOf, peerCertificate } from "./certificate-names.ts";
 import { verificationErrorOf } from "./client-error.ts";
 import { certificatesIn } from "./read-pem.ts";
-import { type ChainOptions, type Link, linkOf, whyNotTrusted } from "./verify-chain.ts";
+import {
+  type ChainOptions,
+  chainVerificationError,
+  type ParsedCertificate,
+  parseCertificate,
+} from "./verify-chain.ts";
 
-type Authorities = SecureContextOptions["ca"];
+type CaOption = SecureContextOptions["ca"];
 
 /**
  * Verifies the peer after a handshake with `rejectUnauthorized: false`. Returns Go's error message, or
  * undefined if the certificate is valid. `ca` must be the value used for the handshake. If it is undefined,
  * the runtime's default CAs apply and its result is final.
  */
-export function whyNotVerified(
+export function peerCertificateError(
   socket: TLSSocket,
-  ca: Authorities,
+  ca: CaOption,
   usage: ChainOptions["usage"],
 ): string | undefined {
-  if (isTaken(socket, ca)) return undefined;
+  if (isAcceptedByRuntime(socket, ca)) return undefined;
   if (ca === undefined) return verificationErrorOf(socket.authorizationError);
-  const fault = whyNotTrusted(shownBy(socket), {
-    authorities: authoritiesIn(ca),
+  const error = chainVerificationError(presentedChain(socket), {
+    trustAnchors: parseTrustAnchors(ca),
     usage,
     nowMs: Date.now(),
-    areConstraintsKept: socket.authorized,
+    areConstraintsVerified: socket.authorized,
   });
-  return fault && `tls: failed to verify certificate: ${fault}`;
+  return error && `tls: failed to verify certificate: ${error}`;
 }
 
 /**
  * Whether the runtime accepted the certificate and its result is reliable. Deno follows a chain only up to
  * the CAs in `ca`, without checking their validity periods or path length constraints.
  */
-const isTaken = (socket: TLSSocket, ca: Authorities): boolean =>
+const isAcceptedByRuntime = (socket: TLSSocket, ca: CaOption): boolean =>
   socket.authorized && (ca === undefined || !("deno" in process.versions));
 
 /**
@@ -49,20 +54,20 @@ const sessionBytesMax = 16_384;
  * Returns the peer's chain. If the chain is oversized, returns only the leaf, which a trusted CA may have
  * signed directly.
  */
-function shownBy(socket: TLSSocket): readonly X509Certificate[] {
+function presentedChain(socket: TLSSocket): readonly X509Certificate[] {
   // On Bun, the session contains every certificate that the peer sent.
   if ((socket.getSession()?.length ?? 0) <= sessionBytesMax) {
     return chainOf(socket).map(({ raw }) => new X509Certificate(raw));
   }
-  const leaf = shownCertificate(socket);
+  const leaf = peerCertificate(socket);
   return leaf === undefined ? [] : [leaf];
 }
 
 /** Caches the parsed CAs for each loaded set of files. */
-const known = new WeakMap<object, readonly Link[]>();
+const known = new WeakMap<object, readonly ParsedCertificate[]>();
 
-function authoritiesIn(ca: NonNullable<Authorities>): readonly Link[] {
-  const read = () => [ca].flat().flatMap((pem) => certificatesIn(String(pem)).map(linkOf));
+function parseTrustAnchors(ca: NonNullable<CaOption>): readonly ParsedCertificate[] {
+  const read = () => [ca].flat().flatMap((pem) => certificatesIn(String(pem)).map(parseCertificate));
   if (typeof ca === "string") return read();
   const found = known.get(ca) ?? read();
   known.set(ca, found);

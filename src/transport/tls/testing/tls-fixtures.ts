@@ -8,7 +8,7 @@ import { createLogger } from "../../../lib/logger.ts";
 import type { Peer } from "../../grpc.ts";
 import { parseListenUrl } from "../../listen/listen-url.ts";
 import { Listener } from "../../listen/listener.ts";
-import type { Issued } from "../../testing/make-certificates.ts";
+import type { Issued } from "../../testing/test-ca.ts";
 import { CoarseTimers } from "../../timers/coarse-timers.ts";
 import { TlsIdentity } from "../tls-identity.ts";
 import { type TlsSettings, withoutTls } from "../tls-settings.ts";
@@ -34,7 +34,7 @@ export class TlsDir {
     this.dir = dir;
   }
 
-  static async make(): Promise<TlsDir> {
+  static async create(): Promise<TlsDir> {
     return new TlsDir(await mkdtemp(join(tmpdir(), "tls-")));
   }
 
@@ -71,7 +71,7 @@ export class TlsDir {
 /** The outcome of a connection attempt. */
 export interface Attempt {
   /** The server's response, which includes the client's common name. Undefined if it sent nothing. */
-  readonly answer: string | undefined;
+  readonly response: string | undefined;
   readonly error: string | undefined;
   /** The organization in the server's certificate. */
   readonly organization: string | undefined;
@@ -127,7 +127,7 @@ export class TlsPort {
 
   attempt(options: ConnectionOptions): Promise<Attempt> {
     return new Promise((resolve) => {
-      let answer: string | undefined;
+      let response: string | undefined;
       let error: string | undefined;
       let organization: string | undefined;
       let protocol: string | null | undefined;
@@ -137,8 +137,8 @@ export class TlsPort {
         protocol = socket.getProtocol();
         socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
       });
-      socket.on("data", (piece) => {
-        answer = `${answer ?? ""}${piece}`;
+      socket.on("data", (chunk) => {
+        response = `${response ?? ""}${chunk}`;
       });
       socket.on("error", (cause) => {
         error = (cause as { code?: string }).code ?? cause.message;
@@ -146,12 +146,12 @@ export class TlsPort {
       socket.on("session", (offered) => {
         session = offered;
       });
-      socket.on("close", () => resolve({ answer, error, organization, protocol, session }));
+      socket.on("close", () => resolve({ response, error, organization, protocol, session }));
     });
   }
 
   /** Opens a connection and leaves it open. */
-  held(options: ConnectionOptions): Promise<TLSSocket> {
+  connectAndHold(options: ConnectionOptions): Promise<TLSSocket> {
     return new Promise((resolve, reject) => {
       const socket = connectTls({ port: this.port, host: "127.0.0.1", ...options }, () => {
         socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");

@@ -39,13 +39,13 @@ export interface CertificateSpec {
   readonly serialNumber?: string;
 }
 
-export interface AuthoritySpec extends Pick<CertificateSpec, "fromDays" | "untilDays"> {
+export interface CaSpec extends Pick<CertificateSpec, "fromDays" | "untilDays"> {
   /** The issuing CA. If omitted, the certificate is self-signed. */
-  readonly signer?: TestAuthority;
+  readonly signer?: TestCa;
   /** Reuses the key pair of another CA. */
-  readonly keysOf?: TestAuthority;
+  readonly keysOf?: TestCa;
   /** The CA flag of the basic constraints. Defaults to true. */
-  readonly isAuthority?: boolean;
+  readonly isCa?: boolean;
   readonly pathLength?: number;
   /** Extended key usage, which restricts the certificates that this CA issues. */
   readonly usage?: Usage;
@@ -118,7 +118,7 @@ async function pemOfKey(key: webcrypto.CryptoKey): Promise<string> {
 }
 
 /** A CA for tests. */
-export class TestAuthority {
+export class TestCa {
   readonly cert: string;
   readonly #name: string;
   readonly #keys: webcrypto.CryptoKeyPair;
@@ -129,8 +129,8 @@ export class TestAuthority {
     this.#keys = keys;
   }
 
-  static async make(commonName = "test authority", spec: AuthoritySpec = {}): Promise<TestAuthority> {
-    const { signer, isAuthority = true, pathLength, usage, permitted } = spec;
+  static async create(commonName = "test authority", spec: CaSpec = {}): Promise<TestCa> {
+    const { signer, isCa = true, pathLength, usage, permitted } = spec;
     const keys =
       spec.keysOf === undefined
         ? await webcrypto.subtle.generateKey(signing, true, ["sign", "verify"])
@@ -145,7 +145,7 @@ export class TestAuthority {
       publicKey: keys.publicKey,
       signingKey: (signer === undefined ? keys : signer.#keys).privateKey,
       extensions: [
-        new x509.BasicConstraintsExtension(isAuthority, pathLength, true),
+        new x509.BasicConstraintsExtension(isCa, pathLength, true),
         keyUses(spec.keyUsage ?? ["keyCertSign", "cRLSign"]),
         await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
         ...(signer === undefined
@@ -155,7 +155,7 @@ export class TestAuthority {
         ...(permitted === undefined ? [] : [nameConstraints(permitted)]),
       ],
     });
-    return new TestAuthority(certificate.toString("pem"), name, keys);
+    return new TestCa(certificate.toString("pem"), name, keys);
   }
 
   async issue(spec: CertificateSpec): Promise<Issued> {

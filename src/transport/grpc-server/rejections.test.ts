@@ -14,7 +14,7 @@ async function outcome(
 ): Promise<string> {
   client.call(1, path, fields);
   client.data(1, body, true);
-  const { status, trailers } = await client.answer(1);
+  const { status, trailers } = await client.response(1);
   return `${status} ${trailers["grpc-status"]} ${trailers["grpc-message"] ?? ""}`;
 }
 
@@ -84,7 +84,7 @@ describe("a call is rejected", () => {
     withClient({}, async (client) => {
       client.call(1, unaryPath);
       client.data(1, Buffer.concat([Buffer.of(0), uint32(65_537)]), false);
-      const { trailers } = await client.answer(1);
+      const { trailers } = await client.response(1);
       assert.equal(trailers["grpc-status"], "8");
       assert.equal(trailers["grpc-message"], "grpc: received message larger than max (65537 vs. 65536)");
       await assertServes(client, 3);
@@ -95,7 +95,7 @@ describe("a call is rejected", () => {
     "for a content-type that only starts with application/grpc",
     withClient({}, async (client) => {
       client.headers(1, [...requestFields("POST", unaryPath), ["content-type", "application/grpcx"]], true);
-      const { headers } = await client.answer(1);
+      const { headers } = await client.response(1);
       assert.equal(headers[":status"], "415");
       assert.equal(headers["grpc-message"], 'invalid gRPC request content-type "application/grpcx"');
     }),
@@ -105,7 +105,7 @@ describe("a call is rejected", () => {
     "for a method other than POST",
     withClient({}, async (client) => {
       client.headers(1, [...requestFields("GET", unaryPath), ["content-type", "application/grpc"]], true);
-      const { headers } = await client.answer(1);
+      const { headers } = await client.response(1);
       assert.equal(headers[":status"], "405");
       assert.equal(
         headers["grpc-message"],
@@ -122,7 +122,7 @@ describe("a call is rejected", () => {
         grpcFields(unaryPath).filter(([name]) => name !== ":authority"),
         true,
       );
-      const { headers } = await client.answer(1);
+      const { headers } = await client.response(1);
       assert.equal(headers[":status"], "400");
       assert.equal(headers["grpc-message"], "no host or :authority header present");
     }),

@@ -20,9 +20,9 @@ import { CoarseTimers } from "./timers/coarse-timers.ts";
 const dayMs = 24 * 3_600_000;
 const request = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-async function answered(socket: Socket): Promise<void> {
+async function assertResponds(socket: Socket): Promise<void> {
   const first = new Promise<string>((resolve, reject) => {
-    socket.once("data", (piece) => resolve(`${piece}`));
+    socket.once("data", (chunk) => resolve(`${chunk}`));
     socket.once("close", () => reject(new Error("the connection was closed")));
   });
   socket.write(request);
@@ -50,7 +50,7 @@ describe("an idle client", () => {
     await new Promise((resolve) => socket.once("connect", resolve));
     for (let count = 0; count < 3; count++) {
       await sleep();
-      await answered(socket);
+      await assertResponds(socket);
     }
     socket.write("GET / HTTP/1.1\r\nHost:");
     await sleep();
@@ -84,7 +84,7 @@ describe("an idle client", () => {
     await sleep();
     for (const streamId of [1, 3]) {
       await sleep();
-      await answered(socket);
+      await assertResponds(socket);
       await assertServes(client, streamId);
     }
     socket.destroy();
@@ -99,13 +99,13 @@ describe("an idle client", () => {
     await client.sync();
     client.socket.pause();
     client.unary(1, "/test.Echo/Blob", Buffer.from("50000000"));
-    await waitFor("the response to be queued", () => server.server.answers.usedBytes > 0);
+    await waitFor("the response to be queued", () => server.server.sendBudget.usedBytes > 0);
     await sleep();
     client.socket.resume();
-    assert.equal((await client.answer(1)).body.length, 50_000_005);
+    assert.equal((await client.response(1)).body.length, 50_000_005);
     // Runtimes do not report when a small remainder leaves the socket. The server recounts on its next write.
     await client.sync();
-    await waitFor("the send budget to be released", () => server.server.answers.usedBytes === 0);
+    await waitFor("the send budget to be released", () => server.server.sendBudget.usedBytes === 0);
     client.destroy();
     await server.stop();
   });
@@ -113,64 +113,64 @@ describe("an idle client", () => {
 
 describe("clients that do not read", () => {
   const bodyBytes = 20_000_000;
-  const patienceMs = 10_000;
+  const stallTimeoutMs = 10_000;
   const fetch = () => new Response(Buffer.alloc(bodyBytes, "x"));
 
   /** Starts a server with a fake clock and a send budget of `serverBytes`. */
   async function start(serverBytes: number) {
     const host = new FakeTimerHost();
-    const answerLimits = { serverBytes, stallTimeoutMs: patienceMs };
-    const server = await TestServer.start({ timers: new CoarseTimers(host), answerLimits, fetch });
-    const { answers } = server.server;
+    const sendLimits = { serverBytes, stallTimeoutMs };
+    const server = await TestServer.start({ timers: new CoarseTimers(host), sendLimits, fetch });
+    const { sendBudget } = server.server;
     /** Advances the clock until `condition` holds. */
-    const pass = (what: string, isSo: () => boolean) =>
+    const advanceUntil = (what: string, condition: () => boolean) =>
       waitFor(what, () => {
-        host.advanceTo(host.nowMs + patienceMs);
-        return isSo();
+        host.advanceTo(host.nowMs + stallTimeoutMs);
+        return condition();
       });
-    return { server, answers, pass };
+    return { server, answers: sendBudget, pass: advanceUntil };
   }
 
   it("share one send budget, and the longest stalled loses its response first", async () => {
-    const { server, answers, pass } = await start(1_000_000);
+    const { server, answers: sendBudget, pass: advanceUntil } = await start(1_000_000);
     const clients: RawClient[] = [];
     for (let count = 0; count < 3; count++) {
       const client = await RawClient.open(server.port, [[4, 2 ** 30]]);
       client.windowUpdate(0, 2 ** 30);
       await client.sync();
       client.socket.pause();
-      const before = answers.usedBytes;
+      const before = sendBudget.usedBytes;
       client.unary(1, "/test.Echo/Blob", Buffer.from(`${bodyBytes}`));
-      await waitFor("the response to be queued", () => answers.usedBytes > before + bodyBytes / 2);
+      await waitFor("the response to be queued", () => sendBudget.usedBytes > before + bodyBytes / 2);
       clients.push(client);
     }
-    await pass("two responses to be dropped", () => answers.usedBytes < bodyBytes + 1_000_000);
+    await advanceUntil("two responses to be dropped", () => sendBudget.usedBytes < bodyBytes + 1_000_000);
     for (const client of clients) client.socket.resume();
     const [first, second, third] = clients as [RawClient, RawClient, RawClient];
     assert.deepEqual([await first.resetCode(1), await second.resetCode(1)], [11, 11]);
-    assert.equal((await third.answer(1)).body.length, bodyBytes + 5);
+    assert.equal((await third.response(1)).body.length, bodyBytes + 5);
     await assertServes(first, 3);
     for (const client of clients) client.destroy();
     await server.stop();
   });
 
   it("are also charged over HTTP/1.1, including bytes buffered in their sockets", async () => {
-    const { server, answers, pass } = await start(100_000);
+    const { server, answers: sendBudget, pass: advanceUntil } = await start(100_000);
     const sockets: Socket[] = [];
     const received: number[] = [];
     for (let count = 0; count < 3; count++) {
       const socket = connect(server.port, "127.0.0.1");
       socket.on("error", () => {});
-      const before = answers.usedBytes;
+      const before = sendBudget.usedBytes;
       socket.write(request);
-      await waitFor("the response to be queued", () => answers.usedBytes > before);
+      await waitFor("the response to be queued", () => sendBudget.usedBytes > before);
       sockets.push(socket);
     }
-    await pass("connections to close", () => server.server.counters.openHttp1Connections === 1);
+    await advanceUntil("connections to close", () => server.server.counters.openHttp1Connections === 1);
     const ended = sockets.map((socket, at) => {
       received[at] = 0;
-      socket.on("data", (piece) => {
-        received[at]! += piece.length;
+      socket.on("data", (chunk) => {
+        received[at]! += chunk.length;
         if (received[at]! > bodyBytes) socket.destroy();
       });
       return new Promise((resolve) => socket.on("close", resolve));
@@ -204,10 +204,10 @@ describe("admission", () => {
     await assertServes(idle, 1);
     const silent = await RawClient.plain(second.port);
     await waitFor("the silent connection", () => second.server.openConnections === 1);
-    const newcomer = await RawClient.open(first.port);
+    const newClient = await RawClient.open(first.port);
     await silent.closed();
-    newcomer.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
-    await newcomer.sync();
+    newClient.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
+    await newClient.sync();
     // The GOAWAY tells the idle client that no call was lost, so it can reconnect.
     const another = await RawClient.open(second.port);
     assert.deepEqual(await idle.goaway(), { lastStreamId: 1, code: 0, text: "too many connections" });
@@ -217,7 +217,7 @@ describe("admission", () => {
     const tooMany = await RawClient.plain(first.port);
     await tooMany.closed();
     await assertServes(busy, 3);
-    for (const client of [busy, newcomer, another]) client.destroy();
+    for (const client of [busy, newClient, another]) client.destroy();
     await Promise.all([first.stop(), second.stop()]);
   });
 
@@ -227,19 +227,19 @@ describe("admission", () => {
     const server = await TestServer.start({ admission: new Admission(3), timers });
     const idle = [await RawClient.open(server.port), await RawClient.open(server.port)];
     const http1 = connect(server.port, "127.0.0.1");
-    await answered(http1);
+    await assertResponds(http1);
     for (const client of idle) await client.sync();
-    const gone = Promise.all([...idle.map((client) => client.closed()), once(http1, "close")]);
+    const allClosed = Promise.all([...idle.map((client) => client.closed()), once(http1, "close")]);
     host.advanceTo(host.nowMs + 10_000);
     // All three connect before any of them sends data.
-    const newcomers: RawClient[] = [];
-    for (let count = 0; count < 3; count++) newcomers.push(await RawClient.plain(server.port));
-    await gone;
-    for (const client of newcomers) {
-      client.begin([]);
+    const newClients: RawClient[] = [];
+    for (let count = 0; count < 3; count++) newClients.push(await RawClient.plain(server.port));
+    await allClosed;
+    for (const client of newClients) {
+      client.sendPreface([]);
       await assertServes(client, 1);
     }
-    for (const client of newcomers) client.destroy();
+    for (const client of newClients) client.destroy();
     await server.stop();
   });
 });

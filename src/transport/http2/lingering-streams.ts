@@ -10,7 +10,7 @@ const lingerMs = 1_000;
  * Tracks streams whose response completed before their request did. Most such requests end shortly
  * afterwards. The rest are stopped with RST_STREAM and NO_ERROR (RFC 9113, 8.1).
  */
-export class Lingering implements TimerTarget {
+export class LingeringStreams implements TimerTarget {
   readonly #connection: Http2Connection;
   /** Maps each stream to its deadline, in order of response completion. */
   readonly #streams = new Map<Http2Stream, number>();

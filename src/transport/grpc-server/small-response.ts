@@ -13,7 +13,7 @@ import type { ResponseBlocks } from "./response-blocks.ts";
  * Size of a small response excluding its message: three frame headers, header blocks of 2 bytes and 1 byte,
  * and the message prefix.
  */
-export const smallAnswerOverhead = 3 * frameHeaderBytes + 3 + messagePrefixBytes;
+export const smallResponseOverhead = 3 * frameHeaderBytes + 3 + messagePrefixBytes;
 
 /** Writes the prefix of a message of `length` bytes, followed by its first part, `head`. Returns the end offset. */
 export function putMessage(bytes: Uint8Array, at: number, head: Uint8Array, length = head.length): number {
@@ -27,7 +27,7 @@ export function putMessage(bytes: Uint8Array, at: number, head: Uint8Array, leng
  * Writes a complete response (HEADERS, DATA and trailers) and returns the end offset. Requires
  * `blocks.isSteady` and a message that fits in one frame. Nearly every call takes this path.
  */
-export function putSmallAnswer(
+export function putSmallResponse(
   bytes: Uint8Array,
   at: number,
   streamId: number,

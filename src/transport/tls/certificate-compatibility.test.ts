@@ -3,24 +3,24 @@ import assert from "node:assert/strict";
 import type { X509Certificate } from "node:crypto";
 import { after, before, describe, it } from "node:test";
 import type { ConnectionOptions } from "node:tls";
-import { type CertificateSpec, type Issued, TestAuthority } from "../testing/make-certificates.ts";
+import { type CertificateSpec, type Issued, TestCa } from "../testing/test-ca.ts";
 import { connectVerified, verified } from "./connect-verified.ts";
 import { loadMaterial } from "./load-material.ts";
 import { certificatesIn } from "./read-pem.ts";
-import { TlsDir, TlsPort } from "./testing/tls-world.ts";
+import { TlsDir, TlsPort } from "./testing/tls-fixtures.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
 const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 const expired = { fromDays: -9, untilDays: -1 };
 
 let dir: TlsDir;
-let root: TestAuthority;
-let middle: TestAuthority;
+let root: TestCa;
+let intermediate: TestCa;
 
 before(async () => {
-  dir = await TlsDir.make();
-  root = await TestAuthority.make("root");
-  middle = await TestAuthority.make("middle", { signer: root });
+  dir = await TlsDir.create();
+  root = await TestCa.create("root");
+  intermediate = await TestCa.create("middle", { signer: root });
   await dir.putPair("server", await root.issue({ commonName: "server", ...host }));
 });
 after(() => dir.remove());
@@ -32,17 +32,17 @@ const withChain = (leaf: Issued, ...signers: readonly { readonly cert: string }[
 
 describe("a port that requires client certificates", () => {
   /** Returns the server's response to each presented certificate, over TLS 1.2 and 1.3. */
-  async function answers(
+  async function responses(
     authorities: readonly { readonly cert: string }[],
-    shown: readonly Issued[],
+    presented: readonly Issued[],
     changes: Partial<TlsSettings> = {},
   ): Promise<(string | undefined)[]> {
     const trustedCaFile = await dir.put("ca.crt", authorities.map(({ cert }) => cert).join("\n"));
     const port = await TlsPort.open(dir.settings({ trustedCaFile, clientCertAuth: true, ...changes }));
     const found = [];
-    for (const { cert, key } of shown) {
+    for (const { cert, key } of presented) {
       for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
-        found.push((await port.attempt({ ca: root.cert, cert, key, maxVersion })).answer);
+        found.push((await port.attempt({ ca: root.cert, cert, key, maxVersion })).response);
       }
     }
     port.close();
@@ -52,22 +52,25 @@ describe("a port that requires client certificates", () => {
   const twice = <T>(...values: readonly T[]) => values.flatMap((value) => [value, value]);
 
   it("accepts certificates issued by a trusted intermediate CA", async () => {
-    const alice = await middle.issue({ commonName: "alice" });
-    const shown = [alice, withChain(alice, middle), withChain(alice, middle, root)];
-    assert.deepEqual(await answers([middle], shown), Array(6).fill("secure alice"));
-    const late = await middle.issue({ commonName: "late", ...expired });
-    const foreign = await (await TestAuthority.make("middle")).issue({ commonName: "foreign" });
-    const wrong = await middle.issue({ commonName: "wrong", usage: "server" });
+    const alice = await intermediate.issue({ commonName: "alice" });
+    const presented = [alice, withChain(alice, intermediate), withChain(alice, intermediate, root)];
+    assert.deepEqual(await responses([intermediate], presented), Array(6).fill("secure alice"));
+    const late = await intermediate.issue({ commonName: "late", ...expired });
+    const foreign = await (await TestCa.create("middle")).issue({ commonName: "foreign" });
+    const wrong = await intermediate.issue({ commonName: "wrong", usage: "server" });
     const other = await root.issue({ commonName: "other" });
-    assert.deepEqual(await answers([middle], [late, foreign, wrong, other]), Array(8).fill(undefined));
+    assert.deepEqual(
+      await responses([intermediate], [late, foreign, wrong, other]),
+      Array(8).fill(undefined),
+    );
   });
 
   it("accepts a leaf that is in the CA file, but not other leaves", async () => {
-    const alice = await middle.issue({ commonName: "alice" });
-    const bob = await middle.issue({ commonName: "bob" });
-    assert.deepEqual(await answers([alice], [alice, bob]), twice("secure alice", undefined));
-    const late = await middle.issue({ commonName: "late", ...expired });
-    assert.deepEqual(await answers([late], [late]), twice(undefined));
+    const alice = await intermediate.issue({ commonName: "alice" });
+    const bob = await intermediate.issue({ commonName: "bob" });
+    assert.deepEqual(await responses([alice], [alice, bob]), twice("secure alice", undefined));
+    const late = await intermediate.issue({ commonName: "late", ...expired });
+    assert.deepEqual(await responses([late], [late]), twice(undefined));
   });
 
   it('accepts the "any" extended key usage and still applies all other checks', async () => {
@@ -75,49 +78,56 @@ describe("a port that requires client certificates", () => {
     const revoked = await issue({});
     const plain = await root.issue({});
     const crlFile = await dir.put("crl", await root.revoke([revoked.serialNumber, plain.serialNumber]));
-    const short = await TestAuthority.make("root", { keysOf: root, pathLength: 0 });
-    const stranger = await TestAuthority.make("root");
-    const below = withChain(await middle.issue({ commonName: "below", usage: "any" }), middle);
-    const bad = [revoked, await issue(expired), await stranger.issue({ usage: "any" }), below];
-    assert.deepEqual(await answers([short], [await issue({})]), twice("secure any"));
-    assert.deepEqual(await answers([short], bad, { crlFile }), Array(8).fill(undefined));
+    const short = await TestCa.create("root", { keysOf: root, pathLength: 0 });
+    const untrusted = await TestCa.create("root");
+    const below = withChain(await intermediate.issue({ commonName: "below", usage: "any" }), intermediate);
+    const bad = [revoked, await issue(expired), await untrusted.issue({ usage: "any" }), below];
+    assert.deepEqual(await responses([short], [await issue({})]), twice("secure any"));
+    assert.deepEqual(await responses([short], bad, { crlFile }), Array(8).fill(undefined));
     // A rejected client does not affect later ones.
     assert.deepEqual(
-      await answers([short], [plain, await issue({})], { crlFile }),
+      await responses([short], [plain, await issue({})], { crlFile }),
       twice(undefined, "secure any"),
     );
   });
 
   it("rejects certificates issued by a revoked CA", async () => {
-    const [{ serialNumber }] = certificatesIn(middle.cert) as [X509Certificate];
+    const [{ serialNumber }] = certificatesIn(intermediate.cert) as [X509Certificate];
     const crlFile = await dir.put("crl", await root.revoke([serialNumber.toLowerCase()]));
-    const any = withChain(await middle.issue({ usage: "any" }), middle);
-    assert.deepEqual(await answers([root], [any], { crlFile }), twice(undefined));
+    const any = withChain(await intermediate.issue({ usage: "any" }), intermediate);
+    assert.deepEqual(await responses([root], [any], { crlFile }), twice(undefined));
     // Node 24 discards a client's intermediates when it accepts the chain itself (nodejs/node#65579).
     if (!("bun" in process.versions || "deno" in process.versions)) return;
     assert.deepEqual(
-      await answers([root], [withChain(await middle.issue({}), middle)], { crlFile }),
+      await responses([root], [withChain(await intermediate.issue({}), intermediate)], { crlFile }),
       twice(undefined),
     );
   });
 
   it("accepts other certificates when a revoked one shares a serial number with the CA", async () => {
-    const [{ serialNumber }] = certificatesIn(middle.cert) as [X509Certificate];
-    const crlFile = await dir.put("crl", await middle.revoke([serialNumber.toLowerCase()]));
-    const alice = await middle.issue({ serialNumber });
-    const bob = await middle.issue({ commonName: "bob" });
+    const [{ serialNumber }] = certificatesIn(intermediate.cert) as [X509Certificate];
+    const crlFile = await dir.put("crl", await intermediate.revoke([serialNumber.toLowerCase()]));
+    const alice = await intermediate.issue({ serialNumber });
+    const bob = await intermediate.issue({ commonName: "bob" });
     assert.deepEqual(
-      await answers([root, middle], [alice, bob, withChain(bob, middle)], { crlFile }),
+      await responses([root, intermediate], [alice, bob, withChain(bob, intermediate)], { crlFile }),
       twice(undefined, "secure bob", "secure bob"),
     );
   });
 
   it("ignores the intermediates of an oversized chain on runtimes where reading them is slow", async () => {
-    const [direct, below] = [await root.issue({ usage: "any" }), await middle.issue({ usage: "any" })];
-    const heap = Array<TestAuthority>(60).fill(middle);
-    const shown = [withChain(below, middle), withChain(below, ...heap), withChain(direct, ...heap)];
-    const heaped = "bun" in process.versions ? undefined : "secure anonymous";
-    assert.deepEqual(await answers([root], shown), twice("secure anonymous", heaped, "secure anonymous"));
+    const [direct, below] = [await root.issue({ usage: "any" }), await intermediate.issue({ usage: "any" })];
+    const padding = Array<TestCa>(60).fill(intermediate);
+    const presented = [
+      withChain(below, intermediate),
+      withChain(below, ...padding),
+      withChain(direct, ...padding),
+    ];
+    const paddedResponse = "bun" in process.versions ? undefined : "secure anonymous";
+    assert.deepEqual(
+      await responses([root], presented),
+      twice("secure anonymous", paddedResponse, "secure anonymous"),
+    );
   });
 
   it("does not resume sessions, whose verification could be stale", async () => {
@@ -127,11 +137,11 @@ describe("a port that requires client certificates", () => {
     for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
       const options = { ca: root.cert, maxVersion };
       const first = await port.attempt({ ...options, cert: alice.cert, key: alice.key });
-      assert.equal(first.answer, "secure alice");
+      assert.equal(first.response, "secure alice");
       const session = first.session && { session: first.session };
       // A resumed session would still identify the client as alice.
       const next = await port.attempt({ ...options, cert: bob.cert, key: bob.key, ...session });
-      assert.equal(next.answer, "secure bob");
+      assert.equal(next.response, "secure bob");
     }
     port.close();
   });
@@ -143,14 +153,14 @@ describe("a port that requires client certificates", () => {
       const [certFile, keyFile] = [dir.path("alice.crt"), dir.path("alice.key")];
       const reason = /lacks "digital signature", .* reissue it with keyUsage = .*alice\.crt/;
       await assert.rejects(loadMaterial(dir.settings({ certFile, keyFile })), reason);
-    } else assert.deepEqual(await answers([root], [alice]), twice("secure alice"));
+    } else assert.deepEqual(await responses([root], [alice]), twice("secure alice"));
   });
 });
 
 describe("connectVerified", () => {
   /** Returns the connection error, or undefined if the connection succeeds. */
-  async function whyNot(shown: Issued, options: ConnectionOptions): Promise<string | undefined> {
-    await dir.putPair("shown", shown);
+  async function connectError(presented: Issued, options: ConnectionOptions): Promise<string | undefined> {
+    await dir.putPair("shown", presented);
     const files = { certFile: dir.path("shown.crt"), keyFile: dir.path("shown.key") };
     const port = await TlsPort.open(dir.settings(files));
     const socket = connectVerified({ port: port.port, host: "127.0.0.1", ...options });
@@ -164,47 +174,53 @@ describe("connectVerified", () => {
   }
 
   it("succeeds if etcd would accept the certificate", async () => {
-    const below = await middle.issue({ ...host });
-    assert.equal(await whyNot(below, { ca: middle.cert }), undefined);
-    assert.equal(await whyNot(withChain(below, middle), { ca: [root.cert] }), undefined);
-    assert.equal(await whyNot(below, { ca: Buffer.from(below.cert) }), undefined);
+    const below = await intermediate.issue({ ...host });
+    assert.equal(await connectError(below, { ca: intermediate.cert }), undefined);
+    assert.equal(await connectError(withChain(below, intermediate), { ca: [root.cert] }), undefined);
+    assert.equal(await connectError(below, { ca: Buffer.from(below.cert) }), undefined);
     const any = await root.issue({ usage: "any", ...host });
-    assert.equal(await whyNot(any, { ca: root.cert }), undefined);
-    assert.equal(await whyNot(any, { ca: root.cert, servername: "localhost" }), undefined);
+    assert.equal(await connectError(any, { ca: root.cert }), undefined);
+    assert.equal(await connectError(any, { ca: root.cert, servername: "localhost" }), undefined);
   });
 
   it("fails with Go's message if the certificate is invalid", async () => {
     const unknown = /^tls: failed to verify certificate: x509: certificate signed by unknown authority/;
-    const below = await middle.issue({ ...host });
-    assert.match((await whyNot(below, { ca: root.cert })) ?? "", unknown);
-    assert.match((await whyNot(below, {})) ?? "", unknown);
+    const below = await intermediate.issue({ ...host });
+    assert.match((await connectError(below, { ca: root.cert })) ?? "", unknown);
+    assert.match((await connectError(below, {})) ?? "", unknown);
     for (const usage of ["both", "any"] as const) {
       const named = await root.issue({ usage, dns: ["localhost", "a.example"], ips: ["10.9.8.7"] });
       const ca = root.cert;
       assert.match(
-        (await whyNot(named, { ca })) ?? "",
+        (await connectError(named, { ca })) ?? "",
         /x509: certificate is valid for 10.9.8.7, not 127.0.0.1$/,
       );
       const servername = "b.example";
       assert.match(
-        (await whyNot(named, { ca, servername })) ?? "",
+        (await connectError(named, { ca, servername })) ?? "",
         /x509: certificate is valid for localhost, a.example, not b.example$/,
       );
       const late = await root.issue({ usage, ...host, ...expired });
-      assert.match((await whyNot(late, { ca })) ?? "", /x509: certificate has expired or is not yet valid$/);
+      assert.match(
+        (await connectError(late, { ca })) ?? "",
+        /x509: certificate has expired or is not yet valid$/,
+      );
       const plain = await root.issue({ usage, commonName: "127.0.0.1" });
       const legacy = /x509: certificate relies on legacy Common Name field/;
-      assert.match((await whyNot(plain, { ca })) ?? "", legacy);
+      assert.match((await connectError(plain, { ca })) ?? "", legacy);
       const local = await root.issue({ usage, commonName: "localhost" });
-      assert.match((await whyNot(local, { ca, servername: "localhost" })) ?? "", legacy);
+      assert.match((await connectError(local, { ca, servername: "localhost" })) ?? "", legacy);
     }
     const client = await root.issue({ usage: "client", ...host });
-    assert.match((await whyNot(client, { ca: root.cert })) ?? "", /specifies an incompatible key usage$/);
+    assert.match(
+      (await connectError(client, { ca: root.cert })) ?? "",
+      /specifies an incompatible key usage$/,
+    );
   });
 
   it("accepts any certificate if rejectUnauthorized is false", async () => {
-    const stranger = await TestAuthority.make("stranger");
-    const shown = await stranger.issue({});
-    assert.equal(await whyNot(shown, { ca: root.cert, rejectUnauthorized: false }), undefined);
+    const untrusted = await TestCa.create("stranger");
+    const presented = await untrusted.issue({});
+    assert.equal(await connectError(presented, { ca: root.cert, rejectUnauthorized: false }), undefined);
   });
 });

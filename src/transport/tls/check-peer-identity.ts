@@ -1,22 +1,22 @@
 /** Checks a verified peer certificate against the allowed names and the revocation list. */
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { fieldsOf } from "./certificate-fields.ts";
-import { chainOf, commonNameOf, isFor, shownCertificate } from "./certificate-names.ts";
-import { plainSerial, type RevocationList } from "./read-crl.ts";
+import { chainOf, commonNameOf, isValidForHost, peerCertificate } from "./certificate-names.ts";
+import { normalizeSerial, type RevocationList } from "./read-crl.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
 /**
  * Returns etcd's error message if the peer's name is not allowed or its certificate is revoked, otherwise
  * undefined.
  */
-export function whyNotAllowed(
+export function peerIdentityError(
   socket: TLSSocket,
   settings: TlsSettings,
   revoked: RevocationList | undefined,
 ): string | undefined {
-  if (!isNamed(socket, settings)) return "client certificate authentication failed";
-  const withdrawn = revoked && revokedIn(chainOf(socket), revoked);
-  return withdrawn === undefined ? undefined : `transport: certificate serial ${withdrawn} revoked`;
+  if (!hasAllowedName(socket, settings)) return "client certificate authentication failed";
+  const revokedSerial = revoked && findRevokedSerial(chainOf(socket), revoked);
+  return revokedSerial === undefined ? undefined : `transport: certificate serial ${revokedSerial} revoked`;
 }
 
 /**
@@ -24,19 +24,19 @@ export function whyNotAllowed(
  * ignored for the leaf. For CAs it must match, because many CAs share a serial number with the first
  * certificate they signed, and the runtime's chain also includes CAs that came from the CA file.
  */
-function revokedIn(
+function findRevokedSerial(
   chain: readonly DetailedPeerCertificate[],
   { issuer, serials }: RevocationList,
 ): string | undefined {
   return chain
     .filter((certificate, at) => at === 0 || fieldsOf(certificate).issuer.equals(issuer))
-    .map(({ serialNumber }) => plainSerial(serialNumber))
+    .map(({ serialNumber }) => normalizeSerial(serialNumber))
     .find((serial) => serials.has(serial));
 }
 
-function isNamed(socket: TLSSocket, { allowedCommonNames, allowedHostnames }: TlsSettings): boolean {
+function hasAllowedName(socket: TLSSocket, { allowedCommonNames, allowedHostnames }: TlsSettings): boolean {
   if (allowedCommonNames.length > 0) return allowedCommonNames.includes(commonNameOf(socket));
   if (allowedHostnames.length === 0) return true;
-  const certificate = shownCertificate(socket);
-  return certificate !== undefined && allowedHostnames.some((host) => isFor(certificate, host));
+  const certificate = peerCertificate(socket);
+  return certificate !== undefined && allowedHostnames.some((host) => isValidForHost(certificate, host));
 }
