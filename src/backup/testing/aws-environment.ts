@@ -1,4 +1,4 @@
-/** What surrounds an S3 client in tests: environment variables, an HTTP proxy and STS responses. */
+/** The environment of an S3 client in tests: environment variables, an HTTP proxy and STS responses. */
 import http, { type IncomingMessage, type RequestListener } from "node:http";
 import https from "node:https";
 import { type AddressInfo, connect } from "node:net";

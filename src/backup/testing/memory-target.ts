@@ -1,4 +1,4 @@
-/** Backups in this process, for tests. */
+/** An in-memory backup target for tests. */
 import { concatBytes } from "../../lib/concat-bytes.ts";
 import {
   type BackupContent,
@@ -11,7 +11,7 @@ import {
 
 export class MemoryTarget implements BackupTarget {
   readonly location = "memory";
-  /** What `list` and `read` give. Tests may change it. */
+  /** The stored files by name. Tests may modify them. */
   readonly files = new Map<string, Uint8Array>();
 
   async list(prefix = ""): Promise<readonly ListedFile[]> {

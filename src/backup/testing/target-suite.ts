@@ -1,12 +1,12 @@
-/** What every target has to do. Each kind of target runs this against a place of its own. */
+/** Contract tests that every backup target must pass. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { type BackupTarget, BackupTargetError, type ListedFile, NameTakenError, readAll } from "../target.ts";
 
 export interface TargetSubject {
-  /** A target without any file. */
+  /** Creates an empty target. */
   readonly fresh: () => Promise<BackupTarget>;
-  /** Longer than what is sent or read in one piece. */
+  /** A file size that exceeds the target's chunk size for both uploads and reads. */
   readonly largeBytes: number;
 }
 
@@ -32,7 +32,7 @@ async function create(target: BackupTarget, name: string, text: string): Promise
 const textOf = async (target: BackupTarget, name: string): Promise<string> =>
   new TextDecoder().decode(await readAll(target, name));
 
-/** Each byte depends on its place, so that pieces in a wrong order are noticed. */
+/** Each byte depends on its offset, so that reordered chunks are detected. */
 function* largeContent(totalBytes: number): Generator<Uint8Array> {
   const pieceBytes = 1_000_003;
   for (let at = 0; at < totalBytes; at += pieceBytes) {

@@ -11,13 +11,13 @@ import { type BackupContent, BackupTargetError } from "../target.ts";
 import { MemoryTarget } from "../testing/memory-target.ts";
 import { TestMember } from "./testing/test-member.ts";
 
-/** A target that may be away, or full. */
+/** A target that can be unreachable or full, or can deny reads and deletions. */
 class MovingTarget extends MemoryTarget {
   isAway = false;
   roomBytes = Number.POSITIVE_INFINITY;
-  /** As in a bucket that only grows. */
+  /** Rejects deletions, like an append-only bucket. */
   keepsAll = false;
-  /** Tries to write while it was. */
+  /** The number of writes attempted while the target was unreachable. */
   failures = 0;
 
   override async create(
@@ -48,7 +48,7 @@ class MovingTarget extends MemoryTarget {
   }
 }
 
-/** What was written of requests, in order. */
+/** Returns the requests in the target's entries files, in order. */
 function requestsIn({ files }: MemoryTarget): string[] {
   const found: string[] = [];
   for (const name of [...files.keys()].filter((file) => file.includes("/entries-")).sort()) {
@@ -83,14 +83,14 @@ describe("BackupWriter", () => {
     await member.write(2);
     await member.pass(6000);
     assert.deepEqual(await member.windows(), [[3, 7]]);
-    // Those before the snapshot are there to be known again.
+    // Entries before the snapshot are uploaded as the history's fingerprint.
     assert.deepEqual(requestsIn(target), numbered("a", 1, 7));
     assert.equal(member.metric("etclite_backup_waiting_entries"), 0);
     assert.equal(member.metric("etclite_backup_entries_total"), 4);
     const ageSeconds = () =>
       member.clock.wallMs() / 1000 - member.metric("etclite_backup_newest_timestamp_seconds");
     assert.equal(ageSeconds(), 0);
-    // Time without writes does not count.
+    // Idle time does not count toward the age.
     await member.pass(60_000);
     await member.write(1);
     await member.pass(3000);
@@ -183,7 +183,7 @@ describe("BackupWriter", () => {
       await member.write(10);
       await member.passMinute();
     }
-    // The one before is left behind as it is, as by a kill.
+    // Abandon the previous writer without stopping it, as a kill would.
     member.isLeaderReady = false;
     await member.pass(1000);
     member.isLeaderReady = true;
@@ -311,7 +311,7 @@ describe("BackupWriter", () => {
       await member.passMinute();
       member.log.wal.release(member.writer.progress!.waitingEntries as RaftIndex, 1, member.backlog);
     }
-    // Pauses grow up to a minute, and the log says less and less.
+    // The retry backoff grows to one minute, and warnings become less frequent.
     assert.ok(target.failures > 20 && target.failures < 45, `${target.failures} tries`);
     const warnings = member.logger.lines.filter(({ level }) => level === "warn");
     assert.ok(warnings.length > 2 && warnings.length < 8, `${warnings.length} warnings`);
@@ -327,7 +327,7 @@ describe("BackupWriter", () => {
   it("takes much at once, and not only in a second", async () => {
     const member = await TestMember.start(new MovingTarget());
     await member.startWriter();
-    // A snapshot, and an entry behind it.
+    // Back up a snapshot and one entry after it.
     for (let written = 0; written < 2; written++) {
       await member.write(1);
       await member.pass(2000);
@@ -381,7 +381,7 @@ describe("BackupWriter", () => {
       await member.write(1);
       await member.pass(12_000);
     }
-    // A folder that was not mounted for a while.
+    // Simulate a directory that was temporarily unmounted.
     target.files.delete([...target.files.keys()].filter((name) => name.includes("/entries-")).at(-1)!);
     assert.deepEqual(await member.windows(), [[1, 2]]);
     await member.write(1);

@@ -29,7 +29,7 @@ export interface RetentionContext {
 const dayMs = 24 * 3_600_000;
 /** Assumed for a history that does not record its `--backup-retention`: that flag's default. */
 const unknownRetentionMs = 7 * dayMs;
-/** This many clock jumps in one direction are taken for a server that runs only occasionally. */
+/** This many clock jumps in one direction indicate a server that runs only occasionally. */
 const jumpsMax = 8;
 
 /** The indexes of one timeline that one history needs. */

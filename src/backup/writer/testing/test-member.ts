@@ -1,4 +1,7 @@
-/** A member as its writer sees it: a real log on a simulated disk, and a store that is only a position. */
+/**
+ * A test double of a member for the backup writer: a real WAL on a simulated disk, and a store that has only
+ * a position.
+ */
 import type { Revision, Term } from "../../../lib/ids.ts";
 import { Metrics } from "../../../lib/metrics.ts";
 import { type Entry, EntryType, emptyConfState } from "../../../lib/raft-entry.ts";
@@ -29,19 +32,19 @@ const snapshotBytes = 100;
 
 export class TestMember {
   readonly log = new SmallLog();
-  /** So little that a target that is away soon needs the log. */
+  /** Small, so that the writer soon has to read the WAL when the target is unreachable. */
   readonly recent = new RecentEntries(16_384, 4096);
   readonly clock: FakeClock;
   readonly logger = recordingLogger();
   readonly metrics = new Metrics();
   readonly backlog = new Backlog(100_000);
-  /** The machine's name. */
+  /** The host name. */
   host = "here";
   memberId = "1";
   /** The peers that respond. */
   peers: readonly TestMember[] = [];
   isLeaderReady = true;
-  /** The file that outlasts restarts. */
+  /** The content of the recovery points file, which survives restarts. */
   pointsText = "";
   checkpointText = "";
   #index = 0;
@@ -51,7 +54,7 @@ export class TestMember {
   readonly target: BackupTarget;
   readonly #salt: string;
 
-  /** `salt` is in all its requests: members of one cluster have the same. */
+  /** `salt` is included in every request. Members of the same cluster use the same salt. */
   private constructor(target: BackupTarget, salt: string, clock: FakeClock) {
     this.target = target;
     this.#salt = salt;
@@ -71,7 +74,7 @@ export class TestMember {
     return this.#writer!;
   }
 
-  /** Starts the writer, or another one after a restart. */
+  /** Starts a new writer, as after a start or restart of the server. */
   async startWriter(changes: Partial<BackupSettings> = {}): Promise<void> {
     this.#writer = await BackupWriter.start({
       settings: { ...settings, ...changes },
@@ -107,7 +110,7 @@ export class TestMember {
     registerProgress(this.metrics, () => this.#writer?.progress);
   }
 
-  /** Writes and applies requests. Each makes a revision. */
+  /** Writes and applies requests, each of which creates a revision. */
   async write(count: number, dataBytes = 20): Promise<void> {
     const entries: Entry[] = Array.from({ length: count }, (_, i) => {
       const index = this.#index + 1 + i;
@@ -118,7 +121,7 @@ export class TestMember {
     this.#index += count;
   }
 
-  /** Another term begins, with an entry that has nothing in it. */
+  /** Starts a new term with an empty entry. */
   async elect(): Promise<void> {
     this.#index++;
     this.#term++;
@@ -131,7 +134,7 @@ export class TestMember {
     await this.log.save({ entries: [entry], hardState: hardState(this.#term, 1n, this.#index) });
   }
 
-  /** Lets time pass, with what files and promises need in between. */
+  /** Advances the clock in steps of 500 ms, letting pending I/O and promises settle after each. */
   async pass(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += 500) {
       await this.clock.advance(500);
@@ -139,7 +142,7 @@ export class TestMember {
     }
   }
 
-  /** With less in between: enough for one file, and for looks at the clock. */
+  /** Advances the clock by a minute in fewer steps, which suffice for one upload and for the timers. */
   async passMinute(): Promise<void> {
     await this.clock.advance(57_000);
     await this.pass(3000);
