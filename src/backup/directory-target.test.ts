@@ -11,7 +11,7 @@ import { listAll, targetSuite } from "./testing/target-suite.ts";
 describe("DirectoryTarget", () => {
   const made: string[] = [];
   const freshDir = async (): Promise<string> => {
-    const dir = await mkdtemp(join(tmpdir(), "backup-folder-"));
+    const dir = await mkdtemp(join(tmpdir(), "backup-dir-"));
     made.push(dir);
     return join(dir, "backups");
   };

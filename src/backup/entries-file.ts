@@ -202,7 +202,7 @@ export function* readEntriesFile(
   }
   // Checked after the checksum, so that a corrupt byte is not reported as another version.
   if (bytes[magic.length] !== version) {
-    const problem = `the file has format version ${bytes[magic.length]}, and this program knows version ${version}`;
+    const problem = `unsupported format version ${bytes[magic.length]}; expected version ${version}`;
     throw new EntriesFileError(name, problem);
   }
   yield* readRecords(name, new Reader(bytes.subarray(0, end)));

@@ -105,7 +105,7 @@ function planTime(histories: readonly History[], atMs: number): RestorePlan {
   if (started.length === 0) {
     const firstMs = histories.flatMap(pointsOf).reduce((min, point) => Math.min(min, point.atMs), Infinity);
     throw new NoRecoveryPointError(
-      `the backup begins at ${timeText({ atMs: firstMs })}, after ${timeText({ atMs })}`,
+      `the backup starts at ${timeText({ atMs: firstMs })}, after ${timeText({ atMs })}`,
     );
   }
   const history = onlyOne(withoutSuperseded(started));

@@ -66,7 +66,7 @@ export class BackupTargetError extends Error {
 /** The file already exists. Another writer created it, or this member did before a restart. */
 export class NameTakenError extends BackupTargetError {
   constructor(location: string, name: string) {
-    super(`${location}: there is a file ${name} already`);
+    super(`${location}: file ${name} already exists`);
     this.name = "NameTakenError";
   }
 }
@@ -90,7 +90,7 @@ export async function* checkedContent(
   signal?.throwIfAborted();
   if (bytes === totalBytes) return;
   throw new Error(
-    `a file of ${totalBytes} bytes was announced, and ${bytes} ${bytes > totalBytes ? "or more " : ""}came`,
+    `expected ${totalBytes} bytes of content, got ${bytes}${bytes > totalBytes ? " or more" : ""}`,
   );
 }
 

@@ -18,7 +18,7 @@ type Profile = Readonly<Record<string, string | undefined>>;
 export async function openS3Target(url: string): Promise<S3Target> {
   const [, bucket, prefix] = /^s3:\/\/([^/?#]+)(?:\/+([^?#]*))?$/i.exec(url) ?? [];
   if (bucket === undefined) {
-    throw new Error(`"${url}" is not a backup target: s3://bucket or s3://bucket/prefix was expected`);
+    throw new Error(`invalid backup target "${url}": expected s3://bucket or s3://bucket/prefix`);
   }
   const secrets = new Secrets();
   return new S3Target({

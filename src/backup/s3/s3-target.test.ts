@@ -14,7 +14,7 @@ const create = (target: BackupTarget, name: string, bytes: number): Promise<void
   target.create(name, [contentOf(bytes)], bytes);
 
 async function assertContent(target: BackupTarget, name: string, bytes: number): Promise<void> {
-  assert.ok(contentOf(bytes).equals(await readAll(target, name)), `${name} has other content`);
+  assert.ok(contentOf(bytes).equals(await readAll(target, name)), `${name} has unexpected content`);
 }
 
 describe("S3 target", () => {

@@ -138,7 +138,7 @@ export class S3Target implements BackupTarget {
   }
 
   async has(name: string): Promise<boolean> {
-    return (await this.#tryTo(`look for ${name}`, () => head(this.#client, this.#key(name)))) !== undefined;
+    return (await this.#tryTo(`look up ${name}`, () => head(this.#client, this.#key(name)))) !== undefined;
   }
 
   /** Aborts only uploads of backup files directly below the prefix: other applications and clusters may share the bucket. */

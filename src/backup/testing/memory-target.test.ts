@@ -2,6 +2,6 @@ import { describe } from "node:test";
 import { MemoryTarget } from "./memory-target.ts";
 import { targetSuite } from "./target-suite.ts";
 
-describe("backups in memory", () => {
+describe("MemoryTarget", () => {
   targetSuite({ fresh: async () => new MemoryTarget(), largeBytes: 5_000_000 });
 });

@@ -32,7 +32,8 @@ export class MemoryTarget implements BackupTarget {
 
   async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
     const bytes = this.files.get(name);
-    if (bytes === undefined) throw new BackupTargetError(`memory: there is no ${name}`, { isMissing: true });
+    if (bytes === undefined)
+      throw new BackupTargetError(`memory: ${name} does not exist`, { isMissing: true });
     yield bytes;
   }
 

@@ -43,7 +43,7 @@ function* largeContent(totalBytes: number): Generator<Uint8Array> {
 }
 
 export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
-  it("has no files at first", async () => {
+  it("starts empty", async () => {
     const target = await fresh();
     assert.deepEqual(await listAll(target), []);
     assert.deepEqual(await listAll(target, "a/"), []);
@@ -95,7 +95,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     assert.equal((await listAll(target)).length, 1);
   });
 
-  it("lets one of many win who create the same file", async () => {
+  it("lets exactly one of several concurrent creates succeed", async () => {
     const target = await fresh();
     const texts = ["0", "1", "2", "3", "4", "5", "6", "7"];
     const done = await Promise.allSettled(texts.map((text) => create(target, "a/file", text)));
@@ -107,7 +107,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     }
   });
 
-  it("keeps a large file as it was, once", async () => {
+  it("round-trips a large file and does not replace it", async () => {
     const target = await fresh();
     await target.create("a/large", largeContent(largeBytes), largeBytes);
     assert.equal((await listAll(target))[0]!.bytes, largeBytes);
@@ -117,9 +117,9 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     await assert.rejects(again, NameTakenError);
   });
 
-  it("shows nothing of what was interrupted", async () => {
+  it("does not expose interrupted uploads", async () => {
     const target = await fresh();
-    const reason = new Error("no more of it");
+    const reason = new Error("the content failed");
     const broken = async function* (): AsyncGenerator<Uint8Array> {
       let left = 3;
       for (const piece of largeContent(largeBytes)) {
@@ -136,11 +136,14 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
       }
     };
     await assert.rejects(target.create("a/stopped", stopped(), largeBytes, stop.signal), reason);
-    await assert.rejects(target.create("a/short", [bytesOf("short")], 6), /6 bytes .* 5 came/);
+    await assert.rejects(
+      target.create("a/short", [bytesOf("short")], 6),
+      /expected 6 bytes of content, got 5/,
+    );
     assert.deepEqual(await listAll(target), []);
   });
 
-  it("says that a file is missing", async () => {
+  it("reports a missing file", async () => {
     const target = await fresh();
     await assert.rejects(readAll(target, "a/none"), (error) => {
       assert.ok(error instanceof BackupTargetError && error.isMissing, String(error));
@@ -149,7 +152,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     });
   });
 
-  it("removes files, also those that are gone", async () => {
+  it("removes files idempotently", async () => {
     const target = await fresh();
     await create(target, "a/one", "1");
     await create(target, "a/two", "2");

@@ -28,7 +28,7 @@ class MovingTarget extends MemoryTarget {
   ): Promise<void> {
     if (this.isAway) {
       this.failures++;
-      throw new BackupTargetError("the target is away");
+      throw new BackupTargetError("the target is unreachable");
     }
     const usedBytes = [...this.files.values()].reduce((sum, file) => sum + file.length, 0);
     if (usedBytes + bytes > this.roomBytes) throw new BackupTargetError("the target is full");
@@ -43,7 +43,7 @@ class MovingTarget extends MemoryTarget {
   }
 
   override async remove(name: string): Promise<void> {
-    if (this.keepsAll) throw new BackupTargetError("nothing may be removed here");
+    if (this.keepsAll) throw new BackupTargetError("deletion is not permitted");
     await super.remove(name);
   }
 }
@@ -69,7 +69,7 @@ const numbered = (salt: string, first: number, last: number) =>
   Array.from({ length: last - first + 1 }, (_, i) => `${salt}${first + i}`);
 
 describe("BackupWriter", () => {
-  it("begins with a snapshot, and adds what is written within the delay", async () => {
+  it("starts with a snapshot and uploads later writes within the backup delay", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.write(3);
@@ -97,7 +97,7 @@ describe("BackupWriter", () => {
     assert.ok(ageSeconds() >= 3 && ageSeconds() <= 4, `${ageSeconds()} s`);
   });
 
-  it("notes each second what was applied by then", async () => {
+  it("records a recovery point every second", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -115,7 +115,7 @@ describe("BackupWriter", () => {
     for (const [at, { atMs }] of moments.slice(1).entries()) assert.equal(atMs - moments[at]!.atMs, 1000);
   });
 
-  it("goes on after a restart, and on another member, in timelines of their own", async () => {
+  it("continues in a new timeline after a restart and on another member", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -135,7 +135,7 @@ describe("BackupWriter", () => {
     assert.deepEqual(requestsIn(target), numbered("a", 1, 20));
   });
 
-  it("continues a timeline that has nothing but its snapshot", async () => {
+  it("continues a timeline that has only a snapshot", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.write(40);
@@ -150,7 +150,7 @@ describe("BackupWriter", () => {
     assert.equal((await readCatalog(target)).timelines.size, 2);
   });
 
-  it("needs no snapshot when only the leader has changed, again and again", async () => {
+  it("needs no new snapshot after repeated leader changes", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -170,7 +170,7 @@ describe("BackupWriter", () => {
     assert.equal(snapshots.length, 1);
   });
 
-  it("knows times from before a crash", async () => {
+  it("preserves recovery point times across a crash", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -200,7 +200,7 @@ describe("BackupWriter", () => {
     );
   });
 
-  it("does not believe moments of data that were exchanged", async () => {
+  it("ignores recovery points of data that has been replaced", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     member.pointsText = "moments of one\n5 1 5 1000\n900 7 900 2000\nhalf a li";
@@ -211,7 +211,7 @@ describe("BackupWriter", () => {
     assert.deepEqual(await member.windows(), [[0, 10]]);
   });
 
-  it("never continues another history, however alike", async () => {
+  it("never continues another history, however similar", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -252,7 +252,7 @@ describe("BackupWriter", () => {
     assert.deepEqual([warnings(member), warnings(other)], [["one on there"], ["one on here"]]);
   });
 
-  it("warns where a server that was started on an empty disk has lost what the backup has", async () => {
+  it("warns when a server that started on an empty disk has less data than the backup", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -269,7 +269,7 @@ describe("BackupWriter", () => {
     assert.deepEqual([fields?.["backup-revision"], fields?.["revision"]], [11, 1]);
   });
 
-  it("begins with a snapshot where the cluster was forced", async () => {
+  it("starts a separate history after --force-new-cluster", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -282,7 +282,7 @@ describe("BackupWriter", () => {
     assert.deepEqual(parents, [undefined, undefined]);
   });
 
-  it("says when it is stopped before the backup has everything", async () => {
+  it("warns when it stops with entries that are not backed up", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     const told = () =>
@@ -300,7 +300,7 @@ describe("BackupWriter", () => {
     assert.equal(told(), 1);
   });
 
-  it("waits for a target that is away, and misses nothing that the log still has", async () => {
+  it("waits for an unreachable target and then uploads all entries that the WAL retained", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -312,7 +312,7 @@ describe("BackupWriter", () => {
       member.log.wal.release(member.writer.progress!.waitingEntries as RaftIndex, 1, member.backlog);
     }
     // The retry backoff grows to one minute, and warnings become less frequent.
-    assert.ok(target.failures > 20 && target.failures < 45, `${target.failures} tries`);
+    assert.ok(target.failures > 20 && target.failures < 45, `${target.failures} attempts`);
     const warnings = member.logger.lines.filter(({ level }) => level === "warn");
     assert.ok(warnings.length > 2 && warnings.length < 8, `${warnings.length} warnings`);
     const ageSeconds =
@@ -324,7 +324,7 @@ describe("BackupWriter", () => {
     assert.deepEqual(requestsIn(target), numbered("a", 1, 60));
   });
 
-  it("takes much at once, and not only in a second", async () => {
+  it("polls immediately after a burst of writes", async () => {
     const member = await TestMember.start(new MovingTarget());
     await member.startWriter();
     // Back up a snapshot and one entry after it.
@@ -339,7 +339,7 @@ describe("BackupWriter", () => {
     assert.ok(member.pointsText.length > before.length);
   });
 
-  it("backs up in time after the clock was set back", async () => {
+  it("backs up on time after the wall clock jumps backwards", async () => {
     const clock = new FakeClock();
     const member = await TestMember.start(new MovingTarget(), { clock });
     await member.startWriter();
@@ -355,7 +355,7 @@ describe("BackupWriter", () => {
     assert.ok(member.metric("etclite_backup_newest_timestamp_seconds") <= clock.wallMs() / 1000);
   });
 
-  it("sends what has waited for the target as soon as that is back", async () => {
+  it("uploads pending entries as soon as the target is reachable again", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 20_000 });
@@ -373,7 +373,7 @@ describe("BackupWriter", () => {
     assert.equal((await member.windows()).length, 1);
   });
 
-  it("notices that what it wrote last is gone, and loses nothing of it", async () => {
+  it("detects that its last upload is missing and uploads those entries again", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -393,7 +393,7 @@ describe("BackupWriter", () => {
     assert.equal((await member.windows()).at(-1)![1], 5);
   });
 
-  it("goes on with a snapshot once the log had to go its way", async () => {
+  it("continues with a new snapshot after the WAL was trimmed past the backup", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
@@ -476,7 +476,7 @@ describe("BackupWriter", () => {
     assert.equal(await member.histories(), 1);
   });
 
-  it("makes snapshots at their interval, and removes what has had its time", async () => {
+  it("takes snapshots at the configured interval and deletes expired ones", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 3_600_000, snapshotsMax: 3 });
@@ -594,7 +594,7 @@ describe("BackupWriter", () => {
     assert.deepEqual(requestsIn(target), numbered("a", 1, 3));
   });
 
-  it("makes room in a full target by removing what has had its time", async () => {
+  it("frees space in a full target by deleting expired files", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 300_000, retentionMs: 600_000 });
@@ -611,7 +611,7 @@ describe("BackupWriter", () => {
     assert.ok(ageSeconds < 3600, `${ageSeconds} s`);
   });
 
-  it("goes on where nothing may be removed", async () => {
+  it("keeps backing up when deletions are denied", async () => {
     const target = new MovingTarget();
     target.keepsAll = true;
     const member = await TestMember.start(target);
@@ -626,7 +626,7 @@ describe("BackupWriter", () => {
     assert.ok(warnings.length >= 2 && warnings.length <= 15, `${warnings.length} warnings`);
   });
 
-  it("writes nothing where another member is in charge, and keeps the log for when it is", async () => {
+  it("writes nothing as a follower, but retains the WAL in case it becomes the leader", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     member.isLeaderReady = false;

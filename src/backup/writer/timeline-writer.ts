@@ -187,7 +187,7 @@ export class TimelineWriter {
 
   /**
    * Uploads full files at once, and other entries when the oldest has waited for `waitMs`.
-   * @throws the target's error, after which the call may be repeated, or the WAL's, after which `isOver` is true.
+   * @throws the target's error, after which the call may be repeated, or the WAL's, after which `isEnded` is true.
    */
   async sendEntries(waitMs: number): Promise<void> {
     const { deps, points } = this.#context;

@@ -11,7 +11,7 @@ const slowestBytesPerSecond = 64 * 1024;
 /** An uploaded file no longer exists, so the entries after it cannot be restored. */
 export class FileGoneError extends Error {
   constructor(name: string) {
-    super(`${name} is gone from the backup`);
+    super(`${name} is missing from the backup`);
     this.name = "FileGoneError";
   }
 }
@@ -40,7 +40,7 @@ export async function upload(options: Upload): Promise<void> {
     clock.after(waitMs, () => {
       const seconds = Math.round(waitMs / 1000);
       const error = new BackupTargetError(
-        `${target.location}: no answer for ${seconds} seconds while writing ${name}`,
+        `${target.location}: no response for ${seconds} seconds while writing ${name}`,
       );
       onStall(error);
       stall.abort(error);
