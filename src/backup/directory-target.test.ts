@@ -9,13 +9,13 @@ import { sortedNamesInWorker } from "./sorted-names.ts";
 import { listAll, targetSuite } from "./testing/target-suite.ts";
 
 describe("DirectoryTarget", () => {
-  const made: string[] = [];
+  const tempDirs: string[] = [];
   const freshDir = async (): Promise<string> => {
     const dir = await mkdtemp(join(tmpdir(), "backup-dir-"));
-    made.push(dir);
+    tempDirs.push(dir);
     return join(dir, "backups");
   };
-  after(() => Promise.all(made.map((dir) => rm(dir, { recursive: true, force: true }))));
+  after(() => Promise.all(tempDirs.map((dir) => rm(dir, { recursive: true, force: true }))));
 
   targetSuite({ fresh: async () => new DirectoryTarget(await freshDir()), largeBytes: 5_000_000 });
 

@@ -43,10 +43,10 @@ export class MemoryTarget implements BackupTarget {
     totalBytes: number,
     signal?: AbortSignal,
   ): Promise<void> {
-    const pieces: Uint8Array[] = [];
-    for await (const piece of checkedContent(content, totalBytes, signal)) pieces.push(piece);
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of checkedContent(content, totalBytes, signal)) chunks.push(chunk);
     if (this.files.has(name)) throw new NameTakenError(this.location, name);
-    this.files.set(name, concatBytes(pieces).slice());
+    this.files.set(name, concatBytes(chunks).slice());
   }
 
   async remove(name: string): Promise<void> {

@@ -219,12 +219,12 @@ export class SmallS3 {
 }
 
 function page(entries: readonly string[], marker: string, format: (entry: string) => string): S3Response {
-  const shown = entries.slice(0, entriesPerPage);
-  const isTruncated = entries.length > shown.length;
-  const next = isTruncated ? `<${marker}>${shown.at(-1)}</${marker}>` : "";
+  const listed = entries.slice(0, entriesPerPage);
+  const isTruncated = entries.length > listed.length;
+  const next = isTruncated ? `<${marker}>${listed.at(-1)}</${marker}>` : "";
   return {
     status: 200,
-    body: `<R><IsTruncated>${isTruncated}</IsTruncated>${next}${shown.map(format).join("")}</R>`,
+    body: `<R><IsTruncated>${isTruncated}</IsTruncated>${next}${listed.map(format).join("")}</R>`,
   };
 }
 

@@ -34,11 +34,11 @@ const textOf = async (target: BackupTarget, name: string): Promise<string> =>
 
 /** Each byte depends on its offset, so that reordered chunks are detected. */
 function* largeContent(totalBytes: number): Generator<Uint8Array> {
-  const pieceBytes = 1_000_003;
-  for (let at = 0; at < totalBytes; at += pieceBytes) {
-    const piece = new Uint8Array(Math.min(pieceBytes, totalBytes - at));
-    for (let i = 0; i < piece.length; i++) piece[i] = ((at + i) * 2_654_435_761) >>> 24;
-    yield piece;
+  const chunkBytes = 1_000_003;
+  for (let at = 0; at < totalBytes; at += chunkBytes) {
+    const chunk = new Uint8Array(Math.min(chunkBytes, totalBytes - at));
+    for (let i = 0; i < chunk.length; i++) chunk[i] = ((at + i) * 2_654_435_761) >>> 24;
+    yield chunk;
   }
 }
 
@@ -122,16 +122,16 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     const reason = new Error("the content failed");
     const broken = async function* (): AsyncGenerator<Uint8Array> {
       let left = 3;
-      for (const piece of largeContent(largeBytes)) {
+      for (const chunk of largeContent(largeBytes)) {
         if (left-- === 0) throw reason;
-        yield piece;
+        yield chunk;
       }
     };
     await assert.rejects(target.create("a/broken", broken(), largeBytes), reason);
     const stop = new AbortController();
     const stopped = async function* (): AsyncGenerator<Uint8Array> {
-      for (const piece of largeContent(largeBytes)) {
-        yield piece;
+      for (const chunk of largeContent(largeBytes)) {
+        yield chunk;
         stop.abort(reason);
       }
     };

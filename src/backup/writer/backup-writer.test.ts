@@ -12,11 +12,11 @@ import { MemoryTarget } from "../testing/memory-target.ts";
 import { TestMember } from "./testing/test-member.ts";
 
 /** A target that can be unreachable or full, or can deny reads and deletions. */
-class MovingTarget extends MemoryTarget {
-  isAway = false;
-  roomBytes = Number.POSITIVE_INFINITY;
+class FaultyTarget extends MemoryTarget {
+  isUnreachable = false;
+  capacityBytes = Number.POSITIVE_INFINITY;
   /** Rejects deletions, like an append-only bucket. */
-  keepsAll = false;
+  isAppendOnly = false;
   /** The number of writes attempted while the target was unreachable. */
   failures = 0;
 
@@ -26,12 +26,12 @@ class MovingTarget extends MemoryTarget {
     bytes: number,
     signal?: AbortSignal,
   ): Promise<void> {
-    if (this.isAway) {
+    if (this.isUnreachable) {
       this.failures++;
       throw new BackupTargetError("the target is unreachable");
     }
     const usedBytes = [...this.files.values()].reduce((sum, file) => sum + file.length, 0);
-    if (usedBytes + bytes > this.roomBytes) throw new BackupTargetError("the target is full");
+    if (usedBytes + bytes > this.capacityBytes) throw new BackupTargetError("the target is full");
     return super.create(name, content, bytes, signal);
   }
 
@@ -43,7 +43,7 @@ class MovingTarget extends MemoryTarget {
   }
 
   override async remove(name: string): Promise<void> {
-    if (this.keepsAll) throw new BackupTargetError("deletion is not permitted");
+    if (this.isAppendOnly) throw new BackupTargetError("deletion is not permitted");
     await super.remove(name);
   }
 }
@@ -59,7 +59,7 @@ function requestsIn({ files }: MemoryTarget): string[] {
   return found;
 }
 
-const momentsIn = ({ files }: MemoryTarget) =>
+const recoveryPointsIn = ({ files }: MemoryTarget) =>
   [...files]
     .filter(([name]) => name.includes("/entries-"))
     .flatMap(([name, bytes]) => [...readEntriesFile(name, bytes)])
@@ -70,18 +70,18 @@ const numbered = (salt: string, first: number, last: number) =>
 
 describe("BackupWriter", () => {
   it("starts with a snapshot and uploads later writes within the backup delay", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.write(3);
     await member.startWriter();
-    await member.pass(2000);
+    await member.advance(2000);
     assert.deepEqual(await member.windows(), [[3, 3]]);
     await member.write(2);
-    await member.pass(4000);
+    await member.advance(4000);
     assert.deepEqual(await member.windows(), [[3, 3]]);
     assert.equal(member.metric("etclite_backup_waiting_entries"), 2);
     await member.write(2);
-    await member.pass(6000);
+    await member.advance(6000);
     assert.deepEqual(await member.windows(), [[3, 7]]);
     // Entries before the snapshot are uploaded as the history's fingerprint.
     assert.deepEqual(requestsIn(target), numbered("a", 1, 7));
@@ -91,78 +91,78 @@ describe("BackupWriter", () => {
       member.clock.wallMs() / 1000 - member.metric("etclite_backup_newest_timestamp_seconds");
     assert.equal(ageSeconds(), 0);
     // Idle time does not count toward the age.
-    await member.pass(60_000);
+    await member.advance(60_000);
     await member.write(1);
-    await member.pass(3000);
+    await member.advance(3000);
     assert.ok(ageSeconds() >= 3 && ageSeconds() <= 4, `${ageSeconds()} s`);
   });
 
   it("records a recovery point every second", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.pass(2000);
+    await member.advance(2000);
     for (let second = 0; second < 5; second++) {
       await member.write(10);
-      await member.pass(1000);
+      await member.advance(1000);
     }
-    await member.pass(10_000);
-    const moments = momentsIn(target);
+    await member.advance(10_000);
+    const points = recoveryPointsIn(target);
     assert.deepEqual(
-      moments.map(({ index }) => index),
+      points.map(({ index }) => index),
       [10, 20, 30, 40, 50],
     );
-    for (const [at, { atMs }] of moments.slice(1).entries()) assert.equal(atMs - moments[at]!.atMs, 1000);
+    for (const [at, { atMs }] of points.slice(1).entries()) assert.equal(atMs - points[at]!.atMs, 1000);
   });
 
   it("continues in a new timeline after a restart and on another member", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
     await member.write(5);
-    await member.pass(12_000);
+    await member.advance(12_000);
     await member.write(5);
     await member.writer.stop();
     await member.write(5);
     await member.startWriter();
-    await member.pass(12_000);
+    await member.advance(12_000);
     const other = await TestMember.start(target, { clock: member.clock });
     await other.write(20);
     await other.startWriter();
-    await other.pass(12_000);
+    await other.advance(12_000);
     assert.equal((await readCatalog(target)).timelines.size, 3);
     assert.equal((await other.windows()).length, 1);
     assert.deepEqual(requestsIn(target), numbered("a", 1, 20));
   });
 
   it("continues a timeline that has only a snapshot", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.write(40);
     await member.startWriter();
-    await member.pass(2000);
+    await member.advance(2000);
     member.isLeaderReady = false;
-    await member.pass(1000);
+    await member.advance(1000);
     member.isLeaderReady = true;
     await member.write(5);
-    await member.pass(12_000);
+    await member.advance(12_000);
     assert.deepEqual(await member.windows(), [[40, 45]]);
     assert.equal((await readCatalog(target)).timelines.size, 2);
   });
 
   it("needs no new snapshot after repeated leader changes", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.pass(1000);
+    await member.advance(1000);
     await member.write(3);
     for (let election = 0; election < 4; election++) {
-      await member.pass(12_000);
+      await member.advance(12_000);
       await member.writer.stop();
       await member.elect();
       await member.startWriter();
     }
-    await member.pass(12_000);
+    await member.advance(12_000);
     assert.deepEqual(await member.windows(), [[0, 7]]);
     const snapshots = [...(await readCatalog(target)).timelines.values()].flatMap(
       (timeline) => timeline.snapshots,
@@ -171,28 +171,28 @@ describe("BackupWriter", () => {
   });
 
   it("preserves recovery point times across a crash", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.pass(1000);
+    await member.advance(1000);
     await member.write(10);
-    await member.pass(12_000);
-    target.isAway = true;
-    const begunMs = member.clock.wallMs();
+    await member.advance(12_000);
+    target.isUnreachable = true;
+    const startMs = member.clock.wallMs();
     for (let minute = 0; minute < 5; minute++) {
       await member.write(10);
-      await member.passMinute();
+      await member.advanceMinute();
     }
     // Abandon the previous writer without stopping it, as a kill would.
     member.isLeaderReady = false;
-    await member.pass(1000);
+    await member.advance(1000);
     member.isLeaderReady = true;
-    target.isAway = false;
+    target.isUnreachable = false;
     await member.startWriter();
-    await member.pass(12_000);
-    const minutes = momentsIn(target).map(({ index, atMs }) => [
+    await member.advance(12_000);
+    const minutes = recoveryPointsIn(target).map(({ index, atMs }) => [
       index,
-      Math.floor((atMs - begunMs) / 60_000),
+      Math.floor((atMs - startMs) / 60_000),
     ]);
     assert.deepEqual(
       minutes.slice(1, 6),
@@ -201,29 +201,29 @@ describe("BackupWriter", () => {
   });
 
   it("ignores recovery points of data that has been replaced", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     member.pointsText = "moments of one\n5 1 5 1000\n900 7 900 2000\nhalf a li";
     await member.startWriter();
-    await member.pass(1000);
+    await member.advance(1000);
     await member.write(10);
-    await member.pass(12_000);
+    await member.advance(12_000);
     assert.deepEqual(await member.windows(), [[0, 10]]);
   });
 
   it("never continues another history, however similar", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.pass(1000);
+    await member.advance(1000);
     await member.write(10);
-    await member.pass(12_000);
+    await member.advance(12_000);
     const other = await TestMember.start(target, { salt: "b", clock: member.clock });
     await other.write(15);
     await other.startWriter();
-    await other.pass(2000);
+    await other.advance(2000);
     await other.write(5);
-    await other.pass(12_000);
+    await other.advance(12_000);
     assert.deepEqual(await other.windows(), [
       [0, 10],
       [15, 20],
@@ -231,7 +231,7 @@ describe("BackupWriter", () => {
   });
 
   it("warns when another cluster writes to the same target", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     const other = await TestMember.start(target, { salt: "b", clock: member.clock });
     other.host = "there";
@@ -243,26 +243,28 @@ describe("BackupWriter", () => {
       await one.write(10);
       await one.startWriter();
     }
-    await member.pass(12_000);
+    await member.advance(12_000);
     assert.deepEqual([warnings(member), warnings(other)], [[], []]);
     for (const one of [member, other]) await one.write(5);
-    await member.pass(12_000);
+    await member.advance(12_000);
     await member.clock.advance(3_600_000);
-    await member.pass(2000);
+    await member.advance(2000);
     assert.deepEqual([warnings(member), warnings(other)], [["one on there"], ["one on here"]]);
   });
 
   it("warns when a server that started on an empty disk has less data than the backup", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
     await member.write(10);
-    await member.pass(12_000);
+    await member.advance(12_000);
     await member.writer.stop();
-    const anew = await TestMember.start(target, { salt: "b", clock: member.clock });
-    await anew.startWriter();
-    await anew.pass(1000);
-    const warnings = [member, anew].map(({ logger }) => logger.lines.filter(({ level }) => level === "warn"));
+    const fresh = await TestMember.start(target, { salt: "b", clock: member.clock });
+    await fresh.startWriter();
+    await fresh.advance(1000);
+    const warnings = [member, fresh].map(({ logger }) =>
+      logger.lines.filter(({ level }) => level === "warn"),
+    );
     assert.deepEqual([warnings[0], warnings[1]!.length], [[], 1]);
     const { message, fields } = warnings[1]![0]!;
     assert.match(message, /etclite utl restore/);
@@ -270,45 +272,45 @@ describe("BackupWriter", () => {
   });
 
   it("starts a separate history after --force-new-cluster", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
     await member.write(5);
-    await member.pass(12_000);
+    await member.advance(12_000);
     await member.writer.stop();
     await member.startWriter({ isForcedCluster: true });
-    await member.pass(12_000);
+    await member.advance(12_000);
     const parents = [...(await readCatalog(target)).timelines.values()].map(({ info }) => info?.parent);
     assert.deepEqual(parents, [undefined, undefined]);
   });
 
   it("warns when it stops with entries that are not backed up", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
-    const told = () =>
+    const warningCount = () =>
       member.logger.lines.filter(({ message }) => /not in the backup yet/.test(message)).length;
     await member.startWriter();
-    await member.pass(1000);
+    await member.advance(1000);
     await member.write(3);
     await member.writer.stop();
-    assert.equal(told(), 0);
+    assert.equal(warningCount(), 0);
     await member.startWriter();
-    await member.pass(12_000);
-    target.isAway = true;
+    await member.advance(12_000);
+    target.isUnreachable = true;
     await member.write(3);
     await member.writer.stop();
-    assert.equal(told(), 1);
+    assert.equal(warningCount(), 1);
   });
 
   it("waits for an unreachable target and then uploads all entries that the WAL retained", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.pass(1000);
-    target.isAway = true;
+    await member.advance(1000);
+    target.isUnreachable = true;
     for (let minute = 0; minute < 30; minute++) {
       await member.write(2);
-      await member.passMinute();
+      await member.advanceMinute();
       member.log.wal.release(member.writer.progress!.waitingEntries as RaftIndex, 1, member.backlog);
     }
     // The retry backoff grows to one minute, and warnings become less frequent.
@@ -318,19 +320,19 @@ describe("BackupWriter", () => {
     const ageSeconds =
       member.clock.wallMs() / 1000 - member.metric("etclite_backup_newest_timestamp_seconds");
     assert.ok(ageSeconds > 1700, `${ageSeconds} s`);
-    target.isAway = false;
-    await member.pass(61_000);
+    target.isUnreachable = false;
+    await member.advance(61_000);
     assert.deepEqual(await member.windows(), [[0, 60]]);
     assert.deepEqual(requestsIn(target), numbered("a", 1, 60));
   });
 
   it("polls immediately after a burst of writes", async () => {
-    const member = await TestMember.start(new MovingTarget());
+    const member = await TestMember.start(new FaultyTarget());
     await member.startWriter();
     // Back up a snapshot and one entry after it.
     for (let written = 0; written < 2; written++) {
       await member.write(1);
-      await member.pass(2000);
+      await member.advance(2000);
     }
     const before = member.pointsText;
     for (let written = 0; written < 30; written++) await member.write(1, 500);
@@ -341,76 +343,76 @@ describe("BackupWriter", () => {
 
   it("backs up on time after the wall clock jumps backwards", async () => {
     const clock = new FakeClock();
-    const member = await TestMember.start(new MovingTarget(), { clock });
+    const member = await TestMember.start(new FaultyTarget(), { clock });
     await member.startWriter();
     for (let written = 0; written < 2; written++) {
       await member.write(1);
-      await member.pass(12_000);
+      await member.advance(12_000);
     }
     const { wallMs } = clock;
     clock.wallMs = () => wallMs.call(clock) - 3_600_000;
     await member.write(1);
-    await member.pass(12_000);
+    await member.advance(12_000);
     assert.deepEqual(await member.windows(), [[1, 3]]);
     assert.ok(member.metric("etclite_backup_newest_timestamp_seconds") <= clock.wallMs() / 1000);
   });
 
   it("uploads pending entries as soon as the target is reachable again", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 20_000 });
     await member.write(1);
-    await member.pass(2000);
-    target.isAway = true;
+    await member.advance(2000);
+    target.isUnreachable = true;
     for (let written = 0; written < 30; written++) {
       await member.write(1);
-      await member.pass(1000);
+      await member.advance(1000);
     }
-    target.isAway = false;
+    target.isUnreachable = false;
     const isBack = async () => (await member.windows()).at(-1)![1]! >= 20;
-    for (let waited = 0; waited < 120 && !(await isBack()); waited++) await member.pass(500);
+    for (let waited = 0; waited < 120 && !(await isBack()); waited++) await member.advance(500);
     assert.ok(await isBack());
     assert.equal((await member.windows()).length, 1);
   });
 
   it("detects that its last upload is missing and uploads those entries again", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
     for (let written = 0; written < 3; written++) {
       await member.write(1);
-      await member.pass(12_000);
+      await member.advance(12_000);
     }
     // Simulate a directory that was temporarily unmounted.
     target.files.delete([...target.files.keys()].filter((name) => name.includes("/entries-")).at(-1)!);
     assert.deepEqual(await member.windows(), [[1, 2]]);
     await member.write(1);
-    await member.pass(24_000);
+    await member.advance(24_000);
     assert.deepEqual((await member.windows()).at(-1), [1, 4]);
     target.files.clear();
     await member.write(1);
-    await member.pass(120_000);
+    await member.advance(120_000);
     assert.equal((await member.windows()).at(-1)![1], 5);
   });
 
   it("continues with a new snapshot after the WAL was trimmed past the backup", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter();
-    await member.pass(1000);
+    await member.advance(1000);
     await member.write(5);
-    await member.pass(12_000);
-    target.isAway = true;
+    await member.advance(12_000);
+    target.isUnreachable = true;
     for (let written = 0; written < 400; written += 10) {
       await member.write(10, 500);
       member.log.wal.release((5 + written) as RaftIndex, 1, member.backlog);
-      await member.pass(1000);
+      await member.advance(1000);
     }
     assert.ok(member.log.wal.sizeBytes < member.backlog.bytesMax * 1.2, `${member.log.wal.sizeBytes} bytes`);
-    target.isAway = false;
-    await member.pass(120_000);
+    target.isUnreachable = false;
+    await member.advance(120_000);
     await member.write(5);
-    await member.pass(12_000);
+    await member.advance(12_000);
     const windows = await member.windows();
     assert.equal(windows.length, 2);
     assert.ok(windows[0]![1]! < windows[1]![0]!);
@@ -422,11 +424,11 @@ describe("BackupWriter", () => {
 
   for (const source of ["the leader, which then fails", "a peer, after its election", "no peer"]) {
     it(`links a new leader with a trimmed WAL to the history that it learned from ${source}`, async () => {
-      const target = new MovingTarget();
+      const target = new FaultyTarget();
       const leader = await TestMember.start(target);
       await leader.write(5);
       await leader.startWriter({ delayMs: 1000 });
-      await leader.pass(1000);
+      await leader.advance(1000);
       const next = await TestMember.start(target, { clock: leader.clock });
       Object.assign(next, {
         memberId: "2",
@@ -434,58 +436,58 @@ describe("BackupWriter", () => {
         peers: source.includes("fails") ? [leader] : [],
       });
       await next.startWriter({ delayMs: 1000 });
-      await next.pass(1000);
+      await next.advance(1000);
       await leader.write(5);
       await leader.writer.stop();
       for (let written = 0; written < 4; written++) await next.write(10, 500);
       next.log.wal.release(40 as RaftIndex, 1);
       Object.assign(next, { isLeaderReady: true, peers: source.includes("election") ? [leader] : [] });
-      await next.pass(2000);
+      await next.advance(2000);
       assert.deepEqual((await next.windows()).flat(), [5, 10, 40, 40]);
       assert.equal(await next.histories(), source === "no peer" ? 2 : 1);
     });
   }
 
   it("replaces a truncated snapshot long before its next scheduled read", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ delayMs: 1000 });
     // With this much data, the chain is read only every 10 seconds.
     for (let written = 0; written < 5; written++) {
-      await member.pass(500);
+      await member.advance(500);
       await member.write(1, 500_000);
     }
-    await member.pass(2000);
+    await member.advance(2000);
     const name = [...target.files.keys()].find((file) => file.includes("snapshot-"))!;
     target.files.set(name, target.files.get(name)!.slice(0, 50));
-    await member.pass(5000);
+    await member.advance(5000);
     assert.equal(member.metric("etclite_backup_snapshots_total"), 2);
   });
 
   it("repairs the link of a timeline whose metadata is lost while it holds the latest snapshot", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     for (const snapshotIntervalMs of [3_600_000, 5000]) {
       await member.write(2);
       await member.startWriter({ delayMs: 1000, snapshotIntervalMs });
-      await member.pass(6000);
+      await member.advance(6000);
       if (snapshotIntervalMs > 5000) await member.writer.stop();
     }
     target.files.delete([...target.files.keys()].findLast((file) => file.endsWith("branch.json"))!);
-    await member.pass(5000);
+    await member.advance(5000);
     assert.equal(await member.histories(), 1);
   });
 
   it("takes snapshots at the configured interval and deletes expired ones", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 3_600_000, snapshotsMax: 3 });
     for (let minute = 0; minute < 10 * 60; minute += 10) {
       await member.write(1);
-      await member.pass(2000);
+      await member.advance(2000);
       await member.clock.advance(598_000);
     }
-    await member.pass(10_000);
+    await member.advance(10_000);
     const { snapshots, segments } = (await readCatalog(target)).histories[0]!;
     assert.equal(snapshots.length, 3);
     assert.equal((await member.windows()).length, 1);
@@ -494,13 +496,13 @@ describe("BackupWriter", () => {
 
   it("loses nothing to a clock that is a year ahead, and keeps taking snapshots afterwards", async () => {
     const clock = new FakeClock();
-    const member = await TestMember.start(new MovingTarget(), { clock });
+    const member = await TestMember.start(new FaultyTarget(), { clock });
     const { wallMs } = clock;
     for (const aheadDays of [0, 365, 365, 0]) {
       clock.wallMs = () => wallMs.call(clock) + aheadDays * 86_400_000;
       await member.startWriter({ snapshotIntervalMs: 5000, retentionMs: 3_600_000 });
       await member.write(1);
-      await member.pass(12_000);
+      await member.advance(12_000);
       await member.writer.stop();
     }
     assert.deepEqual(await member.windows(), [[1, 4]]);
@@ -509,7 +511,7 @@ describe("BackupWriter", () => {
     assert.ok(segments.at(-1)!.last.atMs <= clock.wallMs());
   });
 
-  const faults: Record<string, (target: MovingTarget, name: string) => void> = {
+  const faults: Record<string, (target: FaultyTarget, name: string) => void> = {
     truncated: ({ files }, name) => files.set(name, files.get(name)!.slice(0, 5)),
     unreadable: ({ unreadable }, name) => unreadable.add(name),
     deleted: ({ files }, name) => files.delete(name),
@@ -523,21 +525,21 @@ describe("BackupWriter", () => {
     ] as const) {
       it(`recovers when ${kind} file ${at} is ${fault}, while running and after a restart`, async () => {
         for (const restarts of [false, true]) {
-          const target = new MovingTarget();
+          const target = new FaultyTarget();
           const member = await TestMember.start(target);
           for (let run = 0; run < 3; run++) {
             if (run > 0) await member.writer.stop();
             await member.write(2);
             await member.startWriter({ delayMs: 1000 });
-            await member.pass(2000);
+            await member.advance(2000);
           }
           if (restarts) await member.writer.stop();
           const name = [...target.files.keys()].filter((file) => file.includes(kind)).at(at)!;
           inject(target, name);
           if (restarts) await member.startWriter({ delayMs: 1000 });
-          await member.pass(5000);
+          await member.advance(5000);
           await member.write(1);
-          await member.pass(2000);
+          await member.advance(2000);
           const { history, window, snapshots } = planRestore((await readCatalog(target)).histories, {});
           const snapshot = snapshots[0]!;
           await verifyFile(target, snapshot);
@@ -552,27 +554,27 @@ describe("BackupWriter", () => {
 
   it("lets the age grow while an idle cluster's snapshot is gone or its target is unreachable", async () => {
     for (const isReachable of [true, false]) {
-      const target = new MovingTarget();
+      const target = new FaultyTarget();
       const member = await TestMember.start(target);
       await member.write(3);
       await member.startWriter();
-      await member.passMinute();
+      await member.advanceMinute();
       assert.equal(member.ageSeconds, 0);
-      target.isAway = true;
+      target.isUnreachable = true;
       if (isReachable) target.files.clear();
       else target.has = () => new Promise(() => {});
-      await member.passMinute();
+      await member.advanceMinute();
       assert.ok(member.ageSeconds >= 60, `${member.ageSeconds} s`);
     }
   });
 
   it("limits the files of a timeline", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ delayMs: 1000, timelineFilesMax: 4, snapshotIntervalMs: 12_000 });
     for (let written = 0; written < 10; written++) {
       await member.write(1);
-      await member.pass(2000);
+      await member.advance(2000);
     }
     const { timelines } = await readCatalog(target);
     const fileCounts = [...timelines.values()].map(({ segments }) => segments[0]!.files);
@@ -582,27 +584,27 @@ describe("BackupWriter", () => {
   });
 
   it("uploads while retention is stuck", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     let removals = 0;
     target.remove = () => new Promise(() => removals++);
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 5000, snapshotsMax: 1 });
-    await member.pass(12_000);
+    await member.advance(12_000);
     assert.ok(removals > 0);
     await member.write(3);
-    await member.pass(10_000);
+    await member.advance(10_000);
     assert.deepEqual(requestsIn(target), numbered("a", 1, 3));
   });
 
   it("frees space in a full target by deleting expired files", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 300_000, retentionMs: 600_000 });
     let isFull = false;
     for (let minute = 0; minute < 130; minute++) {
       await member.write(1, minute < 32 ? 1000 : 20);
-      await member.passMinute();
-      if (minute === 32) target.roomBytes = Buffer.concat([...target.files.values()]).length;
+      await member.advanceMinute();
+      if (minute === 32) target.capacityBytes = Buffer.concat([...target.files.values()]).length;
       isFull ||= member.logger.lines.some(({ fields }) => fields["error"] === "the target is full");
     }
     assert.ok(isFull);
@@ -612,27 +614,27 @@ describe("BackupWriter", () => {
   });
 
   it("keeps backing up when deletions are denied", async () => {
-    const target = new MovingTarget();
-    target.keepsAll = true;
+    const target = new FaultyTarget();
+    target.isAppendOnly = true;
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 600_000, snapshotsMax: 1 });
     for (let minute = 0; minute < 130; minute++) {
       await member.write(1);
-      await member.passMinute();
+      await member.advanceMinute();
     }
-    await member.pass(10_000);
+    await member.advance(10_000);
     assert.equal(member.metric("etclite_backup_waiting_entries"), 0);
     const warnings = member.logger.lines.filter(({ message }) => message === "failed to remove old backups");
     assert.ok(warnings.length >= 2 && warnings.length <= 15, `${warnings.length} warnings`);
   });
 
   it("writes nothing as a follower, but retains the WAL in case it becomes the leader", async () => {
-    const target = new MovingTarget();
+    const target = new FaultyTarget();
     const member = await TestMember.start(target);
     member.isLeaderReady = false;
     await member.startWriter();
     await member.write(5);
-    await member.pass(20_000);
+    await member.advance(20_000);
     assert.equal(target.files.size, 0);
     assert.equal(member.backlog.after, 0);
     assert.equal(member.writer.progress, undefined);

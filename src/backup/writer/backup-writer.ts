@@ -198,7 +198,7 @@ export class BackupWriter {
     try {
       await timeline.sendEntries(settings.delayMs - 3 * this.#pollIntervalMs);
     } catch (error) {
-      if (!timeline.isOver) throw error;
+      if (!timeline.isEnded) throw error;
       await this.#endTimeline(timeline, error as Error);
       return;
     } finally {

@@ -11,7 +11,7 @@ const intervalMs = 3_600_000;
 /** An incomplete upload of this age has been abandoned. */
 const unfinishedMs = 24 * 3_600_000;
 /** After a run, the next one waits for this multiple of its duration, and at most `intervalMs`. */
-const restFactor = 4;
+const pauseFactor = 4;
 
 interface Observation {
   /** The name of the latest snapshot, or the tip and end index of a history without one. */
@@ -25,7 +25,7 @@ export class Housekeeper {
   readonly #deps: BackupDependencies;
   #running: AbortController | undefined;
   #dueMs = 0;
-  #restUntilMs = 0;
+  #pauseUntilMs = 0;
   #lastVerified: string | undefined;
   /** By the ID of each history's tip, as of the previous run. */
   #observed = new Map<string, Observation>();
@@ -39,7 +39,7 @@ export class Housekeeper {
     const nowMs = this.#deps.clock.monotonicMs();
     const verified = writer?.monitor.verified?.name;
     const isDue = nowMs >= this.#dueMs || (verified !== undefined && verified !== this.#lastVerified);
-    if (this.#running !== undefined || !isDue || nowMs < this.#restUntilMs) return;
+    if (this.#running !== undefined || !isDue || nowMs < this.#pauseUntilMs) return;
     this.#lastVerified = verified;
     this.#running = new AbortController();
     void this.#run(writer, this.#running.signal);
@@ -62,7 +62,7 @@ export class Housekeeper {
     if (!signal.aborted) await target.removeUnfinished(unfinishedMs).catch(warn);
     const endMs = clock.monotonicMs();
     this.#dueMs = signal.aborted ? 0 : endMs + intervalMs;
-    this.#restUntilMs = endMs + Math.min(restFactor * (endMs - startMs), intervalMs);
+    this.#pauseUntilMs = endMs + Math.min(pauseFactor * (endMs - startMs), intervalMs);
     this.#running = undefined;
   }
 

@@ -63,7 +63,7 @@ export class TimelineWriter {
   /** On the monotonic clock. */
   #snapshotDueMs = Number.NEGATIVE_INFINITY;
   #lacksSnapshot = false;
-  #isOver = false;
+  #isEnded = false;
 
   private constructor(context: WriterContext, found: FoundParent | undefined) {
     this.#context = context;
@@ -159,8 +159,8 @@ export class TimelineWriter {
   }
 
   /** The WAL cannot be read further, or an uploaded file is gone: this writer uploads no more entries. */
-  get isOver(): boolean {
-    return this.#isOver;
+  get isEnded(): boolean {
+    return this.#isEnded;
   }
 
   /** A snapshot is needed and has not been uploaded yet. */
@@ -225,7 +225,7 @@ export class TimelineWriter {
       await this.#prepareUpload(file.index);
       await this.#upload(name, file.chunks, file.totalBytes, this.#stop.signal, this.#lastName);
     } catch (error) {
-      this.#isOver ||= error instanceof FileGoneError;
+      this.#isEnded ||= error instanceof FileGoneError;
       throw error;
     }
     this.#lastName = name;
@@ -243,7 +243,7 @@ export class TimelineWriter {
       );
       await this.#gatherer.gather();
     } catch (error) {
-      this.#isOver = true;
+      this.#isEnded = true;
       throw error;
     }
     const { sinceMs, isFull } = this.#gatherer;

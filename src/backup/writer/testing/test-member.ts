@@ -135,7 +135,7 @@ export class TestMember {
   }
 
   /** Advances the clock in steps of 500 ms, letting pending I/O and promises settle after each. */
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += 500) {
       await this.clock.advance(500);
       for (let i = 0; i < 20; i++) await settle();
@@ -143,9 +143,9 @@ export class TestMember {
   }
 
   /** Advances the clock by a minute in fewer steps, which suffice for one upload and for the timers. */
-  async passMinute(): Promise<void> {
+  async advanceMinute(): Promise<void> {
     await this.clock.advance(57_000);
-    await this.pass(3000);
+    await this.advance(3000);
   }
 
   /** The first and the last index of each window. */
