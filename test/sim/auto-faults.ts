@@ -11,12 +11,12 @@ import type { SimMember } from "./world/sim-member.ts";
 
 export const autoFaultKinds = [
   "lost disk",
-  "disk set back",
+  "disk rollback",
   "disks not mounted",
-  "other addresses",
+  "address change",
   "one more",
   "one leaves",
-  "two of one name",
+  "duplicate name",
 ] as const;
 export type AutoFaultKind = (typeof autoFaultKinds)[number];
 
@@ -90,17 +90,17 @@ export class AutoFaults {
     switch (kind) {
       case "lost disk":
         return this.#loseDisk();
-      case "disk set back":
+      case "disk rollback":
         return this.#rollBack();
       case "disks not mounted":
         return this.#unmount();
-      case "other addresses":
+      case "address change":
         return this.#move();
       case "one more":
         return this.#grow();
       case "one leaves":
         return this.#leave();
-      case "two of one name":
+      case "duplicate name":
         return this.#double();
     }
   }

@@ -12,11 +12,11 @@ import type { AutoInputs } from "./world/sim-auto-host.ts";
 
 /** Accesses the server's private dependencies. */
 const partsOf = (server: EtcdServer): { readonly peers: Peers } =>
-  (server as unknown as { parts: { peers: Peers } }).parts;
+  (server as unknown as { deps: { peers: Peers } }).deps;
 
 export const disabledRules: readonly InjectedBug[] = [
   {
-    name: "members are replaced while another one does not vote yet",
+    name: "members are replaced while another one is still a learner",
     size: 5,
     firstSeed: 14,
     faults: ["isolate leader", "partition"],
@@ -31,7 +31,7 @@ export const disabledRules: readonly InjectedBug[] = [
   {
     name: "a member continues after its disk was rolled back",
     faults: [],
-    autoFaults: ["disk set back"],
+    autoFaults: ["disk rollback"],
     found: /safety|linearizable|revision|durable/,
     patchAuto: (parts) => ({ ...parts, patchStart: (start) => ({ ...start, validate: async () => {} }) }),
   },
@@ -39,8 +39,8 @@ export const disabledRules: readonly InjectedBug[] = [
     name: "an active member is replaced",
     firstSeed: 3,
     faults: [],
-    autoFaults: ["two of one name"],
-    found: /members stay/,
+    autoFaults: ["duplicate name"],
+    found: /stable membership/,
     onServer: (server) => {
       partsOf(server).peers.activeSinceMs = () => undefined;
     },
@@ -48,7 +48,7 @@ export const disabledRules: readonly InjectedBug[] = [
   {
     name: "members are dialed only at their recorded addresses",
     faults: [],
-    autoFaults: ["other addresses"],
+    autoFaults: ["address change"],
     found: /timed out waiting/,
     patchAuto: (parts) => ({ ...parts, flags: { ...parts.flags, urlsByName: new Map() } }),
   },

@@ -11,7 +11,7 @@ export interface DetectableBug {
 
 export const detectableBugs: ReadonlyMap<string, DetectableBug> = new Map([
   ["vote twice", { seed: 2 }],
-  ["answer before sync", { seed: 7, diskMaxMs: 60 }],
+  ["respond before sync", { seed: 7, diskMaxMs: 60 }],
   ["commit without a quorum", { seed: 1 }],
   ["believe in one's own log", { seed: 2 }],
 ]);
