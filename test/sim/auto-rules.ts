@@ -11,7 +11,7 @@ import type { InjectedBug } from "./injected-bug.ts";
 import type { AutoInputs } from "./world/sim-auto-host.ts";
 
 /** Accesses the server's private dependencies. */
-const partsOf = (server: EtcdServer): { readonly peers: Peers } =>
+const dependenciesOf = (server: EtcdServer): { readonly peers: Peers } =>
   (server as unknown as { deps: { peers: Peers } }).deps;
 
 export const disabledRules: readonly InjectedBug[] = [
@@ -33,7 +33,7 @@ export const disabledRules: readonly InjectedBug[] = [
     faults: [],
     autoFaults: ["disk rollback"],
     found: /safety|linearizable|revision|durable/,
-    patchAuto: (parts) => ({ ...parts, patchStart: (start) => ({ ...start, validate: async () => {} }) }),
+    patchAuto: (inputs) => ({ ...inputs, patchStart: (start) => ({ ...start, validate: async () => {} }) }),
   },
   {
     name: "an active member is replaced",
@@ -42,7 +42,7 @@ export const disabledRules: readonly InjectedBug[] = [
     autoFaults: ["duplicate name"],
     found: /stable membership/,
     onServer: (server) => {
-      partsOf(server).peers.activeSinceMs = () => undefined;
+      dependenciesOf(server).peers.activeSinceMs = () => undefined;
     },
   },
   {
@@ -50,7 +50,7 @@ export const disabledRules: readonly InjectedBug[] = [
     faults: [],
     autoFaults: ["address change"],
     found: /timed out waiting/,
-    patchAuto: (parts) => ({ ...parts, flags: { ...parts.flags, urlsByName: new Map() } }),
+    patchAuto: (inputs) => ({ ...inputs, flags: { ...inputs.flags, urlsByName: new Map() } }),
   },
 ];
 
@@ -59,20 +59,20 @@ export interface StartRule {
   readonly name: string;
   readonly simulate: StartSimulation;
   readonly found: RegExp;
-  readonly patchAuto: (parts: AutoInputs) => AutoInputs;
+  readonly patchAuto: (inputs: AutoInputs) => AutoInputs;
 }
 
 /** Rewrites each status before the member sees it. `expected` is the name that its flags give the address. */
 function patchStatus(
-  parts: AutoInputs,
-  bend: (status: BootstrapStatus, expected: string) => BootstrapStatus,
+  inputs: AutoInputs,
+  rewrite: (status: BootstrapStatus, expected: string) => BootstrapStatus,
 ): AutoInputs {
-  const { client, flags } = parts;
+  const { client, flags } = inputs;
   const status: typeof client.status = async (urls, ...rest) => {
     const [expected = ""] = [...flags.urlsByName].find(([, known]) => known.join() === urls.join()) ?? [];
-    return bend(await client.status(urls, ...rest), expected);
+    return rewrite(await client.status(urls, ...rest), expected);
   };
-  return { ...parts, client: { ...client, status } };
+  return { ...inputs, client: { ...client, status } };
 }
 
 export const disabledStartRules: readonly StartRule[] = [
@@ -80,17 +80,17 @@ export const disabledStartRules: readonly StartRule[] = [
     name: "a cluster is bootstrapped although not every member has reported an empty data directory",
     simulate: unmountedDisks,
     found: /a second cluster/,
-    patchAuto: (parts) => ({
-      ...parts,
+    patchAuto: (inputs) => ({
+      ...inputs,
       callers: () => [],
       client: {
-        ...parts.client,
+        ...inputs.client,
         status: async (urls, caller) => {
           try {
-            return await parts.client.status(urls, caller, 100);
+            return await inputs.client.status(urls, caller, 100);
           } catch {
-            const [name] = [...parts.flags.urlsByName].find(([, known]) => known.join() === urls.join())!;
-            const header = statusHeader({ ...parts.flags, name });
+            const [name] = [...inputs.flags.urlsByName].find(([, known]) => known.join() === urls.join())!;
+            const header = statusHeader({ ...inputs.flags, name });
             return {
               kind: "unjoined",
               ...header,
@@ -108,28 +108,28 @@ export const disabledStartRules: readonly StartRule[] = [
     name: "the cluster token is not compared",
     simulate: foreignCluster,
     found: /different token was added/,
-    patchAuto: (parts) => {
-      const digest = tokenDigest("status", parts.flags.token);
-      const { client } = patchStatus(parts, (status) => ({ ...status, tokenDigest: digest }));
+    patchAuto: (inputs) => {
+      const digest = tokenDigest("status", inputs.flags.token);
+      const { client } = patchStatus(inputs, (status) => ({ ...status, tokenDigest: digest }));
       const join: typeof client.join = (urls, request, timeoutMs) =>
         client.join(urls, { ...request, tokenDigest: tokenDigest("join", "sim") }, timeoutMs);
-      return { ...parts, client: { ...client, join } };
+      return { ...inputs, client: { ...client, join } };
     },
   },
   {
     name: "the responder's name is not compared",
     simulate: foreignCluster,
     found: /different name was added/,
-    patchAuto: (parts) => patchStatus(parts, (status, name) => ({ ...status, name })),
+    patchAuto: (inputs) => patchStatus(inputs, (status, name) => ({ ...status, name })),
   },
   {
     name: "the names of the cluster's members are not compared",
     simulate: foreignCluster,
     found: /different members was added/,
-    patchAuto: (parts) =>
-      patchStatus(parts, (status) =>
+    patchAuto: (inputs) =>
+      patchStatus(inputs, (status) =>
         status.kind === "joined"
-          ? { ...status, members: status.members.filter(({ name }) => parts.flags.urlsByName.has(name)) }
+          ? { ...status, members: status.members.filter(({ name }) => inputs.flags.urlsByName.has(name)) }
           : status,
       ),
   },
@@ -137,8 +137,8 @@ export const disabledStartRules: readonly StartRule[] = [
     name: "a single member starts although a peer does not respond",
     simulate: simultaneousStarts,
     found: /split brain/,
-    patchAuto: (parts) => ({
-      ...parts,
+    patchAuto: (inputs) => ({
+      ...inputs,
       patchStart: (start) => ({
         ...start,
         validate: (local, client) => start.validate({ ...local, hasRemovedMembers: true }, client),
@@ -149,7 +149,9 @@ export const disabledStartRules: readonly StartRule[] = [
     name: "members that start together ignore each other's claims",
     simulate: simultaneousStarts,
     found: /split brain/,
-    patchAuto: (parts) =>
-      patchStatus(parts, (status) => (status.kind === "unjoined" ? { ...status, claim: undefined } : status)),
+    patchAuto: (inputs) =>
+      patchStatus(inputs, (status) =>
+        status.kind === "unjoined" ? { ...status, claim: undefined } : status,
+      ),
   },
 ];
