@@ -16,7 +16,7 @@ import { type Context, compileHelper } from "./context.ts";
 export async function createsUpperBound({ dir, rounds, results }: Context): Promise<void> {
   const binary = await compileHelper("stub-server", dir);
   const load = await buildGoBinary("bench/load");
-  for (const [kind, flags] of [
+  for (const [label, flags] of [
     ["only responds", []],
     ["only logs and responds", ["--log"]],
   ] as const) {
@@ -25,7 +25,7 @@ export async function createsUpperBound({ dir, rounds, results }: Context): Prom
       const { stdout } = await mustExec(load, ["creates", "-endpoint", `127.0.0.1:${server.clientPort}`]);
       const { createsPerSecond } = JSON.parse(stdout) as { createsPerSecond: number };
       results.add(
-        { title: `creates against a server that ${kind}`, unit: "creates/s" },
+        { title: `creates against a server that ${label}`, unit: "creates/s" },
         "etclite",
         createsPerSecond,
       );

@@ -34,7 +34,7 @@ export async function watches(context: Context): Promise<void> {
       const add = (metric: Metric, value: number) => context.results.add(metric, subject.name, value);
       await withServer(context, subject, async (server) => {
         await events(server, warmupPuts);
-        const { perSecond, processorUs: cpuUs } = await events(server, Math.ceil(puts * context.scale));
+        const { perSecond, cpuUs } = await events(server, Math.ceil(puts * context.scale));
         const title = `events to ${streams} x ${watchesPerStream} watches on one key`;
         add({ title, unit: "1/s", goal: { ratioMin: 1.5 } }, perSecond);
         const time = { title: `${title}, server CPU per event`, unit: "us", digits: 2 };
@@ -63,7 +63,7 @@ async function events(server: ServerProcess, count: number) {
   const received = output.split("Watch events received summary")[1] ?? "";
   return {
     perSecond: numberIn(received, /Requests\/sec:\s+(\S+)/),
-    processorUs: (seconds * 1e6) / (count * streams * watchesPerStream),
+    cpuUs: (seconds * 1e6) / (count * streams * watchesPerStream),
   };
 }
 

@@ -52,8 +52,8 @@ async function series(
   const title =
     signal === "SIGKILL" ? "leader SIGKILL, time to the next write" : "leader SIGTERM, longest write pause";
   const goal = signal === "SIGKILL" ? { goal: { max: 2_000 } } : {};
-  const add = (kind: string, value: number, extra = {}) =>
-    context.results.add({ title: `${title}, ${kind}`, unit: "ms", ...extra }, subject.name, value);
+  const add = (label: string, value: number, extra = {}) =>
+    context.results.add({ title: `${title}, ${label}`, unit: "ms", ...extra }, subject.name, value);
   add("median", quantile(outagesMs, 0.5));
   add("maximum", Math.max(...outagesMs), goal);
   context.results.add(

@@ -63,9 +63,9 @@ function report(
     console.error(`${subject.name} ${message}: ${failed.filter(({ error }) => error === message).length}`);
   }
   const slowest = Math.max(...done.map(({ startedMs, endedMs }) => endedMs - startedMs));
-  const add = (kind: string, unit: string, value: number, extra = {}) =>
+  const add = (label: string, unit: string, value: number, extra = {}) =>
     context.results.add(
-      { title: `resize from one member to five and back, ${kind}`, unit, ...extra },
+      { title: `resize from one member to five and back, ${label}`, unit, ...extra },
       subject.name,
       value,
     );

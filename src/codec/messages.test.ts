@@ -123,11 +123,11 @@ describe("table-driven messages", () => {
   it("encode long lists in chunks and enforce the element limit when decoding", () => {
     const table = LeaseTimeToLiveResponseSchema;
     const init = { ID: 7n, keys: Array.from({ length: 3_000 }, (_, i) => Uint8Array.of(i)) };
-    const parts = finish(toBinaryChunks(table, init));
-    assert.ok(parts.length > 3, `${parts.length} parts`);
-    assert.deepEqual(concatBytes(parts), toBinary(table, create(table, init)));
-    assert.equal(fromBinary(table, concatBytes(parts), 3_000).keys.length, 3_000);
-    assert.throws(() => fromBinary(table, concatBytes(parts), 2_999), /keys has more than 2999 elements/);
+    const chunks = finish(toBinaryChunks(table, init));
+    assert.ok(chunks.length > 3, `${chunks.length} chunks`);
+    assert.deepEqual(concatBytes(chunks), toBinary(table, create(table, init)));
+    assert.equal(fromBinary(table, concatBytes(chunks), 3_000).keys.length, 3_000);
+    assert.throws(() => fromBinary(table, concatBytes(chunks), 2_999), /keys has more than 2999 elements/);
   });
 
   it("round-trip as plain objects with .proto field names", () => {

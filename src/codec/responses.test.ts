@@ -48,8 +48,8 @@ function headerFields(header: pb.ResponseHeader): HeaderFields {
   };
 }
 
-function join(parts: readonly Uint8Array[]): Uint8Array {
-  return Uint8Array.from(parts.flatMap((part) => [...part]));
+function join(chunks: readonly Uint8Array[]): Uint8Array {
+  return Uint8Array.from(chunks.flatMap((chunk) => [...chunk]));
 }
 
 describe("responses", () => {
@@ -169,12 +169,12 @@ describe("large responses", () => {
 
   /** Runs the encoder to completion and returns its chunks and the number of times it yielded. */
   function collectChunks(steps: Generator<undefined, Uint8Array[], undefined>): {
-    parts: Uint8Array[];
+    chunks: Uint8Array[];
     steps: number;
   } {
     for (let count = 0; ; count++) {
       const next = steps.next();
-      if (next.done) return { parts: next.value, steps: count };
+      if (next.done) return { chunks: next.value, steps: count };
     }
   }
 
@@ -183,8 +183,8 @@ describe("large responses", () => {
       const range = { kvs, more: true, count: 1e6 };
       const deleted = { deleted: kvs.length, prevKvs: kvs };
       const deletion = collectChunks(encodeDeleteRangeResponseChunks(fields, deleted));
-      assert.ok(deletion.steps >= 1 && deletion.parts.every((part) => part.length < 64 * 1024 + 10_100));
-      assert.deepEqual(join(deletion.parts), encodeDeleteRangeResponse(fields, deleted));
+      assert.ok(deletion.steps >= 1 && deletion.chunks.every((chunk) => chunk.length < 64 * 1024 + 10_100));
+      assert.deepEqual(join(deletion.chunks), encodeDeleteRangeResponse(fields, deleted));
 
       const inner = {
         kind: "txn",
@@ -202,7 +202,7 @@ describe("large responses", () => {
       } as const;
       const encoded = collectChunks(encodeTxnResponseChunks(fields, txn));
       assert.ok(encoded.steps >= 2);
-      assert.deepEqual(join(encoded.parts), encodeTxnResponse(fields, txn));
+      assert.deepEqual(join(encoded.chunks), encodeTxnResponse(fields, txn));
     }
   });
 
@@ -215,7 +215,7 @@ describe("large responses", () => {
       responses: [{ kind: "range", range, revision: 7 }],
     } as const;
     assert.deepEqual(collectChunks(encodeTxnResponseChunks(fields, txn)), {
-      parts: [encodeTxnResponse(fields, txn)],
+      chunks: [encodeTxnResponse(fields, txn)],
       steps: 0,
     });
   });
