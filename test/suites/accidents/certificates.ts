@@ -15,14 +15,14 @@ export class Certificates {
 
   /** `addresses` lists every address that a host may be assigned. */
   static async create(addresses: readonly string[]): Promise<Certificates> {
-    return new Certificates(await TestCa.create("machines"), addresses);
+    return new Certificates(await TestCa.create("hosts"), addresses);
   }
 
   /**
    * Replaces the certificate in `dir`. `untilDays` is the expiry in days from now; a negative value issues an
    * expired certificate.
    */
-  async issue(dir: string, untilDays = 365, commonName = "machine"): Promise<void> {
+  async issue(dir: string, untilDays = 365, commonName = "host"): Promise<void> {
     const ips = ["127.0.0.1", ...this.#addresses];
     const spec = { commonName, ips, fromDays: Math.min(-1, untilDays - 1), untilDays };
     const { cert, key } = await this.ca.issue(spec);

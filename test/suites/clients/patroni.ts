@@ -20,7 +20,7 @@ interface PatroniSuite {
   readonly report: Report;
 }
 
-/** PostgreSQL does not run as root. This is the UID of `nobodyUid` on Linux. */
+/** PostgreSQL does not run as root. This is the UID of the user nobody on Linux. */
 const nobodyUid = 65534;
 const isRoot = process.getuid?.() === 0;
 /** How long an unresponsive leader keeps the leader key. This is Patroni's minimum. */

@@ -230,6 +230,6 @@ class SnapshotExchange {
 }
 
 async function output(binary: readonly string[], args: readonly string[]): Promise<string> {
-  const [file, ...words] = binary as [string, ...string[]];
-  return (await mustExec(file, [...words, ...args], { timeoutMs: 120_000 })).stdout;
+  const [file, ...leadingArgs] = binary as [string, ...string[]];
+  return (await mustExec(file, [...leadingArgs, ...args], { timeoutMs: 120_000 })).stdout;
 }

@@ -39,14 +39,12 @@ export class ThreeMembers {
           peerPort: await freePort(),
         };
         mkdirSync(member.dir, { recursive: true });
-        return { name, place: member };
+        return { name, member };
       }),
     );
-    const initial = members
-      .map(({ name, place: member }) => `${name}=http://127.0.0.1:${member.peerPort}`)
-      .join();
+    const initial = members.map(({ name, member }) => `${name}=http://127.0.0.1:${member.peerPort}`).join();
     const start = (at: number, serverBinary: string) => {
-      const { name, place: member } = members[at]!;
+      const { name, member } = members[at]!;
       const flags = [`--name=${name}`, `--initial-cluster=${initial}`, ...flagsFor(serverBinary)];
       return ServerProcess.start({ binary: serverBinary, ...member, flags });
     };

@@ -28,7 +28,7 @@ export async function utlChecks({ binary, dir, report }: UtlSuite): Promise<void
     const [actual, expected] = [await etclite(...args), await runEtcdutl(...args)];
     assert.deepEqual(outputOf(actual), outputOf(expected), args.join(" "));
   };
-  const saved = await snapshots({ etcd: await tool("etcd"), program: binary }, etcdctl, dir);
+  const saved = await snapshots({ etcd: await tool("etcd"), etclite: binary }, etcdctl, dir);
 
   await report.check(
     "hashkv of a snapshot matches etcdutl",

@@ -65,11 +65,11 @@ export function normalized({ status, type, body }: GatewayResponse, server: Serv
 const seed = seedFrom(options.seed);
 const etclite = await ServerProcess.ready({
   binary,
-  dir: join(dir, "ours"),
+  dir: join(dir, "etclite"),
 });
 const etcd = await ServerProcess.ready({
   binary: options.etcd ?? (await tool("etcd")),
-  dir: join(dir, "theirs"),
+  dir: join(dir, "etcd"),
 });
 let different = 0;
 let requestCount = 0;

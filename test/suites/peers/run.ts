@@ -189,11 +189,11 @@ await Promise.all([a.process.ready(), b.process.ready()]);
 
 await step("etclite receives a snapshot from etcd", async () => {
   for (let i = 0; i < 150; i++) await put(a, `early ${i}`, "x");
-  await ctlWithRetry(a, "member", "add", "ours", `--peer-urls=${etcliteUrl}`);
+  await ctlWithRetry(a, "member", "add", "etclite", `--peer-urls=${etcliteUrl}`);
   etclite = await BareMember.join({
     url: etcliteUrl,
     peerUrls: [a.peerUrl, b.peerUrl],
-    dir: join(dir, "ours"),
+    dir: join(dir, "etclite"),
     logger: loggerOf(),
     database: databaseAt,
   });
@@ -224,9 +224,9 @@ await step("etclite receives appends and heartbeats from etcd over both streams"
 
 await step("etcd accepts a proposal from etclite", async () => {
   assert.match(await ctl(a, "member", "list"), new RegExp(`^${formatId(etclite.id)}, unstarted,`, "m"));
-  etclite.publish("ours");
+  etclite.publish("etclite");
   const started = new RegExp(
-    `^${formatId(etclite.id)}, started, ours, ${etcliteUrl}, ${etcliteUrl}, false$`,
+    `^${formatId(etclite.id)}, started, etclite, ${etcliteUrl}, ${etcliteUrl}, false$`,
     "m",
   );
   await eventually("the member is listed as started", async () =>
@@ -335,7 +335,7 @@ await step("etcd accepts a snapshot from etclite", async () => {
     async () => (await statusOf(a)).appliedIndex === etclite.node.appliedIndex,
   );
   etclite.compact();
-  await b.start(`a=${a.peerUrl},b=${b.peerUrl},ours=${etcliteUrl}`, "existing");
+  await b.start(`a=${a.peerUrl},b=${b.peerUrl},etclite=${etcliteUrl}`, "existing");
   await b.process.ready();
   assert.match(b.log(), /received and saved database snapshot/);
   assert.match(b.log(), /applied snapshot/);
