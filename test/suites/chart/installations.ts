@@ -16,7 +16,7 @@ import { valueSets } from "./values.ts";
 
 /** Prerequisites that need Internet access or are slow to build. */
 export interface Kubernetes {
-  readonly programs: KubePrograms;
+  readonly binaries: KubePrograms;
   /** Paths of CustomResourceDefinition files. */
   readonly definitions: readonly string[];
 }
@@ -29,7 +29,7 @@ export async function prepareKubernetes(): Promise<Kubernetes> {
     join(certManager, "deploy", "crds", "cert-manager.io_certificates.yaml"),
     join(operator, "example", "prometheus-operator-crd", "monitoring.coreos.com_servicemonitors.yaml"),
   ];
-  return { programs: await kubePrograms(), definitions };
+  return { binaries: await kubePrograms(), definitions };
 }
 
 export interface InstallationSuite {
@@ -50,8 +50,8 @@ const slow = { timeoutMs: 60_000, intervalMs: 200 };
 
 export async function installationChecks(suite: InstallationSuite): Promise<void> {
   const { helm, binary, dir, report } = suite;
-  const { programs, definitions } = suite.kubernetes;
-  const world = await World.make(join(dir, "kubernetes"), binary, programs);
+  const { binaries, definitions } = suite.kubernetes;
+  const world = await World.make(join(dir, "kubernetes"), binary, binaries);
   const members = await world.startStore();
   const api = await world.startApi(members);
   const controllers = await startControllers(world, api);

@@ -67,15 +67,15 @@ async function startProxy(kind: string, target: ClusterMember, children: ChildPr
 
 async function run(name: string, scenario: Scenario): Promise<void> {
   const { leases, streams, etcdMember, proxy } = scenario;
-  const otherPrograms = new Map<string, string>();
-  if (etcdMember) otherPrograms.set(etcdMember, options.etcd ?? (await tool("etcd")));
+  const binaryOverrides = new Map<string, string>();
+  if (etcdMember) binaryOverrides.set(etcdMember, options.etcd ?? (await tool("etcd")));
   const network = new PeerNetwork(25);
   const cluster = await ProcessCluster.start({
     binary,
     dir: join(dir, name),
     size: 3,
     network,
-    binaryOverrides: otherPrograms,
+    binaryOverrides,
   });
   const children: ChildProcess[] = [];
   try {
