@@ -35,7 +35,7 @@ it("completes a small read while larger ones wait, even across event-loop iterat
   budget.addLarge({ pendingBytes: 200 });
   budget.changePending(260);
   assert.deepEqual([budget.isSaturatedForReads, budget.isSaturated], [true, false]);
-  const call = { peer: { room: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
+  const call = { peer: { sendBudget: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
   const { server, runAll } = busyServer();
   const failed = assert.fail;
   const responses: string[] = [];

@@ -128,11 +128,11 @@ describe("clients that do not read", () => {
         host.advanceTo(host.nowMs + stallTimeoutMs);
         return condition();
       });
-    return { server, answers: sendBudget, pass: advanceUntil };
+    return { server, sendBudget, advanceUntil };
   }
 
   it("share one send budget, and the longest stalled loses its response first", async () => {
-    const { server, answers: sendBudget, pass: advanceUntil } = await start(1_000_000);
+    const { server, sendBudget, advanceUntil } = await start(1_000_000);
     const clients: RawClient[] = [];
     for (let count = 0; count < 3; count++) {
       const client = await RawClient.open(server.port, [[4, 2 ** 30]]);
@@ -155,7 +155,7 @@ describe("clients that do not read", () => {
   });
 
   it("are also charged over HTTP/1.1, including bytes buffered in their sockets", async () => {
-    const { server, answers: sendBudget, pass: advanceUntil } = await start(100_000);
+    const { server, sendBudget, advanceUntil } = await start(100_000);
     const sockets: Socket[] = [];
     const received: number[] = [];
     for (let count = 0; count < 3; count++) {

@@ -315,7 +315,7 @@ export class RpcServer implements AdmittingServer {
 
   #withBudgets(peer: Peer) {
     const requests = new RequestAccount(this.#requests, this.#environment.limits.maxBufferedRequestBytes);
-    return { ...peer, room: this.sendBudget.open(), requests };
+    return { ...peer, sendBudget: this.sendBudget.open(), requests };
   }
 
   #onHttp2(socket: Socket, peer: Peer, first: Buffer): void {

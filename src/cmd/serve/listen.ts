@@ -83,8 +83,8 @@ export async function openPorts(
   const serverOf = (routes: GrpcRoutes, fetch: FetchHandler, records?: CallRecords) => {
     // As in etcd, gRPC keepalive does not apply to a TLS port shared with HTTP, where Go's HTTP server
     // handles the connection.
-    const isKeepaliveForPlain = !separateHttp || routes === noRoutes;
-    const all = { ...limits, isKeepaliveForPlain };
+    const isKeepalivePlaintextOnly = !separateHttp || routes === noRoutes;
+    const all = { ...limits, isKeepalivePlaintextOnly };
     return new RpcServer({ routes, fetch, limits: all, observer, records, admission });
   };
   const clients = serverOf(handlers.routes, separateHttp ? notFound : handlers.fetch, handlers.records);

@@ -30,7 +30,7 @@ function callAccepting(capacity: number) {
   const call = {
     peer: {},
     capacity,
-    writeNews(head: Uint8Array, payload: readonly Uint8Array[]) {
+    writeSharedPayload(head: Uint8Array, payload: readonly Uint8Array[]) {
       sent.push(Buffer.concat([head, ...payload]));
       bodies.push(payload);
       return --call.capacity > 0;

@@ -64,7 +64,7 @@ const handler: FetchHandler = async (request, peer) => {
         new ReadableStream<Uint8Array>({
           async start(controller) {
             for (let index = 0; index < 20; index++) {
-              controller.enqueue(Buffer.from(`piece ${index}\n`));
+              controller.enqueue(Buffer.from(`chunk ${index}\n`));
               await new Promise((resolve) => setImmediate(resolve));
             }
             controller.close();
@@ -175,7 +175,7 @@ for (const [version, send] of [
     it(
       "streams a response",
       withServer(async (port) => {
-        const expected = Array.from({ length: 20 }, (_, index) => `piece ${index}\n`).join("");
+        const expected = Array.from({ length: 20 }, (_, index) => `chunk ${index}\n`).join("");
         assert.equal((await send(port, { path: "/stream" })).body, expected);
       }),
     );

@@ -14,7 +14,7 @@ const drainPing = Buffer.from("draining", "latin1");
  */
 export class Drain {
   readonly #connection: Http2Connection;
-  #state: "no" | "announced" | "final" = "no";
+  #state: "open" | "announced" | "final" = "open";
   #timer: TimerEntry | undefined = undefined;
 
   constructor(connection: Http2Connection) {
@@ -28,7 +28,7 @@ export class Drain {
 
   start(): void {
     const connection = this.#connection;
-    if (this.#state !== "no" || connection.isClosing) return;
+    if (this.#state !== "open" || connection.isClosing) return;
     this.#state = "announced";
     connection.frames.goaway(maxStreamId, ErrorCode.noError, "graceful_stop");
     connection.frames.ping(drainPing, 0, false);

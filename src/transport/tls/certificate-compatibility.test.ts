@@ -20,7 +20,7 @@ let intermediate: TestCa;
 before(async () => {
   dir = await TlsDir.create();
   root = await TestCa.create("root");
-  intermediate = await TestCa.create("middle", { signer: root });
+  intermediate = await TestCa.create("intermediate", { signer: root });
   await dir.putPair("server", await root.issue({ commonName: "server", ...host }));
 });
 after(() => dir.remove());
@@ -56,7 +56,7 @@ describe("a port that requires client certificates", () => {
     const presented = [alice, withChain(alice, intermediate), withChain(alice, intermediate, root)];
     assert.deepEqual(await responses([intermediate], presented), Array(6).fill("secure alice"));
     const late = await intermediate.issue({ commonName: "late", ...expired });
-    const foreign = await (await TestCa.create("middle")).issue({ commonName: "foreign" });
+    const foreign = await (await TestCa.create("intermediate")).issue({ commonName: "foreign" });
     const wrong = await intermediate.issue({ commonName: "wrong", usage: "server" });
     const other = await root.issue({ commonName: "other" });
     assert.deepEqual(
@@ -160,8 +160,8 @@ describe("a port that requires client certificates", () => {
 describe("connectVerified", () => {
   /** Returns the connection error, or undefined if the connection succeeds. */
   async function connectError(presented: Issued, options: ConnectionOptions): Promise<string | undefined> {
-    await dir.putPair("shown", presented);
-    const files = { certFile: dir.path("shown.crt"), keyFile: dir.path("shown.key") };
+    await dir.putPair("presented", presented);
+    const files = { certFile: dir.path("presented.crt"), keyFile: dir.path("presented.key") };
     const port = await TlsPort.open(dir.settings(files));
     const socket = connectVerified({ port: port.port, host: "127.0.0.1", ...options });
     const outcome = await new Promise<string | undefined>((resolve) => {
@@ -219,7 +219,7 @@ describe("connectVerified", () => {
   });
 
   it("accepts any certificate if rejectUnauthorized is false", async () => {
-    const untrusted = await TestCa.create("stranger");
+    const untrusted = await TestCa.create("untrusted");
     const presented = await untrusted.issue({});
     assert.equal(await connectError(presented, { ca: root.cert, rejectUnauthorized: false }), undefined);
   });

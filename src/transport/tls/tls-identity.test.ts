@@ -94,7 +94,7 @@ describe("a port with TLS", () => {
   });
 
   it("logs the certificate error and the remote address", async () => {
-    const untrusted = await (await TestCa.create("stranger")).issue({ commonName: "bob" });
+    const untrusted = await (await TestCa.create("untrusted")).issue({ commonName: "bob" });
     const expired = await authority.issue({ commonName: "bob", fromDays: -9, untilDays: -1 });
     const early = await authority.issue({ commonName: "bob", fromDays: 1 });
     const serverOnly = await authority.issue({ commonName: "bob", usage: "server" });

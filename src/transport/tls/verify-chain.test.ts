@@ -14,7 +14,7 @@ let leaf: Issued;
 
 before(async () => {
   root = await TestCa.create("root");
-  intermediate = await TestCa.create("middle", { signer: root });
+  intermediate = await TestCa.create("intermediate", { signer: root });
   leaf = await intermediate.issue({ commonName: "leaf" });
 });
 
@@ -28,7 +28,7 @@ function verifyChain(
   changes: Partial<ChainOptions> = {},
 ): string | undefined {
   const options = {
-    authorities: allOf(authorities).map(parseCertificate),
+    trustAnchors: allOf(authorities).map(parseCertificate),
     usage: "clientAuth",
     nowMs: Date.now(),
     ...changes,
@@ -81,7 +81,7 @@ describe("a certificate chain", () => {
     const early = { fromDays: 1 };
     for (const times of [late, early]) {
       const expired = await TestCa.create("root", { ...times, keysOf: root });
-      const between = await TestCa.create("middle", { ...times, signer: root, keysOf: intermediate });
+      const between = await TestCa.create("intermediate", { ...times, signer: root, keysOf: intermediate });
       assert.equal(verifyChain([root], [await root.issue(times)]), expiredError);
       assert.equal(verifyChain([expired], [leaf, intermediate]), expiredError);
       assert.equal(verifyChain([between], [leaf]), expiredError);
@@ -95,9 +95,9 @@ describe("a certificate chain", () => {
 
   it("is rejected if an issuer is not authorized to sign certificates", async () => {
     const isCa = false;
-    const signer = await TestCa.create("middle", { signer: root, keysOf: intermediate, isCa });
+    const signer = await TestCa.create("intermediate", { signer: root, keysOf: intermediate, isCa });
     const keyUsage = ["digitalSignature", "keyEncipherment"] as const;
-    const encipherer = await TestCa.create("middle", { signer: root, keysOf: intermediate, keyUsage });
+    const encipherer = await TestCa.create("intermediate", { signer: root, keysOf: intermediate, keyUsage });
     for (const one of [signer, encipherer]) {
       assert.equal(verifyChain([root], [leaf, one]), notAuthorizedError);
       assert.equal(verifyChain([one], [leaf]), notAuthorizedError);
@@ -133,7 +133,7 @@ describe("a certificate chain", () => {
     for (const [usage, asClient, asServer] of uses) {
       const chains: [readonly Certificate[], readonly Certificate[]][] = [
         [[root], [await root.issue({ usage })]],
-        [[root], [leaf, await TestCa.create("middle", { signer: root, keysOf: intermediate, usage })]],
+        [[root], [leaf, await TestCa.create("intermediate", { signer: root, keysOf: intermediate, usage })]],
         [[await TestCa.create("root", { keysOf: root, usage })], [leaf, intermediate]],
       ];
       for (const [authorities, presented] of chains) {
@@ -156,7 +156,7 @@ describe("a certificate chain", () => {
   });
 
   it("with name constraints is rejected unless the runtime has verified them", async () => {
-    const narrow = await TestCa.create("middle", {
+    const narrow = await TestCa.create("intermediate", {
       signer: root,
       keysOf: intermediate,
       permitted: ["example.com"],
@@ -170,13 +170,13 @@ describe("a certificate chain", () => {
     for (let i = 0; i < 20; i++) others.push(await TestCa.create("root"));
     assert.equal(verifyChain([...others, root], [leaf, intermediate]), undefined);
     const untrustedCas = [];
-    for (const other of others) untrustedCas.push(await TestCa.create("middle", { signer: other }));
+    for (const other of others) untrustedCas.push(await TestCa.create("intermediate", { signer: other }));
     assert.equal(verifyChain([root], [leaf, ...untrustedCas, intermediate]), undefined);
   });
 
   it("is rejected once the signature check limit is reached", async () => {
     const many: TestCa[] = [];
-    for (let i = 0; i < 40; i++) many.push(await TestCa.create("middle", { signer: root }));
+    for (let i = 0; i < 40; i++) many.push(await TestCa.create("intermediate", { signer: root }));
     assert.match(verifyChain([root], [leaf, ...many, intermediate]) ?? "", /attempts limit reached/);
   });
 
@@ -192,7 +192,7 @@ describe("a certificate chain", () => {
       };
     }
     const options = {
-      authorities: allOf([root]).map(parseCertificate),
+      trustAnchors: allOf([root]).map(parseCertificate),
       usage: "clientAuth",
       nowMs: Date.now(),
     } as const;

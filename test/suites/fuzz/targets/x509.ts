@@ -15,8 +15,8 @@ export async function open(): Promise<Target> {
     ips: ["127.0.0.1", "::1"],
   });
   const genuine = [leaf, middle].map(({ cert }) => new X509Certificate(cert));
-  const authorities = [parseCertificate(new X509Certificate(root.cert))];
-  const options = { authorities, usage: "clientAuth", nowMs: Date.now() } as const;
+  const trustAnchors = [parseCertificate(new X509Certificate(root.cert))];
+  const options = { trustAnchors, usage: "clientAuth", nowMs: Date.now() } as const;
   assert.equal(chainVerificationError(genuine, options), undefined);
   return {
     seeds: genuine.map(({ raw }, at) => Buffer.concat([Uint8Array.of(at), raw])),
