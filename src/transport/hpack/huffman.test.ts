@@ -35,8 +35,8 @@ describe("Huffman code", () => {
 
   it("decodes every byte value, in one long string and in short ones", () => {
     const all = Uint8Array.from({ length: 256 }, (_, byte) => byte);
-    const whole = encode(all);
-    assert.equal(decodeHuffman(whole, 0, whole.length), Buffer.from(all).toString("latin1"));
+    const encoded = encode(all);
+    assert.equal(decodeHuffman(encoded, 0, encoded.length), Buffer.from(all).toString("latin1"));
     for (const byte of all) {
       const text = Uint8Array.of(byte, 0x61, byte);
       const code = encode(text);

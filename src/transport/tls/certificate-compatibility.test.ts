@@ -33,11 +33,11 @@ const withChain = (leaf: Issued, ...signers: readonly { readonly cert: string }[
 describe("a port that requires client certificates", () => {
   /** Returns the server's response to each presented certificate, over TLS 1.2 and 1.3. */
   async function responses(
-    authorities: readonly { readonly cert: string }[],
+    trustAnchors: readonly { readonly cert: string }[],
     presented: readonly Issued[],
     changes: Partial<TlsSettings> = {},
   ): Promise<(string | undefined)[]> {
-    const trustedCaFile = await dir.put("ca.crt", authorities.map(({ cert }) => cert).join("\n"));
+    const trustedCaFile = await dir.put("ca.crt", trustAnchors.map(({ cert }) => cert).join("\n"));
     const port = await TlsPort.open(dir.settings({ trustedCaFile, clientCertAuth: true, ...changes }));
     const found = [];
     for (const { cert, key } of presented) {

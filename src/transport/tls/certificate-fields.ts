@@ -94,8 +94,8 @@ export function fieldsOf({ raw }: Pick<X509Certificate, "raw">): CertificateFiel
   }
   // Parse values on demand, because an unknown extension may contain anything.
   const valueIn = (name: string) => (values.has(name) ? singleElement(values.get(name)!) : undefined);
-  const established = (name: string) => elementsOf(valueIn(name)?.body);
-  const constraints = established(oid.basicConstraints);
+  const elementsIn = (name: string) => elementsOf(valueIn(name)?.body);
+  const constraints = elementsIn(oid.basicConstraints);
   const pathLength = constraints.find((part) => part.tag === tag.integer);
   const usage = valueIn(oid.keyUsage);
   return {
@@ -110,10 +110,10 @@ export function fieldsOf({ raw }: Pick<X509Certificate, "raw">): CertificateFiel
     pathLength: pathLength && parseUnsigned(pathLength),
     // The first byte of a bit string is the number of unused bits.
     keyUsage: usage && (usage.body[1] ?? 0),
-    extendedUsages: established(oid.extendedKeyUsage).map(hexOf),
-    alternativeNames: established(oid.subjectAltName).map(({ tag: kind, body }) => ({ kind, bytes: body })),
+    extendedUsages: elementsIn(oid.extendedKeyUsage).map(hexOf),
+    alternativeNames: elementsIn(oid.subjectAltName).map(({ tag: kind, body }) => ({ kind, bytes: body })),
     keyId: hexOf(valueIn(oid.subjectKeyIdentifier)),
-    authorityKeyId: hexOf(established(oid.authorityKeyIdentifier).find((part) => part.tag === tag.keyId)),
+    authorityKeyId: hexOf(elementsIn(oid.authorityKeyIdentifier).find((part) => part.tag === tag.keyId)),
   };
 }
 

@@ -23,12 +23,12 @@ const allOf = (certificates: readonly Certificate[]) =>
 
 /** Returns the verification error, or undefined if the chain is valid. `presented` starts with the leaf. */
 function verifyChain(
-  authorities: readonly Certificate[],
+  trustAnchors: readonly Certificate[],
   presented: readonly Certificate[],
   changes: Partial<ChainOptions> = {},
 ): string | undefined {
   const options = {
-    trustAnchors: allOf(authorities).map(parseCertificate),
+    trustAnchors: allOf(trustAnchors).map(parseCertificate),
     usage: "clientAuth",
     nowMs: Date.now(),
     ...changes,
@@ -136,9 +136,9 @@ describe("a certificate chain", () => {
         [[root], [leaf, await TestCa.create("intermediate", { signer: root, keysOf: intermediate, usage })]],
         [[await TestCa.create("root", { keysOf: root, usage })], [leaf, intermediate]],
       ];
-      for (const [authorities, presented] of chains) {
-        assert.equal(verifyChain(authorities, presented), asClient, usage);
-        assert.equal(verifyChain(authorities, presented, { usage: "serverAuth" }), asServer, usage);
+      for (const [trustAnchors, presented] of chains) {
+        assert.equal(verifyChain(trustAnchors, presented), asClient, usage);
+        assert.equal(verifyChain(trustAnchors, presented, { usage: "serverAuth" }), asServer, usage);
       }
     }
   });
