@@ -1,6 +1,6 @@
 /**
- * Accidents that other implementations of Raft had, each too rare for chance, so told step by step: with this core, which
- * must come through, and with one that has the bug, which must not.
+ * Scripted reproductions of bugs in other Raft implementations that are too rare for random simulation. Each
+ * scenario must pass with the real core and fail with the bug injected.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -15,7 +15,7 @@ import { memberId, plain } from "./testing/paper.ts";
 
 const { addNode, removeNode, addLearnerNode } = ConfChangeType;
 
-/** A cluster whose members are watched. Returns also what has them checked. */
+/** Creates a cluster with a Checker attached. `settle` settles the cluster and checks every member. */
 function watched(options: ClusterOptions, nodeClass: NodeClass | undefined) {
   const cluster: Cluster = new Cluster({
     config: plain,
@@ -42,7 +42,7 @@ function change(cluster: Cluster, at: number, type: ConfChangeType, id: number):
   assert.equal(refusal, undefined);
 }
 
-/** All are reached again: everybody has to have all that was committed, and to know who votes. */
+/** Heals the network and asserts that all voters agree on the configuration and the committed entries. */
 function comesTogether(cluster: Cluster, voters: readonly number[], texts: readonly string[]): void {
   cluster.heal();
   cluster.pass(60);
@@ -53,7 +53,7 @@ function comesTogether(cluster: Cluster, voters: readonly number[], texts: reado
   }
 }
 
-/** Stands for election until it leads, or has been refused a few times. */
+/** Campaigns up to three times, until the member is the leader. */
 function standFor(cluster: Cluster, id: number, settle: () => void): void {
   for (let attempt = 0; attempt < 3 && cluster.node(id).role !== "leader"; attempt++) {
     cluster.node(id).campaign();
@@ -61,7 +61,7 @@ function standFor(cluster: Cluster, id: number, settle: () => void): void {
   }
 }
 
-/** A member each is removed by two leaders, and neither knows of the other's change. */
+/** Two leaders each remove a member without knowing about the other's change. */
 function removalsUnderTwoLeaders(nodeClass?: NodeClass): void {
   const { cluster, settle } = watched({ size: 4 }, nodeClass);
   cluster.elect(1);
@@ -76,18 +76,18 @@ function removalsUnderTwoLeaders(nodeClass?: NodeClass): void {
   }
   assert.equal(cluster.node(2).role, "leader");
   change(cluster, 2, removeNode, 1);
-  // Two of four on either side: enough for whoever counts without the member that it removes.
+  // Each side has two of four members, which is a majority if the removed member is not counted.
   cluster.heal();
   cluster.partition([2, 3], [1, 4]);
   settle();
-  // Member 1 hears that its term is over.
+  // Member 1 learns of a higher term.
   cluster.node(4).campaign();
   settle();
   standFor(cluster, 1, settle);
   comesTogether(cluster, [2, 3, 4], []);
 }
 
-/** A leader's change goes from its log again, and one that was committed before is still in it. */
+/** A leader's uncommitted change is truncated while an earlier committed change remains in its log. */
 function truncatedChange(nodeClass?: NodeClass): void {
   const { cluster, settle } = watched({ size: 3, outsiders: 2 }, nodeClass);
   cluster.elect(1);
@@ -102,7 +102,7 @@ function truncatedChange(nodeClass?: NodeClass): void {
   cluster.heal();
   cluster.pass(2);
   settle();
-  // Two of five, but a majority of the first three.
+  // Members 1 and 3 are a minority of five, but a majority of the original three.
   cluster.partition([2, 4, 5], [1, 3]);
   cluster.member(2).propose("committed");
   settle();
@@ -110,7 +110,7 @@ function truncatedChange(nodeClass?: NodeClass): void {
   comesTogether(cluster, [1, 2, 3, 4, 5], ["committed"]);
 }
 
-/** A leader's change was never committed, and a snapshot takes the place of the log that it was in. */
+/** A snapshot replaces a log that contains a leader's uncommitted change. */
 function coveredChange(nodeClass?: NodeClass): void {
   const { cluster, settle } = watched({ size: 3, outsiders: 1 }, nodeClass);
   cluster.elect(1);
@@ -128,7 +128,8 @@ function coveredChange(nodeClass?: NodeClass): void {
   cluster.pass(3);
   settle();
   assert.equal(cluster.core(1).log.mark?.index, cluster.member(3).machine.index, "it got a snapshot");
-  // A majority of the three that vote, and all of those that would have been left by the change.
+  // Members 3 and 4 are a majority of the real voters. Members 1 and 2 are all voters of the uncommitted
+  // configuration.
   cluster.partition([3, 4], [1, 2]);
   cluster.member(3).propose("committed");
   settle();
@@ -155,7 +156,7 @@ describe("a change of the configuration that is not committed", () => {
   });
 });
 
-/** The ticks after which the two that are left of three have a leader; undefined if it takes too long. */
+/** Returns the number of ticks until a leader is elected, or undefined if it exceeds `limit`. */
 function ticksToLeader(cluster: Cluster, limit: number): number | undefined {
   for (let ticks = 1; ticks <= limit; ticks++) {
     cluster.pass(1);
@@ -166,7 +167,7 @@ function ticksToLeader(cluster: Cluster, limit: number): number | undefined {
 
 describe("two that are left of three", () => {
   for (const preVote of [true, false]) {
-    /** Clocks that tick together, and the same timeout to begin with. */
+    /** The clocks tick in lockstep, and the first election timeouts are equal. */
     const inStep = (seed: number, nodeClass?: NodeClass): Cluster => {
       const cluster = new Cluster({
         size: 3,
@@ -192,7 +193,7 @@ describe("two that are left of three", () => {
     });
   }
 
-  /** A leader that no longer gets answers gives up, and is the first to ask for votes again. */
+  /** The leader loses contact with its quorum, steps down, and is the first to campaign again. */
   function leaderGivesUp(nodeClass?: NodeClass): number | undefined {
     const cluster = new Cluster({
       size: 3,

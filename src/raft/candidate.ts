@@ -1,6 +1,6 @@
 /**
- * A candidate, or a pre-candidate, which only asks who would vote for it: counts the answers to its requests for
- * votes, and follows whoever leads its term (Raft paper, 5.2).
+ * Message handling for candidates and pre-candidates: counts votes, and reverts to follower on a message from
+ * the current term's leader (Raft paper, 5.2).
  */
 import { type Message, MessageType } from "../lib/raft-message.ts";
 import { countVote } from "./election.ts";
@@ -21,12 +21,12 @@ export function stepCandidate(raft: Raft, message: Message): void {
       if (raft.role === "candidate") countVote(raft, message.from, !message.reject);
       break;
     case MessageType.preVoteResp:
-      // Answers to the pre-vote that preceded this candidacy may still come in; they count no more.
+      // Ignore late responses to the pre-vote that preceded this candidacy.
       if (raft.role === "preCandidate") countVote(raft, message.from, !message.reject);
       break;
     case MessageType.prop:
       holdProposal(raft, message);
       break;
-    // Reads have nobody to go to, and are asked again.
+    // Reads are dropped because there is no leader. The caller retries them.
   }
 }

@@ -1,4 +1,4 @@
-/** A follower catches up from entries that have left the leader's memory. */
+/** Tests for catching up a follower with entries that the leader has evicted from memory. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftIndex, Term } from "../lib/ids.ts";
@@ -6,7 +6,7 @@ import { MessageType } from "../lib/raft-message.ts";
 import type { LogRead } from "./leader/catch-up.ts";
 import { Cluster } from "./testing/cluster.ts";
 
-/** Three members with small limits. `serve` plays the server's part for leader 1. */
+/** Creates three members with small limits. `serve` performs the log reads of member 1, the leader. */
 function setUp(keepEntries = 1000, maxInflightMessages = 512) {
   const reads: LogRead[] = [];
   const seen = { reads: 0, snapshots: 0 };

@@ -1,25 +1,24 @@
-/**
- * How a leader's commit index moves.
- */
+/** Advances the leader's commit index. */
 
 import { releaseEarlyReads } from "./leader/read-index.ts";
 import type { Raft } from "./raft.ts";
 
 /**
- * Commits what a quorum has on disk, if that reaches an entry of the leader's own term: entries of earlier terms are
- * never committed by counting alone (5.4.2, figure 8). Returns whether the commit index moved.
+ * Commits the highest index that a quorum has persisted, provided that its entry is from the leader's term.
+ * Entries from earlier terms are never committed by counting replicas (Raft paper, 5.4.2 and figure 8).
+ * Returns whether the commit index advanced.
  */
 export function maybeCommit(raft: Raft): boolean {
   const index = raft.tracker.committed();
   if (index <= raft.log.committed || !raft.log.matches(index, raft.term)) return false;
   raft.log.commitTo(index);
-  // Followers learn the new commit index with the next append, or by an empty one.
+  // Followers learn the new commit index from the next append, which may be empty.
   raft.appendsOwed = true;
   releaseEarlyReads(raft);
   return true;
 }
 
-/** The leader's own disk has caught up to `log.stable`: it counts as one member of the quorum (10.2.1). */
+/** Counts the leader's own log, up to `log.stable`, toward the quorum (dissertation 10.2.1). */
 export function acknowledgeSelf(raft: Raft): void {
   const self = raft.tracker.progress.get(raft.id);
   if (self?.acknowledge(raft.log.stable)) maybeCommit(raft);

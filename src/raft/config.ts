@@ -1,10 +1,8 @@
-/**
- * What a Raft core is told when it is made, with etcd's defaults.
- */
+/** Options of the Raft core, with etcd's defaults. */
 import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
 
-/** Where a core says what it does. Nothing depends on it. */
+/** Receives diagnostic messages. Logging has no effect on behavior. */
 export interface RaftLogger {
   debug(message: string): void;
   info(message: string): void;
@@ -13,42 +11,56 @@ export interface RaftLogger {
 
 export interface RaftConfig {
   readonly id: MemberId;
-  /** Ticks without a leader after which an election starts; each time up to twice as many, by chance. */
+  /**
+   * Ticks without leader contact before an election starts. Each timeout is randomized to between one and two
+   * times this value.
+   */
   readonly electionTicks: number;
-  /** Ticks between two heartbeats. Less than `electionTicks`; a tenth is usual. */
+  /** Ticks between heartbeats. Must be less than `electionTicks`; typically one tenth of it. */
   readonly heartbeatTicks: number;
-  /** A number in [0, bound), from whatever source of chance the composition root chose. */
+  /** Returns a random integer in [0, bound). */
   readonly randomBelow: (bound: number) => number;
-  /** Ask whether an election could be won before starting it (dissertation 9.6). Default true. */
+  /** Runs a pre-vote before each election (dissertation 9.6). Default true. */
   readonly preVote?: boolean;
-  /** A leader that hears from no quorum steps down, and nobody votes while a leader is heard (6.2, 4.2.3). Default true. */
+  /**
+   * Makes a leader step down if it loses contact with a quorum, and makes members ignore vote requests while
+   * they have an active leader (dissertation 6.2, 4.2.3). Default true.
+   */
   readonly checkQuorum?: boolean;
-  /** A leader that is removed or made a learner becomes a follower when it applies that. Default true. */
+  /** Makes a leader step down after it applies its own removal or demotion to learner. Default true. */
   readonly stepDownOnRemoval?: boolean;
-  /** Bytes of entries in one append message; an entry larger than this goes alone. Default 1 MiB. */
+  /**
+   * Maximum bytes of entries per append message. A larger entry is sent in its own message. Default 1 MiB.
+   */
   readonly maxMessageBytes?: number;
-  /** Append messages on their way to one follower. Default 512. */
+  /** Maximum unacknowledged append messages per follower. Default 512. */
   readonly maxInflightMessages?: number;
-  /** Bytes of entries on their way to one follower. Default: no limit. */
+  /** Maximum unacknowledged bytes of entries per follower. Unlimited by default. */
   readonly maxInflightBytes?: number;
-  /** Bytes of committed entries that may be in the hands of the state machine at once. Default 1 MiB. */
+  /** Maximum bytes of committed entries passed to the state machine but not yet applied. Default 1 MiB. */
   readonly maxApplyingBytes?: number;
-  /** Bytes of entries a leader may have appended and not committed before it refuses more. Default: no limit. */
+  /** Maximum bytes of uncommitted entries before the leader rejects proposals. Unlimited by default. */
   readonly maxUncommittedBytes?: number;
-  /** Reads that may wait for a leader's first commit, or for confirmation. Default 100,000. */
+  /** Maximum reads waiting for the leader's first commit or for quorum confirmation. Default 100,000. */
   readonly maxPendingReads?: number;
-  /** Whether the server performs `Ready.logReads`. Default false: a follower whose entries have left memory gets a snapshot. */
+  /**
+   * Whether the server performs `Ready.logReads`. If false (the default), a follower gets a snapshot when the
+   * entries that it needs are no longer in memory.
+   */
   readonly readsDurableLog?: boolean;
-  /** Applied entries kept for followers that lag: in memory, or beyond `maxLogBytes` in the durable log. Default 5,000. */
+  /**
+   * Number of applied entries retained for lagging followers: in memory up to `maxLogBytes`, and otherwise in
+   * the durable log. Default 5,000.
+   */
   readonly keepEntries?: number;
   /**
-   * Bytes of entries in memory. Above it, applied entries go even if a follower still needs them: it gets them from the
-   * durable log, or a snapshot. Default 64 MiB.
+   * Maximum bytes of entries in memory. Above it, applied entries are evicted even if a follower needs them;
+   * that follower is then served from the durable log or a snapshot. Default 64 MiB.
    */
   readonly maxLogBytes?: number;
   /**
-   * The same while a follower comes back by a snapshot. What is written meanwhile has to be there when it has that, or else it
-   * needs another one. Default: eight times `maxLogBytes`.
+   * Replaces `maxLogBytes` while a follower recovers from a snapshot. The entries written in the meantime
+   * must be retained, or it would need another snapshot. Default: eight times `maxLogBytes`.
    */
   readonly maxCatchUpBytes?: number;
   readonly logger?: RaftLogger;
@@ -58,7 +70,10 @@ export type ResolvedConfig = Required<RaftConfig>;
 
 const silent: RaftLogger = { debug() {}, info() {}, warn() {} };
 
-/** Fills in the defaults; throws on a configuration that cannot work. */
+/**
+ * Applies the defaults.
+ * @throws AssertionError if the options are invalid.
+ */
 export function resolveConfig(config: RaftConfig): ResolvedConfig {
   const maxLogBytes = config.maxLogBytes ?? 64 * 1024 * 1024;
   const resolved: ResolvedConfig = {

@@ -18,7 +18,7 @@ describe("6.4 linearizable reads", () => {
     cluster.node(1).readIndex(mark("b"));
     cluster.work(1);
     assert.deepEqual(cluster.member(1).reads, []);
-    // One round for both.
+    // One heartbeat round confirms both reads.
     assert.equal(cluster.wire.filter(({ type }) => type === MessageType.heartbeat).length, 2);
     cluster.settle();
     assert.deepEqual(cluster.member(1).reads, [
@@ -57,7 +57,7 @@ describe("6.4 linearizable reads", () => {
     cluster.core(2).leader = memberId(0);
     cluster.core(3).leader = memberId(0);
     cluster.node(2).campaign();
-    // Appends of the new leader do not arrive at first.
+    // Drop the new leader's appends at first.
     cluster.lose(({ type, from }) => type === MessageType.app && from === 2n);
     cluster.settle();
     assert.equal(cluster.node(2).role, "leader");

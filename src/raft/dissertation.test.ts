@@ -1,4 +1,7 @@
-/** What Ongaro's dissertation ("Consensus: Bridging Theory and Practice") adds to the paper, by its sections. */
+/**
+ * Tests for the additions to the Raft paper in Ongaro's dissertation ("Consensus: Bridging Theory and
+ * Practice"), by section.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
@@ -175,7 +178,7 @@ describe("4.1 and 4.2 changes of one member at a time", () => {
     }
     const member = cluster.member(2);
     assert.equal(member.node.commitIndex, 3);
-    // A crash that lost the commit index, and the state machine's state.
+    // Simulate a crash that loses the commit index and the state machine's state.
     member.crash();
     member.disk.hardState = { ...member.disk.hardState!, commit: 0 as RaftIndex };
     member.restart();
@@ -199,7 +202,7 @@ describe("4.1 and 4.2 changes of one member at a time", () => {
     cluster.deliver();
     cluster.work(1);
     cluster.deliver();
-    // Member 2 knows that the change is committed; it has not been given it to apply.
+    // Member 2 knows that the change is committed but has not applied it.
     const { log } = cluster.core(2);
     assert.ok(log.committed > log.applied);
     cluster.core(2).leader = memberId(0);
@@ -365,15 +368,15 @@ describe("10.2.1 writing to the leader's disk in parallel", () => {
     cluster.deliver();
     cluster.work(2);
     cluster.deliver();
-    // Member 2 has it, member 1 not yet: one disk of three.
+    // Only member 2 has persisted the entry, which is one of three.
     assert.equal(cluster.node(1).commitIndex, 1);
     while (cluster.member(1).persistNext());
     assert.equal(cluster.node(1).commitIndex, 2);
   });
 
   it("a write that was overtaken by another leader's entries does not make those durable", () => {
-    // Entries of term 1, then of term 2, then again those of term 1 (as a new leader's): three writes under way, of
-    // which only the last one makes the log that is in memory durable.
+    // Three writes are in flight: entries of term 1, then of term 2, then the term 1 entries again from a new
+    // leader. Only the last write makes the in-memory log durable.
     const cluster = new Cluster({ size: 3, config: { preVote: false, checkQuorum: false } });
     const { node, core } = { node: cluster.node(1), core: cluster.core(1) };
     const append = (term: number, logTerms: number[]) => {

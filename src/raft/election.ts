@@ -7,12 +7,15 @@ import { type Message, MessageType } from "../lib/raft-message.ts";
 import type { Raft } from "./raft.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
 
-/** In a vote request's context: leadership was handed over, so members that hear the old leader vote too. etcd's word. */
+/**
+ * The context of a vote request during a leadership transfer. It makes members vote even though they have an
+ * active leader. The value is etcd's.
+ */
 export const transferContext = Uint8Array.from([..."CampaignTransfer"], (letter) => letter.charCodeAt(0));
 
 export type CampaignKind = "preElection" | "election" | "transfer";
 
-/** Starts an election if this member may stand for one. */
+/** Starts an election if this member is eligible. */
 export function hup(raft: Raft, kind: CampaignKind): void {
   const { logger } = raft.config;
   if (raft.role === "leader") return;
@@ -20,7 +23,7 @@ export function hup(raft: Raft, kind: CampaignKind): void {
     logger.warn(`${raft.name} is unpromotable and can not campaign`);
     return;
   }
-  // With a committed change not yet applied it would count votes by a configuration that is no longer in force.
+  // With an unapplied committed change, votes would be counted against a stale configuration.
   if (hasUnappliedConfChange(raft)) {
     logger.warn(
       `${raft.name} cannot campaign at term ${raft.term} with configuration changes still to apply`,
@@ -42,7 +45,7 @@ function campaign(raft: Raft, kind: CampaignKind): void {
   const pre = kind === "preElection";
   if (pre) becomePreCandidate(raft);
   else becomeCandidate(raft);
-  // A pre-vote is asked for in the term that the election would have.
+  // A pre-vote request carries the term that the election would have.
   const term = (pre ? raft.term + 1 : raft.term) as Term;
   const { log, tracker } = raft;
   for (const id of tracker.voterIds()) {
@@ -57,15 +60,15 @@ function campaign(raft: Raft, kind: CampaignKind): void {
     });
   }
   if (pre || tracker.size === 1) {
-    // A pre-vote binds nobody. And where there is nobody else, term, vote and first entry reach the disk together
-    // before anything of them is seen outside, so a sole member need not wait for its own vote.
+    // A pre-vote is not binding, so it need not be persisted. A single member need not wait for its own vote
+    // either: its term, vote and first entry are persisted together before any of them is externally visible.
     countVote(raft, raft.id, true);
   } else {
     raft.send({ type: MessageType.voteResp, to: raft.id });
   }
 }
 
-/** An answer to this member's campaign, and what it decides. */
+/** Records a vote for this member's campaign and acts on the result. */
 export function countVote(raft: Raft, from: Message["from"], granted: boolean): void {
   const result = raft.tracker.recordVote(from, granted);
   if (result === "won") {
@@ -77,23 +80,23 @@ export function countVote(raft: Raft, from: Message["from"], granted: boolean): 
 }
 
 /**
- * Whether a request for a vote is ignored because a leader was heard from within the shortest election timeout
- * (4.2.3). This is what keeps removed members from disturbing.
+ * Whether this member has had leader contact within the minimum election timeout. Vote requests are then
+ * ignored, which prevents removed members from disrupting the cluster (dissertation 4.2.3).
  */
 export function hasHeardLeader(raft: Raft): boolean {
   const { checkQuorum, electionTicks } = raft.config;
   return checkQuorum && raft.leader !== noMember && raft.electionElapsed < electionTicks;
 }
 
-/** A request for a vote or a pre-vote, with a term not below this member's. */
+/** Handles a vote or pre-vote request whose term is at least this member's. */
 export function handleVoteRequest(raft: Raft, message: Message): void {
   const pre = message.type === MessageType.preVote;
   const free =
     raft.vote === message.from ||
     (raft.vote === noMember && raft.leader === noMember) ||
     (pre && message.term > raft.term);
-  // Learners vote too when they are asked: one may have been promoted without knowing it yet, and its vote may be
-  // needed to elect the only leader that can tell it.
+  // Learners also vote. A learner may not know yet that it was promoted, and its vote may be needed to elect
+  // the only leader that can inform it.
   const granted = free && raft.log.isUpToDate(message.logTerm, message.index);
   if (granted && !pre) {
     raft.electionElapsed = 0;
@@ -108,15 +111,15 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
     return;
   }
   const type = pre ? MessageType.preVoteResp : MessageType.voteResp;
-  // A granted pre-vote answers in the term that was asked about: the candidate is not in it yet, and would ignore an
-  // answer from an older term.
+  // A granted pre-vote carries the requested term, not this member's, because the candidate would ignore a
+  // response from an older term.
   raft.send({ type, to: message.from, term: message.term });
 }
 
 /**
- * A refusal tells the candidate what is committed (etcd's members leave these fields empty, and ignore them). It may
- * be what the candidate needs most: if it does not know that the change that removed its voters is committed, it asks
- * for votes that it does not need, from members with longer logs, who cannot stand for election themselves.
+ * Rejects a vote request and includes this member's commit index and its term (etcd leaves these fields empty
+ * and ignores them). Otherwise, a candidate that does not know that a removal of voters is committed could
+ * wait forever for their votes: they have longer logs, but cannot campaign themselves.
  */
 export function rejectVote(raft: Raft, { type, from }: Message): void {
   const { log } = raft;
@@ -129,7 +132,7 @@ export function rejectVote(raft: Raft, { type, from }: Message): void {
   });
 }
 
-/** What is committed anywhere is committed here too, if the logs match there (5.3). */
+/** Adopts the commit index in a vote rejection if the logs match at that index (Raft paper, 5.3). */
 export function learnCommit(raft: Raft, { commit, logTerm }: Message): void {
   if (commit > raft.log.committed && raft.log.matches(commit, logTerm)) raft.log.commitTo(commit);
 }

@@ -1,4 +1,4 @@
-/** How much a leader sends, and when. */
+/** Tests for the leader's flow control and log retention. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId, RaftIndex } from "../lib/ids.ts";
@@ -7,7 +7,7 @@ import { Cluster, type ClusterOptions } from "./testing/cluster.ts";
 
 const id = (n: number) => BigInt(n) as MemberId;
 
-/** A leader of two whose follower replicates. */
+/** Creates a two-member cluster whose follower is in the replicate state. */
 function leading(config: ClusterOptions["config"] = {}): Cluster {
   const cluster = new Cluster({ size: 2, config: { checkQuorum: false, ...config } });
   cluster.elect(1);
@@ -17,7 +17,7 @@ function leading(config: ClusterOptions["config"] = {}): Cluster {
 
 const progress = (cluster: Cluster) => cluster.node(1).status().progress.get(id(2))!;
 
-/** What the leader sends now, taken off the wire. */
+/** Runs the leader and intercepts its appends. */
 function appends(cluster: Cluster): Message[] {
   cluster.work(1);
   return cluster.takeType(MessageType.app);
@@ -96,7 +96,7 @@ describe("appends", () => {
         [0],
       );
     }
-    // The empty ones are refused, and then everything is sent again.
+    // The empty appends are rejected, which triggers retransmission.
     cluster.pass(3);
     assert.equal(progress(cluster).match, cluster.node(1).lastIndex);
   });
@@ -144,7 +144,7 @@ describe("a probe", () => {
       cluster.member(1).propose("x");
       assert.equal(appends(cluster).length, i === 0 ? 1 : 0);
     }
-    // What was lost is sent again when a heartbeat is answered.
+    // A heartbeat response triggers retransmission.
     cluster.pass(2);
     assert.equal(progress(cluster).state, "replicate");
     assert.equal(progress(cluster).match, cluster.node(1).lastIndex);
@@ -204,7 +204,7 @@ describe("memory", () => {
       cluster.deliver();
     }
     const { index } = sent!.snapshot!.metadata;
-    // It takes a while: the leader checks its quorum meanwhile, and far more is written than it keeps otherwise.
+    // The transfer is slow: it spans quorum checks, and far more than `maxLogBytes` is written.
     for (let i = 0; i < 4; i++) {
       propose(40);
       cluster.pass(10);

@@ -1,8 +1,8 @@
 /**
- * Proposals that another member has passed on to this one while nobody can take them: leadership is being handed
- * over, there is no leader yet, too many bytes are uncommitted, or a change of the configuration has to wait for the one before it. So a handover
- * costs nobody a write, and of two clients who change the members at once neither is forgotten. A held proposal is in
- * nobody's log yet, and leaves only once: to this member's own log, or to the leader.
+ * Buffers forwarded proposals that cannot be appended yet: during a leadership transfer, while there is no
+ * leader, while too many bytes are uncommitted, or while a previous configuration change is pending. As a
+ * result, a leadership transfer drops no writes, and concurrent membership changes are all applied. A held
+ * proposal is not in any log yet. It is released at most once, to this member's log or to the leader.
  */
 import type { Message } from "../lib/raft-message.ts";
 import type { Raft } from "./raft.ts";
@@ -14,7 +14,7 @@ const bytesMax = 72 * 1024 * 1024;
 interface Held {
   readonly message: Message;
   readonly bytes: number;
-  /** After this tick the proposer has given the proposal up. */
+  /** The tick after which the proposal expires. */
   readonly untilTick: number;
 }
 
@@ -26,7 +26,10 @@ export class HeldProposals {
     return this.#held.length === 0;
   }
 
-  /** Keeps a proposal. Beyond `messagesMax` and `bytesMax` it is lost, and its proposer finds out by its timeout. */
+  /**
+   * Buffers a proposal. If that would exceed `messagesMax` or `bytesMax`, the proposal is dropped and its
+   * proposer times out.
+   */
   hold(message: Message, untilTick: number): void {
     const bytes = bytesOf(message);
     if (this.#held.length >= messagesMax || this.#bytes + bytes > bytesMax) return;
@@ -35,8 +38,8 @@ export class HeldProposals {
   }
 
   /**
-   * Offers the proposals to `take`, in the order in which they came. A proposal for which `take` returns false stays
-   * here.
+   * Offers the unexpired proposals to `accept` in arrival order. Those for which it returns false remain
+   * buffered.
    */
   offer(tick: number, take: (message: Message) => boolean): void {
     const held = this.#held;
@@ -50,7 +53,7 @@ export class HeldProposals {
   }
 }
 
-/** Keeps a proposal that nobody can take now, for an election timeout. */
+/** Buffers a proposal for up to one election timeout. */
 export function holdProposal(raft: Raft, message: Message): void {
   raft.heldProposals.hold(message, raft.ticks + raft.config.electionTicks);
 }

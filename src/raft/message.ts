@@ -1,5 +1,6 @@
 /**
- * Kinds of messages. Their shape is in lib/raft-message.ts, because `transport` and `codec` need it too.
+ * Classifies message types. The types are defined in lib/raft-message.ts, because `transport` and `codec`
+ * also use them.
  */
 import { MessageType } from "../lib/raft-message.ts";
 
@@ -24,24 +25,24 @@ const response: ReadonlySet<MessageType> = new Set([
   MessageType.readIndexResp,
 ]);
 
-/** Clients' requests, which keep their first sender when they are passed on and so may come back to it. */
+/** Client requests keep their original sender when forwarded, so they can return to that sender. */
 const passedOn: ReadonlySet<MessageType> = new Set([
   MessageType.prop,
   MessageType.readIndex,
   MessageType.transferLeader,
 ]);
 
-/** Whether a message that names this member as its sender can be one of its own. */
+/** Whether a message of this type can legitimately arrive with this member as its sender. */
 export function mayComeBack(type: MessageType): boolean {
   return passedOn.has(type);
 }
 
-/** Never comes from another member. */
+/** Whether the type is internal to a member and never sent over the network. */
 export function isLocal(type: MessageType): boolean {
   return local.has(type);
 }
 
-/** Whether a message is an answer. One from outside the configuration answers nothing that this member asked. */
+/** Whether the type is a response. Responses from members outside the configuration are unsolicited. */
 export function isResponse(type: MessageType): boolean {
   return response.has(type);
 }
@@ -50,7 +51,7 @@ const names = new Map<number, string>(
   Object.entries(MessageType).map(([name, type]) => [type, `Msg${name[0]!.toUpperCase()}${name.slice(1)}`]),
 );
 
-/** `MsgApp` and so on. */
+/** Returns raftpb's name for the type, such as `MsgApp`. */
 export function messageName(type: MessageType): string {
   return names.get(type) ?? `Msg(${type})`;
 }

@@ -68,7 +68,7 @@ describe("5.3 log replication", () => {
       [1, 2, true, 1, 1],
       [2, 3, true, 2, 2],
       [3, 3, true, 2, 2],
-      // Its entry 2 has term 2, above the leader's 1 there, so nothing at 2 can match.
+      // The follower's entry 2 has term 2, higher than the leader's term 1, so index 2 cannot match.
       [2, 1, true, 1, 1],
     ];
     for (const [index, logTerm, reject, hint, hintTerm] of cases) {
@@ -177,7 +177,7 @@ describe("5.3 log replication", () => {
 
   it("commit follows the leader's, but only as far as the logs are known to match", () => {
     const cluster = new Cluster({ size: 3, logs: { 1: [1, 1, 1] }, config: plain });
-    // The leader has committed 3, but this append vouches for entry 1 only.
+    // The leader has committed index 3, but this append proves a match only at index 1.
     cluster
       .node(1)
       .step(message({ type: MessageType.app, from: 2, to: 1, term: 2, index: 1, logTerm: 1, commit: 3 }));
@@ -186,7 +186,7 @@ describe("5.3 log replication", () => {
 });
 
 describe("5.4.1 election restriction", () => {
-  // The voter's log, the candidate's last term and index, and whether it may have the vote.
+  // The voter's log, the candidate's last term and index, and whether the vote is granted.
   const cases: [log: number[], logTerm: number, index: number, granted: boolean][] = [
     [[1], 1, 1, true],
     [[1], 1, 2, true],
@@ -246,7 +246,7 @@ describe("5.4.2 entries from earlier terms", () => {
 
 describe("5.4.3 safety", () => {
   it("a vote for one who lacks a committed entry cannot be had from a majority", () => {
-    // Three of five hold the committed entry 2/2. Who lacks it never wins, in whatever order votes come.
+    // Three of five members have the committed entry 2/2. The other two never win, in any vote order.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1, 2], 4: [1], 5: [1] };
     const cluster = new Cluster({ size: 5, logs, config: plain });
     for (let attempt = 0; attempt < 20; attempt++) {

@@ -1,4 +1,6 @@
-/** What section 5 of the Raft paper ("In Search of an Understandable Consensus Algorithm") says, sentence by sentence. */
+/**
+ * Tests for sections 5.1 and 5.2 of the Raft paper ("In Search of an Understandable Consensus Algorithm").
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MessageType } from "../lib/raft-message.ts";
@@ -99,7 +101,7 @@ describe("5.2 leader election", () => {
     assert.equal(cluster.node(1).term, term);
   });
 
-  // Votes that arrive, in a cluster of five, and what becomes of the candidate.
+  // The votes received in a five-member cluster, and the candidate's resulting role.
   const outcomes: [boolean[], string][] = [
     [[], "candidate"],
     [[true], "candidate"],
@@ -118,7 +120,7 @@ describe("5.2 leader election", () => {
       votes.forEach((granted, i) => {
         const from = i + 2;
         cluster.node(1).step(message({ type: MessageType.voteResp, from, to: 1, term: 1, reject: !granted }));
-        // A second answer from the same member counts for nothing.
+        // A second response from the same member is ignored.
         cluster.node(1).step(message({ type: MessageType.voteResp, from, to: 1, term: 1 }));
       });
       assert.equal(cluster.node(1).role, role);
@@ -192,7 +194,7 @@ describe("5.2 leader election", () => {
     cluster.node(2).campaign();
     cluster.work(1);
     cluster.work(2);
-    // 3 votes for 1, and 4 for 2.
+    // Member 3 votes for 1, and member 4 votes for 2.
     cluster.take(({ from, to }) => (from === 1n && to === 4n) || (from === 2n && to === 3n));
     cluster.settle();
     assert.equal(cluster.leader(), undefined);

@@ -10,7 +10,7 @@ import { Cluster } from "./testing/cluster.ts";
 import { makeEntry } from "./testing/member.ts";
 import { memberId, plain } from "./testing/paper.ts";
 
-/** `v4 l5 r1`: a change in the letters that logs use. */
+/** Parses a change in log notation, such as `v4 l5 r1`. */
 function change(text: string, transition: ConfChangeTransition = ConfChangeTransition.auto): ConfChangeV2 {
   const types = {
     v: ConfChangeType.addNode,
@@ -116,7 +116,7 @@ describe("6 cluster membership changes", () => {
   });
 
   it("in a joint configuration an entry needs a majority of both", () => {
-    // From 1 2 3 to 1 4 5.
+    // Change the voters from 1 2 3 to 1 4 5.
     const cluster = new Cluster({ size: 3, outsiders: 2, config: { checkQuorum: false } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r2 r3 v4 v5", jointExplicit));
@@ -135,7 +135,7 @@ describe("6 cluster membership changes", () => {
       cluster.pass(2);
       assert.equal(cluster.node(1).commitIndex, commitIndex + 1);
     }
-    // One of each is enough.
+    // One follower from each set is enough.
     cluster.isolate(3, 5);
     cluster.member(1).propose("with 2 and 4");
     cluster.pass(2);
@@ -206,7 +206,7 @@ describe("6 cluster membership changes", () => {
   it("the next leader leaves a joint configuration that it was left with", () => {
     const cluster = new Cluster({ size: 3, outsiders: 1 });
     cluster.elect(1);
-    // Everyone gets the change, but member 1 falls silent before it can leave the joint configuration.
+    // All members receive the change, but member 1 is isolated before it can leave the joint configuration.
     cluster.node(1).proposeConfChange(change("v4", jointImplicit));
     cluster.work(1);
     cluster.deliver();
@@ -285,8 +285,9 @@ describe("6 cluster membership changes", () => {
   });
 
   it("who lost the leader that removed itself learns from refused votes that it is gone", () => {
-    // Member 1 removes itself and 2 as its last act, through a joint configuration. 2 has a longer log than 3, and
-    // knows that it is out; 3 does not know, and needs the votes of two of 1 2 3.
+    // Member 1 removes itself and member 2 through a joint configuration, then crashes. Member 2 has a longer
+    // log than 3 and knows that it was removed. Member 3 does not know this, so it needs two votes from 1, 2
+    // and 3.
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r1 r2", jointExplicit));

@@ -8,7 +8,7 @@ import { Cluster } from "./testing/cluster.ts";
 const memberId = (id: number) => BigInt(id) as MemberId;
 
 describe("7 log compaction", () => {
-  /** A cluster whose member 3 missed entries that are gone from the leader's memory. */
+  /** Creates a cluster in which member 3 lacks entries that the leader has compacted. */
   function lagging(): Cluster {
     const cluster = new Cluster({ size: 3, config: { keepEntries: 0 } });
     cluster.elect(1);
@@ -56,7 +56,7 @@ describe("7 log compaction", () => {
   it("after a delivered snapshot the member is probed behind it", () => {
     const cluster = lagging();
     cluster.heal();
-    // The follower installs it, but its answers are lost.
+    // The follower installs the snapshot, but its acknowledgments are lost.
     cluster.lose(({ type, from, reject }) => from === 3n && type === MessageType.appResp && !reject);
     cluster.pass(2);
     cluster.node(1).reportSnapshot(memberId(3), true);

@@ -1,6 +1,6 @@
 /**
- * The state of one member (Raft paper, figure 2) and the few things that every part of the algorithm does with it.
- * What it does in which role is in the files beside this one; DESIGN.md has the map.
+ * The state of one member (Raft paper, figure 2) and the operations shared by all roles. Role-specific
+ * behavior is in the neighboring files; see DESIGN.md.
  */
 import { assert, fail } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
@@ -17,16 +17,16 @@ import { Tracker } from "./tracker/tracker.ts";
 
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
-/** A read that may now be served by any state machine that has applied `index`. */
+/** A read that can be served once the state machine has applied `index`. */
 export interface ReadState {
   readonly index: RaftIndex;
   readonly context: Uint8Array;
 }
 
 /**
- * Messages that are a promise about what is on this member's disk, and so wait for it (see PersistQueue). To ask for
- * votes is one of them: a candidate that was elected, crashed, and had forgotten its term would ask again in the same
- * term, be voted for by the same members, and lead that term a second time with other entries.
+ * Whether a message asserts durable state and must wait for pending writes (see PersistQueue). This includes
+ * vote requests: a candidate that won an election and lost its term in a crash could win the same term again
+ * from the same voters, and append different entries.
  */
 function isPromise(type: MessageType): boolean {
   return type === MessageType.appResp || type === MessageType.voteResp || type === MessageType.vote;
@@ -45,46 +45,50 @@ export class Raft {
   readonly tracker: Tracker;
 
   term: Term;
-  /** Who got this member's vote in `term`. Only `castVote` and `reset` change it. */
+  /** The candidate that this member voted for in `term`. Modified only by `castVote` and `reset`. */
   vote: MemberId;
   role: Role = "follower";
-  /** The leader of `term`, as far as this member knows. */
+  /** The leader of `term`, or `noMember` if unknown. */
   leader: MemberId = noMember;
 
-  /** The configuration in force covers all changes up to this entry, applied or not. */
+  /** The current configuration includes all changes up to this index, whether applied or not. */
   confIndex: RaftIndex;
 
-  /** Ticks since this member was made. */
+  /** Ticks since this instance was created. */
   ticks = 0;
   electionElapsed = 0;
   heartbeatElapsed = 0;
-  /** This election's timeout: from `electionTicks` to twice that, by chance (5.2). */
+  /** The current election timeout, randomized in [electionTicks, 2 * electionTicks) (Raft paper, 5.2). */
   randomizedElectionTicks = 0;
 
-  // The rest matters to a leader only.
-  /** Whom leadership is being handed to (dissertation 3.10). */
+  // Leader state.
+  /** The target of the leadership transfer in progress (dissertation 3.10). */
   leadTransferee: MemberId = noMember;
-  /** Ticks for which a leader that is no longer a voter goes on leading at most, to hand over; 0 if it is one. */
+  /**
+   * Ticks left for a leader that is no longer a voter to transfer leadership before it steps down. 0 for a
+   * voter.
+   */
   leavingTicks = 0;
-  /** No further configuration change before this entry is applied (dissertation 4.1). */
+  /** No configuration change is accepted until this index is applied (dissertation 4.1). */
   pendingConfIndex: RaftIndex = 0 as RaftIndex;
-  /** Bytes of data appended in this term and not yet handed out as committed; never too high. */
+  /**
+   * Bytes of data appended in this term and not yet returned as committed. May underestimate, but never
+   * overestimates.
+   */
   uncommittedBytes = 0;
   readOnly = new ReadOnly();
-  /** Reads that came before this leader committed an entry of its own term. */
+  /** Reads received before this leader committed an entry from its own term. */
   earlyReads: Message[] = [];
-  /**
-   * Proposals that other members have passed on, and nobody can take now. They stay when this member's role changes.
-   */
+  /** Forwarded proposals that cannot be appended yet. They survive role changes. */
   readonly heldProposals = new HeldProposals();
-  /** Something changed that may call for appends; they are made when the next Ready is. */
+  /** Whether the next Ready should check for appends to send. */
   appendsOwed = false;
-  /** Reads were added since the last round of heartbeats. */
+  /** Whether reads have been added since the last heartbeat round. */
   readRoundOwed = false;
 
-  /** To be sent now. */
+  /** Messages that can be sent immediately. */
   messages: Message[] = [];
-  /** To be sent, or stepped if they are for this member, once all that is unwritten is durable. */
+  /** Messages to send, or to step if addressed to this member, once all pending state is durable. */
   promises: Message[] = [];
   readStates: ReadState[] = [];
   logReads: LogRead[] = [];
@@ -118,14 +122,14 @@ export class Raft {
     return this.tracker.progress.get(this.id)?.isLearner === true;
   }
 
-  /** Whether this member may become leader: a voter that is not busy installing a snapshot. */
+  /** Whether this member can become leader: it is a voter and is not installing a snapshot. */
   get promotable(): boolean {
     return this.tracker.isVoter(this.id) && !this.log.installingSnapshot;
   }
 
   /**
-   * Sends a message from this member, in its term. What promises something about the disk waits for the disk;
-   * anything else goes with the next Ready.
+   * Queues a message from this member in its current term. Messages that assert durable state wait for
+   * pending writes; all others go into the next Ready.
    */
   send(fields: Partial<Message> & { readonly type: MessageType; readonly to: MemberId }): void {
     const message = createMessage({ from: this.id, term: this.term, ...fields });
@@ -136,19 +140,19 @@ export class Raft {
     }
   }
 
-  /** Passes a client's request on to the leader. It carries no term: it is not part of any leader's authority. */
+  /** Forwards a client request to the leader. It is sent with term 0, because it is valid in any term. */
   forward(message: Message): void {
     this.forwardTo(this.leader, message);
   }
 
-  /** The same to a member that should lead soon. */
+  /** Like `forward`, but to a given member, such as the expected next leader. */
   forwardTo(to: MemberId, message: Message): void {
     assert(to !== this.id, "raft: a message to oneself");
     const from = message.from === noMember ? this.id : message.from;
     this.messages.push({ ...message, to, from, term: 0 as Term });
   }
 
-  /** At most one vote per term (5.2). */
+  /** Records a vote. A member votes at most once per term (Raft paper, 5.2). */
   castVote(candidate: MemberId): void {
     if (this.vote !== noMember && this.vote !== candidate) {
       fail(`raft: second vote in term ${this.term}: ${this.vote} and ${candidate}`);
@@ -156,7 +160,7 @@ export class Raft {
     this.vote = candidate;
   }
 
-  /** Everything that does not survive a change of role. A new term begins without a vote. */
+  /** Resets the state that does not survive a role change. A new term also clears the vote. */
   reset(term: Term): void {
     assert(term >= this.term, "raft: the term goes back");
     if (this.term !== term) {
@@ -185,8 +189,8 @@ export class Raft {
   }
 
   /**
-   * Holds a message back until the disk has what it promises. A newer acknowledgement to the same leader replaces an
-   * older one.
+   * Defers a message until pending writes are durable. A later acknowledgment to the same leader replaces the
+   * previous one.
    */
   #promise(message: Message): void {
     const last = this.promises.at(-1);
@@ -194,7 +198,7 @@ export class Raft {
     else this.promises.push(message);
   }
 
-  /** The state at `applied` is what this member could send to another one from the start. */
+  /** Makes the state at `applied` available as a snapshot from startup. */
   #markStart(confState: ConfState): void {
     const { applied } = this.log;
     const term = this.log.term(applied);

@@ -18,7 +18,7 @@ function entry(text: string): Entry {
   return { type: EntryType.normal, term: 0 as Term, index: 0 as RaftIndex, data };
 }
 
-/** The disk of the founder of a cluster of one: one entry of term 1, which is committed and not applied. */
+/** The state of a bootstrapped single-member cluster: one committed, unapplied entry of term 1. */
 const founded: RaftStart = {
   ...freshStart,
   entries: [{ ...entry("founded"), term: 1 as Term, index: 1 as RaftIndex }],
@@ -26,7 +26,7 @@ const founded: RaftStart = {
   confState: { ...emptyConfState, voters: [id] },
 };
 
-/** A sole voter that leads and has applied everything. */
+/** Creates a single voter that is the leader and has applied its entire log. */
 function leading(extra: Partial<RaftConfig> = {}, learners: readonly MemberId[] = []): RawNode {
   const node = new RawNode(config(extra), { ...founded, confState: { ...founded.confState, learners } });
   settle(node);
@@ -36,7 +36,7 @@ function leading(extra: Partial<RaftConfig> = {}, learners: readonly MemberId[] 
   return node;
 }
 
-/** Does all the work there is; returns the committed entries. */
+/** Processes all Readys and returns the committed entries. */
 function settle(node: RawNode): Entry[] {
   const committed: Entry[] = [];
   while (node.hasReady()) {
@@ -86,7 +86,7 @@ describe("a sole voter", () => {
     assert.equal(second.mustSync, false);
     assert.equal(second.token, 0);
     assert.equal(second.hardState?.commit, 4);
-    // The very objects that were proposed.
+    // The committed entries are the same objects that were proposed.
     assert.equal(second.committedEntries[0], entries[0]);
     assert.equal(second.committedEntries[1], entries[1]);
   });
@@ -116,7 +116,7 @@ describe("a sole voter", () => {
     while (node.hasReady()) {
       const { committedEntries } = node.ready();
       slices.push(committedEntries.length);
-      // What is still being applied counts: only the rest of the limit is handed out meanwhile.
+      // Entries still being applied count against the limit, so only the remainder is returned.
       const more = node.ready().committedEntries;
       slices.push(more.length);
       assert.equal(node.hasReady(), false);
@@ -143,7 +143,7 @@ describe("a sole voter", () => {
 
   it("refuses what would leave too many bytes uncommitted", () => {
     const node = leading({ maxUncommittedBytes: 10 });
-    // However large, the first one is taken.
+    // The first proposal is accepted regardless of its size.
     assert.equal(node.propose([entry("x".repeat(20))]), undefined);
     assert.equal(node.propose([entry("y")]), "too many uncommitted bytes");
     assert.equal(node.propose([entry("")]), undefined);
@@ -163,7 +163,7 @@ describe("a sole voter", () => {
       hardState: { term: 2 as Term, vote: id, commit: 2 as RaftIndex },
       confState: node.confState,
     });
-    // What is applied is committed, though the commit index on disk lags.
+    // Applied entries are committed, even though the persisted commit index lags.
     assert.equal(node2.commitIndex, 3);
     assert.equal(node2.hasReady(), false);
     node2.campaign();
@@ -228,7 +228,7 @@ describe("messages from the network", () => {
 describe("the log in memory", () => {
   it("is trimmed behind the snapshot mark, keeping some entries, and bounded in bytes", () => {
     const node = leading({ keepEntries: 10, maxLogBytes: 10_000 }, [2n as MemberId]);
-    // The learner never answers: nothing is kept because it needs it.
+    // The learner never responds, so no entries are retained for its progress.
     for (let i = 0; i < 10; i++) node.tick();
     for (let i = 0; i < 100; i++) node.propose([entry("x".repeat(8))]);
     settle(node);

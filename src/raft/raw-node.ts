@@ -1,6 +1,6 @@
 /**
- * One member of a Raft cluster, as its server sees it: ticks, proposals and messages go in, Readys come out. It does
- * nothing by itself and knows no clock, disk or network. DESIGN.md shows the loop that drives it.
+ * The server's interface to one Raft member. It takes ticks, proposals and messages, and produces Readys. It
+ * is passive and uses no clock, disk or network. DESIGN.md shows the loop that drives it.
  */
 import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
@@ -26,11 +26,11 @@ import { type RaftStatus, statusOf } from "./status.ts";
 import { step } from "./step.ts";
 import { tick } from "./tick.ts";
 
-/** Why a read index cannot be asked for. */
+/** The reason why a ReadIndex request was rejected. */
 export type ReadRefusal = "no leader" | "too many pending reads";
 
 export class RawNode {
-  /** The member's state. For tests and checkers: whoever changes it is on their own. */
+  /** Exposed to subclasses for tests and checkers. Modifying it can break invariants. */
   protected readonly raft: Raft;
   readonly #readys: ReadyMaker;
 
@@ -45,11 +45,11 @@ export class RawNode {
   get role(): Role {
     return this.raft.role;
   }
-  /** The leader as far as known, noMember if it is not. */
+  /** The current leader, or `noMember` if unknown. */
   get leader(): MemberId {
     return this.raft.leader;
   }
-  /** Whether this member leads, or has heard its leader since the last tick but one. */
+  /** Whether this member is the leader, or at most one tick has passed since its last leader contact. */
   get hearsLeader(): boolean {
     const { role, leader, electionElapsed } = this.raft;
     return role === "leader" || (leader !== noMember && electionElapsed <= 1);
@@ -70,29 +70,29 @@ export class RawNode {
   get lastIndex(): RaftIndex {
     return this.raft.log.last;
   }
-  /** The last entry known to be on this member's disk. */
+  /** Index of the last entry known to be locally durable. */
   get stableIndex(): RaftIndex {
     return this.raft.log.stable;
   }
-  /** The configuration in force. */
+  /** The current configuration. */
   get confState(): ConfState {
     return this.raft.tracker.config;
   }
 
-  /** The clock of elections and heartbeats. To be called at regular intervals. */
+  /** Advances the election and heartbeat timers. Must be called at regular intervals. */
   tick(): void {
     tick(this.raft);
   }
 
-  /** Starts an election now, for instance on a new sole member. */
+  /** Starts an election immediately, for example in a new single-member cluster. */
   campaign(): void {
     hup(this.raft, this.raft.config.preVote ? "preElection" : "election");
   }
 
   /**
-   * Proposes a batch: all of it is taken, or nothing and the refusal says why. On the leader the entries' term and
-   * index are set at once, and the same objects come out as `committedEntries`, if they do. On a follower they are
-   * passed on and may be lost without notice. Entries must not be used for anything else.
+   * Proposes a batch atomically, or returns the reason for rejecting it. The leader sets each entry's term
+   * and index immediately, and the same objects appear in `committedEntries` if they commit. A follower
+   * forwards the entries, which may then be lost without notice. The caller must not reuse the entries.
    */
   propose(entries: readonly Entry[]): ProposeRefusal | undefined {
     const { raft } = this;
@@ -103,7 +103,7 @@ export class RawNode {
     return undefined;
   }
 
-  /** Proposes a change of the configuration. On the leader one that cannot be made now is refused. */
+  /** Proposes a configuration change. The leader rejects a change that cannot be made now. */
   proposeConfChange(change: ConfChange | ConfChangeV2): ProposeRefusal | undefined {
     const v2 = "changes" in change;
     const entry: Entry = {
@@ -123,14 +123,17 @@ export class RawNode {
   }
 
   /**
-   * A committed change is being applied: to be called for every entry of either configuration type, in its place
-   * among the committed entries, and before `applied` covers it. To cancel it, pass it with `nodeId` 0n.
+   * Applies a committed configuration change. Must be called for every entry of either configuration type, in
+   * log order, before `applied` covers it. To cancel the change, set `nodeId` to 0n.
    */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     return applyConfChange(this.raft, change);
   }
 
-  /** A message from another member. What makes no sense from there is ignored. */
+  /**
+   * Handles a message from another member. Local message types, spoofed messages from this member, and
+   * responses from non-members are ignored.
+   */
   step(message: Message): void {
     const { raft } = this;
     if (isLocal(message.type)) return;
@@ -140,9 +143,9 @@ export class RawNode {
   }
 
   /**
-   * Asks for an index such that a state machine that has applied it serves reads that are linearizable from now on.
-   * It comes as a ReadState with the same `context`, or never: leaders change and messages get lost, so ask again
-   * after a while, and when the leader changes.
+   * Requests a read index. Reads are linearizable once the state machine has applied that index. The result
+   * arrives as a ReadState with the same `context`. Requests can be lost, so the caller must retry after a
+   * timeout and on leader changes.
    */
   readIndex(context: Uint8Array): ReadRefusal | undefined {
     const { raft } = this;
@@ -159,14 +162,14 @@ export class RawNode {
     return this.#readys.pending;
   }
 
-  /** The work there is. Taking a Ready obliges to do it. */
+  /** Returns the pending work. The caller must process every Ready that it takes. */
   ready(): Ready {
     return this.#readys.make();
   }
 
   /**
-   * Everything up to and with the Ready of this token is on disk. Tokens are reported in order; leaving some out is
-   * fine when a later one covers them.
+   * Reports that all Readys up to and including the one with `token` are durable. Tokens must be reported in
+   * order, but may be skipped.
    */
   persisted(token: number): void {
     const { raft } = this;
@@ -184,7 +187,7 @@ export class RawNode {
     if (raft.role === "leader") acknowledgeSelf(raft);
   }
 
-  /** The state machine has applied everything up to `index`. */
+  /** Reports that the state machine has applied all entries up to `index`. */
   applied(index: RaftIndex): void {
     this.raft.log.appliedTo(index);
     maybeLeaveJoint(this.raft);
@@ -192,9 +195,9 @@ export class RawNode {
   }
 
   /**
-   * The state at `index` can be sent to other members from now on, so that what is older may leave memory; how much
-   * of it does depends on `keepEntries`, `maxLogBytes` and what followers still need. `confState` is the
-   * configuration at that index. Gives the newest mark, which may be a later one.
+   * Reports that the state at `index` can be sent as a snapshot, so that older entries can be evicted,
+   * subject to `keepEntries`, `maxLogBytes` and follower progress. `confState` must be the configuration at
+   * `index`. Returns the metadata of the latest snapshot, which may be at a higher index.
    */
   createSnapshot(index: RaftIndex, confState: ConfState): SnapshotMetadata {
     const { log } = this.raft;
@@ -218,22 +221,25 @@ export class RawNode {
     return oldestNeededIndex(this.raft) as RaftIndex | undefined;
   }
 
-  /** Drops the entries up to `index` from memory now. It must not be beyond the newest `createSnapshot`. */
+  /** Evicts the entries up to `index` immediately. `index` must not be past the latest snapshot. */
   compactLog(index: RaftIndex): void {
     this.raft.log.compact(index);
   }
 
-  /** Hands leadership to `target`, at once if its log is complete, and gives up after an election timeout. */
+  /**
+   * Transfers leadership to `target` as soon as its log is up to date. The transfer is aborted after one
+   * election timeout.
+   */
   transferLeader(target: MemberId): void {
     step(this.raft, createMessage({ type: MessageType.transferLeader, from: target }));
   }
 
-  /** A message to this member could not be delivered. */
+  /** Reports that a message to member `id` could not be delivered. */
   reportUnreachable(id: MemberId): void {
     reportUnreachable(this.raft, id);
   }
 
-  /** How sending a snapshot to this member ended. Every MsgSnap must be reported. */
+  /** Reports the outcome of sending a snapshot to member `id`. Must be called for every MsgSnap. */
   reportSnapshot(id: MemberId, ok: boolean): void {
     reportSnapshot(this.raft, id, ok);
   }

@@ -1,14 +1,14 @@
 /**
- * Reads that wait for the proof that their leader still leads (dissertation 6.4): each was given the commit index of
- * its moment, and is answered once a quorum has answered a heartbeat sent after it. Reads are numbered in order; a
- * heartbeat carries the number of the newest one, and its echo confirms all up to that number.
+ * Reads that await confirmation of leadership (dissertation 6.4). Each records the commit index at its
+ * arrival, and completes once a quorum responds to a later heartbeat. Reads are numbered sequentially. A
+ * heartbeat carries the latest number, and its response confirms all reads up to that number.
  */
 import type { MemberId, RaftIndex } from "../lib/ids.ts";
 
 export interface PendingRead {
-  /** Who asked: this member or a follower that passed it on. */
+  /** The requester: this member or a follower that forwarded the read. */
   readonly from: MemberId;
-  /** The asker's mark, given back with the answer. */
+  /** An opaque request ID, returned with the result. */
   readonly context: Uint8Array;
   readonly index: RaftIndex;
 }
@@ -22,7 +22,7 @@ export class ReadOnly {
     return this.#unconfirmed.length;
   }
 
-  /** The number of the newest read, which a heartbeat sent now would confirm. 0 with nothing to confirm. */
+  /** The sequence number of the latest pending read, or 0 if none is pending. */
   get newest(): number {
     return this.#unconfirmed.length === 0 ? 0 : this.#confirmedCount + this.#unconfirmed.length;
   }
@@ -31,7 +31,7 @@ export class ReadOnly {
     this.#unconfirmed.push(read);
   }
 
-  /** `id` has answered a heartbeat that carried `newest`. */
+  /** Records that `id` responded to a heartbeat carrying `latest`. */
   acknowledge(id: MemberId, newest: number): void {
     if (newest > (this.#acks.get(id) ?? 0)) this.#acks.set(id, newest);
   }
@@ -40,7 +40,7 @@ export class ReadOnly {
     return this.#acks.get(id) ?? 0;
   }
 
-  /** Takes the reads up to number `confirmed`. */
+  /** Removes and returns the reads up to sequence number `confirmed`. */
   take(confirmed: number): PendingRead[] {
     const count = Math.min(confirmed - this.#confirmedCount, this.#unconfirmed.length);
     if (count <= 0) return [];

@@ -1,6 +1,4 @@
-/**
- * What a core wants done.
- */
+/** Ready, the batch of work that the core passes to the server. */
 import type { MemberId } from "../lib/ids.ts";
 import type { Entry, HardState } from "../lib/raft-entry.ts";
 import { type Message, noEntries, type Snapshot } from "../lib/raft-message.ts";
@@ -8,39 +6,44 @@ import type { LogRead } from "./leader/catch-up.ts";
 import { replicate } from "./leader/replicate.ts";
 import type { Raft, ReadState, Role } from "./raft.ts";
 
-/** What need not survive a restart. */
+/** Volatile state that is not persisted. */
 export interface SoftState {
   readonly leader: MemberId;
   readonly role: Role;
 }
 
 /**
- * One batch of work. In this order, but without waiting in between:
+ * One batch of work. The server starts these steps in order, without waiting between them:
  *
- *   1. `messages` may be sent at once.
- *   2. `snapshot`, `entries` and `hardState` are to be written, in the order of the Readys. If `token` is not 0,
- *      call `persisted(token)` when they are on disk; other Readys may be taken meanwhile.
- *   3. `committedEntries` are to be applied in order (`applyConfChange` for those that change the configuration),
- *      then `applied(index)` is to be called. They are on disk already.
- *   4. `readStates` may be answered once the state machine has applied their index.
- *   5. `logReads` are to be read from the durable log, and each reported with `logRead`.
+ * 1. Send `messages`.
+ *   2. Write `snapshot`, `entries` and `hardState`, in Ready order. If `token` is not 0, call
+ *      `persisted(token)`
+ *      once they are durable. Further Readys may be taken in the meantime.
+ *   3. Apply `committedEntries` in order, calling `applyConfChange` for configuration changes, and then call
+ *      `applied(index)`. These entries are already durable.
+ *   4. Serve each of `readStates` once the state machine has applied its index.
+ *   5. Read each of `logReads` from the durable log and report the result with `logRead`.
  */
 export interface Ready {
   /** Set when the leader or the role changed. */
   readonly softState: SoftState | undefined;
   /** Set when term, vote or commit index changed. */
   readonly hardState: HardState | undefined;
-  /** To be appended to the log on disk. What is there from the first one's index on is replaced. */
+  /**
+   * Entries to append to the durable log. They overwrite existing entries at or after the first one's index.
+   */
   readonly entries: readonly Entry[];
-  /** To be installed as the state machine's state, and as the beginning of the log on disk. */
+  /** A snapshot to install in the state machine. It also becomes the start of the durable log. */
   readonly snapshot: Snapshot | undefined;
   readonly messages: readonly Message[];
   readonly committedEntries: readonly Entry[];
   readonly readStates: readonly ReadState[];
   readonly logReads: readonly LogRead[];
-  /** False if only the commit index moved: that may be written at leisure, and needs no report. */
+  /**
+   * False if at most the commit index changed. It can then be written lazily, without calling `persisted`.
+   */
   readonly mustSync: boolean;
-  /** What to call `persisted` with; 0 for nothing to report. Tokens rise. */
+  /** The argument for `persisted`, or 0 if no call is needed. Tokens increase monotonically. */
   readonly token: number;
 }
 
@@ -48,7 +51,7 @@ const noMessages: readonly Message[] = [];
 const noLogReads: readonly LogRead[] = [];
 const noReadStates: readonly ReadState[] = [];
 
-/** Makes Readys, remembering what the last one said. */
+/** Builds Readys, and tracks the last reported soft and hard state. */
 export class ReadyMaker {
   readonly #raft: Raft;
   #softState: SoftState;
@@ -107,12 +110,15 @@ export class ReadyMaker {
     };
   }
 
-  /** Ties the promises to the write they wait for: this Ready's, or else the newest one under way, or none. */
+  /**
+   * Attaches the deferred messages to this Ready's write or else to the latest in-flight write. With neither,
+   * they are sent immediately. Returns the Ready's token.
+   */
   #handOut(mustSync: boolean, entries: readonly Entry[], snapshot: Snapshot | undefined): number {
     const raft = this.#raft;
     const { inFlight } = raft.log;
     const { promises } = raft;
-    // A new array each time: the write under way keeps the old one, and may be given more promises.
+    // Always replace the array: the in-flight write owns the old one and may append to it.
     if (mustSync || promises.length > 0) raft.promises = [];
     if (mustSync) {
       return inFlight.add({

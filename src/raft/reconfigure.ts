@@ -1,6 +1,7 @@
 /**
- * A configuration change takes effect when it is applied (dissertation 4.1 lets it begin when it is appended; etcd
- * waits until it is committed and applied, which is as safe because only one may be under way).
+ * A configuration change takes effect when it is applied. The dissertation (4.1) uses it as soon as it is
+ * appended. etcd waits until it is committed and applied, which is equally safe because only one change can
+ * be pending.
  */
 import { noMember } from "../lib/ids.ts";
 import { type ConfState, EntryType } from "../lib/raft-entry.ts";
@@ -12,19 +13,22 @@ import { appendProposals } from "./leader/propose.ts";
 import type { Raft } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";
 
-/** Puts the configuration after `change` in force. Throws ConfChangeError if it does not fit. */
+/**
+ * Switches to the configuration that results from `change`.
+ * @throws ConfChangeError if the change is invalid.
+ */
 export function applyConfChange(raft: Raft, change: ConfChange | ConfChangeV2): ConfState {
   const { tracker, log } = raft;
   const config = applyChange(tracker.config, change);
   tracker.reconfigure(config, log.last);
   raft.config.logger.info(`${raft.name} switched to configuration ${describeConfig(config)}`);
-  // Votes were asked for under another configuration, in which this member may no longer stand for election.
+  // The campaign started under the old configuration, and this member may no longer be eligible.
   if (raft.role === "candidate" || raft.role === "preCandidate") becomeFollower(raft, raft.term, noMember);
   if (raft.role !== "leader") return config;
   const self = tracker.progress.get(raft.id);
   const leaves = (self === undefined || self.isLearner) && raft.config.stepDownOnRemoval;
   raft.leavingTicks = leaves ? raft.config.electionTicks : 0;
-  // Fewer members may mean that more is committed; new ones are to be probed without waiting for a heartbeat.
+  // A smaller quorum may commit more entries. New members are probed without waiting for a heartbeat.
   maybeCommit(raft);
   raft.appendsOwed = true;
   if (raft.leadTransferee !== noMember && !tracker.isVoter(raft.leadTransferee)) {
@@ -34,9 +38,9 @@ export function applyConfChange(raft: Raft, change: ConfChange | ConfChangeV2): 
 }
 
 /**
- * Once everything up to the change that made the configuration joint is applied, a leader proposes to leave the joint
- * configuration, if `autoLeave` asks for it. The proposal is an empty ConfChangeV2: without bytes it is never refused
- * for its size. While leadership is being handed over it is refused, and made again after each applied entry.
+ * If `autoLeave` is set, the leader proposes leaving the joint configuration once the change that entered it
+ * is applied. The proposal is an empty ConfChangeV2, so the size limit never rejects it. During a leadership
+ * transfer it is rejected, and is retried after each applied entry.
  */
 export function maybeLeaveJoint(raft: Raft): void {
   if (raft.role !== "leader" || !raft.tracker.config.autoLeave) return;
@@ -46,7 +50,7 @@ export function maybeLeaveJoint(raft: Raft): void {
   ]);
 }
 
-/** `voters=(1 2 3)&&(1 2) learners=(4) ...`, for logs and transcripts. */
+/** Formats a configuration as `voters=(1 2 3)&&(1 2) learners=(4) ...`, for logs and transcripts. */
 export function describeConfig(config: ConfState): string {
   const list = (ids: readonly bigint[]): string => `(${ids.map((id) => id.toString(16)).join(" ")})`;
   const outgoing = config.votersOutgoing.length > 0 ? `&&${list(config.votersOutgoing)}` : "";

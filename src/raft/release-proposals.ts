@@ -1,11 +1,11 @@
-/** What becomes of proposals that were held. */
+/** Retries held proposals (held-proposals.ts). */
 import { noMember } from "../lib/ids.ts";
 import { takeForwarded } from "./leader/propose.ts";
 import type { Raft } from "./raft.ts";
 
 /**
- * Offers the held proposals again. To be called when there may be a leader to take them, or nothing in their way any
- * more.
+ * Appends or forwards the held proposals if possible. Called whenever a leader may have become known or a
+ * blocking condition may have cleared.
  */
 export function releaseProposals(raft: Raft): void {
   if (raft.heldProposals.isEmpty) return;

@@ -1,13 +1,11 @@
-/**
- * The changes of role (Raft paper, figure 4).
- */
+/** Role transitions (Raft paper, figure 4). */
 import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { EntryType } from "../lib/raft-entry.ts";
 import { noBytes } from "../lib/raft-message.ts";
 import type { Raft } from "./raft.ts";
 
-/** Follows `leader` (noMember if it is not known yet) in `term`. */
+/** Becomes a follower in `term`. `leader` is `noMember` if unknown. */
 export function becomeFollower(raft: Raft, term: Term, leader: MemberId): void {
   raft.reset(term);
   raft.role = "follower";
@@ -15,7 +13,7 @@ export function becomeFollower(raft: Raft, term: Term, leader: MemberId): void {
   raft.config.logger.info(`${raft.name} became follower at term ${raft.term}`);
 }
 
-/** Asks who would vote for it. Neither its term nor its vote changes (dissertation 9.6). */
+/** Becomes a pre-candidate, without changing the term or vote (dissertation 9.6). */
 export function becomePreCandidate(raft: Raft): void {
   assert(raft.role !== "leader", "raft: invalid transition [leader -> pre-candidate]");
   raft.tracker.resetVotes();
@@ -24,7 +22,7 @@ export function becomePreCandidate(raft: Raft): void {
   raft.config.logger.info(`${raft.name} became pre-candidate at term ${raft.term}`);
 }
 
-/** Begins a new term and votes for itself (5.2). */
+/** Starts a new term and votes for this member (Raft paper, 5.2). */
 export function becomeCandidate(raft: Raft): void {
   assert(raft.role !== "leader", "raft: invalid transition [leader -> candidate]");
   raft.reset((raft.term + 1) as Term);
@@ -34,8 +32,8 @@ export function becomeCandidate(raft: Raft): void {
 }
 
 /**
- * Leads `raft.term`, and begins with an empty entry: only an entry of its own term lets it commit those of earlier
- * ones (5.4.2), and know what is committed at all (8).
+ * Becomes the leader of `raft.term` and appends an empty entry. A leader must commit an entry from its own
+ * term to commit earlier entries (Raft paper, 5.4.2) and to learn the commit index (section 8).
  */
 export function becomeLeader(raft: Raft): void {
   assert(raft.role === "candidate", `raft: invalid transition [${raft.role} -> leader]`);
@@ -49,7 +47,7 @@ export function becomeLeader(raft: Raft): void {
   assert(self !== undefined, "raft: a leader must be a member");
   self.becomeReplicate();
   self.recentActive = true;
-  // Its own log counts only as far as it is on its disk.
+  // Only the durable part of the leader's log counts toward the quorum.
   self.acknowledge(log.stable);
   log.append({
     type: EntryType.normal,

@@ -19,7 +19,7 @@ const worlds: Record<string, World> = {
   "leaders that stay when they are removed": { size: 3, outsiders: 2, config: { stepDownOnRemoval: false } },
 };
 
-/** A few of many: `RAFT_SIM_SEEDS=100-200` runs others. */
+/** Returns seeds 1 to `count`, or the range in `RAFT_SIM_SEEDS` (for example, `100-200`). */
 function seeds(count: number): number[] {
   const [from, to] = (process.env["RAFT_SIM_SEEDS"] ?? `1-${count}`).split("-").map(Number);
   return Array.from({ length: to! - from! + 1 }, (_, i) => from! + i);
@@ -42,12 +42,12 @@ describe("a cluster in an unkind world", () => {
   });
 });
 
-/** A world with a bug, and the first seed to try: one that is known to find it soon. */
+/** A scenario with an injected bug. `from` is the first seed to try, chosen to expose the bug quickly. */
 interface BuggyWorld extends World {
   readonly from: number;
 }
 
-/** Runs up to 40 seeds until one fails; returns what it said. */
+/** Runs up to 40 seeds and returns the first failure's message. */
 function firstFailure({ from, ...world }: BuggyWorld): string | undefined {
   for (let seed = from; seed < from + 40; seed++) {
     try {
@@ -162,7 +162,7 @@ describe("the checkers find", () => {
         context: new Uint8Array(0),
       });
     }
-    // Member 2 has both changes and acknowledges them, but does not learn that they are committed; 3 has neither.
+    // Member 2 acknowledges both changes but does not learn that they are committed. Member 3 has neither.
     cluster.isolate(3);
     cluster.work(1);
     cluster.deliver();
@@ -175,7 +175,7 @@ describe("the checkers find", () => {
     cluster.settle();
     observe();
     assert.deepEqual(cluster.member(1).machine.texts, ["with 4 and 5"]);
-    // A majority of the first configuration, which has nothing in common with that of the last one.
+    // Members 2 and 3 are a majority of the first configuration, disjoint from a majority of the last one.
     cluster.heal();
     cluster.partition([1, 4, 5], [2, 3]);
     assert.throws(() => cluster.elect(2), /leader completeness/);

@@ -1,6 +1,4 @@
-/**
- * A look at a member from outside, for metrics, Status calls and transcripts.
- */
+/** A read-only view of a member's state, for metrics, Status calls and transcripts. */
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { ConfState } from "../lib/raft-entry.ts";
 import type { Raft, Role } from "./raft.ts";
@@ -29,7 +27,7 @@ export interface RaftStatus {
   readonly isLearner: boolean;
   readonly commit: RaftIndex;
   readonly applied: RaftIndex;
-  /** The last entry known to be on this member's disk. */
+  /** Index of the last entry known to be locally durable. */
   readonly stable: RaftIndex;
   readonly firstIndex: RaftIndex;
   readonly lastIndex: RaftIndex;
@@ -38,7 +36,7 @@ export interface RaftStatus {
   readonly uncommittedBytes: number;
   readonly pendingReads: number;
   readonly confState: ConfState;
-  /** Every member's progress; empty unless this one leads. */
+  /** Progress of each member. Empty unless this member is the leader. */
   readonly progress: ReadonlyMap<MemberId, ProgressStatus>;
 }
 

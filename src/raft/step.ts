@@ -1,6 +1,6 @@
 /**
- * Every message goes through here: first the rules about terms that hold in all roles (Raft paper, 5.1), then what
- * the role does with it.
+ * The entry point for all messages. Applies the term rules common to all roles (Raft paper, 5.1), then
+ * dispatches by role.
  */
 import { type MemberId, noMember } from "../lib/ids.ts";
 import { type Message, MessageType, noBytes } from "../lib/raft-message.ts";
@@ -39,36 +39,36 @@ export function step(raft: Raft, message: Message): void {
   releaseProposals(raft);
 }
 
-/** Only who leads a term sends these. */
+/** Whether the type is sent only by leaders. */
 export function isFromLeader(type: MessageType): boolean {
   return type === MessageType.app || type === MessageType.heartbeat || type === MessageType.snap;
 }
 
-/** Takes over a higher term, where the message calls for it. False if the message is to be ignored. */
+/** Adopts the message's higher term if required. Returns false if the message must be ignored. */
 function meetHigherTerm(raft: Raft, message: Message): boolean {
   const { type } = message;
   const asksForVote = type === MessageType.vote || type === MessageType.preVote;
   if (asksForVote && hasHeardLeader(raft) && !sameBytes(message.context, transferContext)) return false;
   if (type === MessageType.preVote) return true;
-  // A granted pre-vote names the term of the election to come. This member enters that term only when it has won a
-  // quorum.
+  // A granted pre-vote carries the term of the future election. This member enters that term only after
+  // winning the pre-vote.
   if (type === MessageType.preVoteResp && !message.reject) return true;
   const leader: MemberId = isFromLeader(type) ? message.from : noMember;
   becomeFollower(raft, message.term, leader);
   return true;
 }
 
-/** A message from an older term has no authority; at most its sender is told. */
+/** Drops a message from an older term. In some cases, the sender is notified of the current term. */
 function meetLowerTerm(raft: Raft, message: Message): void {
   const { checkQuorum, preVote } = raft.config;
   const { type, from } = message;
   if ((checkQuorum || preVote) && (type === MessageType.heartbeat || type === MessageType.app)) {
-    // The message may only be late. But if this member went ahead in terms while it was cut off, the others ignore
-    // its requests for votes, and it ignores the leader's messages: without an answer neither would ever move.
+    // The message may simply be delayed. However, if this member advanced its term while partitioned, its
+    // peers ignore its vote requests and it ignores the leader. This response breaks that deadlock.
     raft.send({ type: MessageType.appResp, to: from });
   } else if (type === MessageType.preVote) {
-    // A candidate that lags must learn the term, or a member with a longer log and one with a higher term could wait
-    // for each other.
+    // The candidate must learn the current term. Otherwise, a member with a longer log and one with a higher
+    // term could block each other.
     rejectVote(raft, message);
   }
 }

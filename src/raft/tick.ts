@@ -1,6 +1,4 @@
-/**
- * The passing of time, in ticks.
- */
+/** Election and heartbeat timers. */
 import { noMember } from "../lib/ids.ts";
 import { hup } from "./election.ts";
 import { broadcastHeartbeat } from "./leader/replicate.ts";
@@ -13,11 +11,11 @@ export function tick(raft: Raft): void {
   raft.ticks++;
   if (raft.role === "leader") tickLeader(raft);
   else tickElection(raft);
-  // A transfer may have been given up.
+  // A leadership transfer may have timed out.
   releaseProposals(raft);
 }
 
-/** No leader was heard from for a whole timeout: time for an election (Raft paper, 5.2). */
+/** Starts an election once the election timeout passes without leader contact (Raft paper, 5.2). */
 function tickElection(raft: Raft): void {
   raft.electionElapsed++;
   if (!raft.promotable || raft.electionElapsed < raft.randomizedElectionTicks) return;
@@ -31,7 +29,7 @@ function tickLeader(raft: Raft): void {
   if (raft.electionElapsed >= raft.config.electionTicks) {
     raft.electionElapsed = 0;
     if (raft.config.checkQuorum && !checkQuorum(raft)) return;
-    // A transfer that took this long has failed; proposals are taken again (dissertation 3.10).
+    // Abort a transfer that has lasted this long, and accept proposals again (dissertation 3.10).
     raft.leadTransferee = noMember;
   }
   if (raft.leavingTicks > 0 && !leave(raft)) return;
@@ -41,7 +39,9 @@ function tickLeader(raft: Raft): void {
   }
 }
 
-/** A leader that has not heard from a quorum for an election timeout steps down (dissertation 6.2). */
+/**
+ * Steps down and returns false if no quorum was active during the last election timeout (dissertation 6.2).
+ */
 function checkQuorum(raft: Raft): boolean {
   if (!raft.tracker.quorumActive()) {
     raft.config.logger.warn(`${raft.name} stepped down to follower since quorum is not active`);
@@ -56,9 +56,9 @@ function checkQuorum(raft: Raft): boolean {
 }
 
 /**
- * A leader that was removed (dissertation 4.2.2) does not just fall silent. The members it leaves behind may not know
- * yet that it is gone for good, and until they do they may need more votes than they can get. So it goes on telling
- * them what is committed, and asks one after the other to take over. False when it has given up leading.
+ * Runs one tick for a removed leader (dissertation 4.2.2). Until the remaining members learn that the removal
+ * is committed, they may need more votes than they can get. The leader therefore keeps sending its commit
+ * index and asks each eligible successor in turn to take over. Returns false once it has stepped down.
  */
 function leave(raft: Raft): boolean {
   raft.leavingTicks--;
@@ -69,7 +69,7 @@ function leave(raft: Raft): boolean {
   const successor = bestSuccessor(raft);
   if (successor === undefined) return true;
   tellToTakeOver(raft, successor);
-  // Nobody will tell this member who leads next, so what waits goes where the next leader should be.
+  // This member will not learn who the next leader is, so forward held proposals to the likely successor.
   raft.heldProposals.offer(raft.ticks, (message) => {
     raft.forwardTo(successor, message);
     return true;

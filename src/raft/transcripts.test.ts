@@ -1,6 +1,6 @@
 /**
- * Replays the stories in testdata. `RAFT_TRANSCRIPTS=rewrite` writes them anew with what happens now: the difference
- * is the change of behaviour, to be read and judged before it is committed.
+ * Replays the transcripts in testdata. `RAFT_TRANSCRIPTS=rewrite` regenerates them from the current behavior;
+ * review the diff before committing it.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";

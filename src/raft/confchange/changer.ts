@@ -1,12 +1,12 @@
 /**
- * The arithmetic of configurations: from one ConfState and a change to the next, or an error that says why not.
+ * Computes the ConfState that results from a configuration change.
  *
- * A joint configuration has two sets of voters. `voters` is the incoming one, which changes are made to;
- * `votersOutgoing` is what `voters` was before. Invariants, checked on every result:
+ * A joint configuration has two voter sets. Changes apply to the incoming set, `voters`; `votersOutgoing` is
+ * its previous value. Every result is checked against these invariants:
  *
- *   - no member is a voter (in either half) and a learner at once;
- *   - who is to become a learner but still votes in the outgoing half waits in `learnersNext`;
- *   - outside of a joint configuration `votersOutgoing`, `learnersNext` and `autoLeave` are empty.
+ * - no member is both a voter (in either set) and a learner;
+ *   - an outgoing voter that is being demoted to learner is listed in `learnersNext`;
+ *   - outside a joint configuration, `votersOutgoing` and `learnersNext` are empty and `autoLeave` is false.
  */
 import type { MemberId } from "../../lib/ids.ts";
 import type { ConfState } from "../../lib/raft-entry.ts";
@@ -22,7 +22,7 @@ import {
   leavesJoint,
 } from "./types.ts";
 
-/** A change that does not fit the configuration it would be made to. */
+/** The change is invalid for the current configuration. */
 export class ConfChangeError extends Error {
   constructor(message: string) {
     super(message);
@@ -30,7 +30,10 @@ export class ConfChangeError extends Error {
   }
 }
 
-/** The configuration after `change`. Throws ConfChangeError. */
+/**
+ * Returns the configuration after `change`.
+ * @throws ConfChangeError if the change is invalid.
+ */
 export function applyChange(config: ConfState, change: ConfChange | ConfChangeV2): ConfState {
   const v2 = asV2(change);
   if (leavesJoint(v2)) return leaveJoint(config);
@@ -38,7 +41,7 @@ export function applyChange(config: ConfState, change: ConfChange | ConfChangeV2
   return joint ? enterJoint(config, autoLeave, v2.changes) : simple(config, v2.changes);
 }
 
-/** Dissertation 4.3, from C_old to C_old,new. */
+/** Transitions from C_old to C_old,new (dissertation 4.3). */
 export function enterJoint(
   config: ConfState,
   autoLeave: boolean,
@@ -52,7 +55,7 @@ export function enterJoint(
   return draft.finish(autoLeave);
 }
 
-/** Dissertation 4.3, from C_old,new to C_new. */
+/** Transitions from C_old,new to C_new (dissertation 4.3). */
 export function leaveJoint(config: ConfState): ConfState {
   if (!isJoint(config)) throw new ConfChangeError("can't leave a non-joint config");
   const draft = new Draft(config);
@@ -62,7 +65,10 @@ export function leaveJoint(config: ConfState): ConfState {
   return draft.finish(false);
 }
 
-/** Dissertation 4.1: changes that together alter the voters by one at most, so that old and new quorums overlap. */
+/**
+ * Applies changes that add or remove at most one voter in total, so that old and new quorums overlap
+ * (dissertation 4.1).
+ */
 export function simple(config: ConfState, changes: readonly ConfChangeSingle[]): ConfState {
   if (isJoint(config)) throw new ConfChangeError("can't apply simple config change in joint config");
   const draft = new Draft(config);
@@ -79,7 +85,7 @@ function isJoint(config: ConfState): boolean {
   return config.votersOutgoing.length > 0;
 }
 
-/** A configuration while it is being changed. */
+/** A mutable copy of a configuration. */
 class Draft {
   readonly incoming: Set<MemberId>;
   readonly outgoing: Set<MemberId>;
@@ -139,7 +145,7 @@ class Draft {
   }
 }
 
-/** Throws ConfChangeError unless the invariants at the top of this file hold. */
+/** @throws ConfChangeError if `config` violates the invariants at the top of this file. */
 export function checkConfig(config: ConfState): void {
   const outgoing = new Set(config.votersOutgoing);
   const voters = new Set([...config.voters, ...config.votersOutgoing]);

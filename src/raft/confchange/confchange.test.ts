@@ -27,7 +27,7 @@ function changes(text: string): ConfChangeSingle[] {
     }));
 }
 
-/** A configuration by the simple changes that lead to it. */
+/** Builds a configuration from a sequence of simple changes. */
 function config(text: string): ConfState {
   return changes(text).reduce((state, change) => simple(state, [change]), emptyConfState);
 }
@@ -147,7 +147,7 @@ describe("any changes", () => {
         checkConfig(joint);
         assert.deepEqual(joint.votersOutgoing, state.voters, note);
         const left = leaveJoint(joint);
-        // A member demoted and promoted again within a batch, and the like, come out the same either way.
+        // Both paths must agree, even if a batch demotes and then promotes a member, for example.
         if (stepwise !== undefined) assert.equal(show(left), show(stepwise), note);
         state = left;
       }

@@ -1,6 +1,4 @@
-/**
- * Changes of the configuration (raftpb.ConfChange and ConfChangeV2) as plain objects.
- */
+/** Configuration changes (raftpb.ConfChange and ConfChangeV2) as plain objects. */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 
 /** raftpb.ConfChangeType. */
@@ -9,36 +7,36 @@ export type ConfChangeType = (typeof ConfChangeType)[keyof typeof ConfChangeType
 
 /** raftpb.ConfChangeTransition. */
 export const ConfChangeTransition = {
-  /** One change: the simple way. Several: joint, left by itself. */
+  /** A single change is applied directly. Several use a joint configuration that is left automatically. */
   auto: 0,
-  /** Joint, and left by itself as soon as it is applied. */
+  /** Uses a joint configuration and leaves it automatically once it is applied. */
   jointImplicit: 1,
-  /** Joint until an empty change is proposed. */
+  /** Stays in the joint configuration until an empty change is proposed. */
   jointExplicit: 2,
 } as const;
 export type ConfChangeTransition = (typeof ConfChangeTransition)[keyof typeof ConfChangeTransition];
 
 export interface ConfChangeSingle {
   readonly type: ConfChangeType;
-  /** 0n: whoever applies the change decided to ignore it. */
+  /** 0n if the application cancelled the change. */
   readonly nodeId: MemberId;
 }
 
-/** The older form: one change. etcd uses this one. */
+/** The v1 form, with a single change. etcd uses this form. */
 export interface ConfChange extends ConfChangeSingle {
-  /** The proposer's mark, to recognize its own change. */
+  /** An ID that lets the proposer recognize its change. */
   readonly id: bigint;
   readonly context: Uint8Array;
 }
 
-/** Any number of changes, made together. With none it leaves a joint configuration. */
+/** Any number of changes, applied atomically. An empty list leaves a joint configuration. */
 export interface ConfChangeV2 {
   readonly transition: ConfChangeTransition;
   readonly changes: readonly ConfChangeSingle[];
   readonly context: Uint8Array;
 }
 
-/** Either form as the newer one. */
+/** Converts either form to ConfChangeV2. */
 export function asV2(change: ConfChange | ConfChangeV2): ConfChangeV2 {
   if ("changes" in change) return change;
   return {
@@ -48,12 +46,12 @@ export function asV2(change: ConfChange | ConfChangeV2): ConfChangeV2 {
   };
 }
 
-/** Only an empty change leaves a joint configuration; its context does not matter. */
+/** Whether `change` leaves a joint configuration. Only an empty change does; its context is ignored. */
 export function leavesJoint(change: ConfChangeV2): boolean {
   return change.transition === ConfChangeTransition.auto && change.changes.length === 0;
 }
 
-/** Whether a change goes through a joint configuration, and if so whether Raft itself leaves it. */
+/** Whether `change` enters a joint configuration and, if so, whether Raft leaves it automatically. */
 export function entersJoint(change: ConfChangeV2): { joint: boolean; autoLeave: boolean } {
   const joint = change.transition !== ConfChangeTransition.auto || change.changes.length > 1;
   return { joint, autoLeave: joint && change.transition !== ConfChangeTransition.jointExplicit };
@@ -61,14 +59,14 @@ export function entersJoint(change: ConfChangeV2): { joint: boolean; autoLeave: 
 
 const letters: Record<ConfChangeType, string> = { 0: "v", 1: "r", 2: "u", 3: "l" };
 
-/** `v1 l2 r3 u4`: for logs and transcripts. */
+/** Formats a change as `v1 l2 r3 u4`, for logs and transcripts. */
 export function describeConfChange(change: ConfChange | ConfChangeV2): string {
   const { changes } = asV2(change);
   if (changes.length === 0) return "leave joint";
   return changes.map(({ type, nodeId }) => `${letters[type]}${nodeId.toString(16)}`).join(" ");
 }
 
-/** True for a change that does nothing, such as one cancelled while it was applied. */
+/** Whether the change is a no-op, for example because it was cancelled at apply time. */
 export function isCancelled(change: ConfChangeSingle): boolean {
   return change.nodeId === noMember;
 }

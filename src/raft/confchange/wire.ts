@@ -1,6 +1,7 @@
 /**
- * The bytes of configuration changes inside log entries: protobuf, as raftpb has it. By hand because the core must
- * read them (a leader checks what others propose) and they are two small messages. Unknown fields are skipped.
+ * The raftpb protobuf encoding of configuration changes in log entries. It is hand-written because the core
+ * must decode these two small messages itself: the leader validates forwarded changes. Unknown fields are
+ * skipped.
  */
 import type { MemberId } from "../../lib/ids.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
@@ -14,7 +15,7 @@ import {
   type ConfChangeV2,
 } from "./types.ts";
 
-/** raftpb.ConfChange. All scalars are written, zero or not, as etcd's own encoder did for years. */
+/** Encodes a raftpb.ConfChange. Zero scalars are included, as etcd's encoder did for years. */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   const out: number[] = [];
   putVarintField(out, 1, change.id);
@@ -24,7 +25,7 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
   return Uint8Array.from(out);
 }
 
-/** raftpb.ConfChangeV2. */
+/** Encodes a raftpb.ConfChangeV2. */
 export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
   const out: number[] = [];
   putVarintField(out, 1, BigInt(change.transition));
@@ -38,7 +39,7 @@ export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
   return Uint8Array.from(out);
 }
 
-/** Throws RangeError on bytes that are not a ConfChange. */
+/** @throws RangeError if `bytes` is malformed. */
 export function decodeConfChange(bytes: Uint8Array): ConfChange {
   let id = 0n;
   let type = 0;
@@ -54,7 +55,7 @@ export function decodeConfChange(bytes: Uint8Array): ConfChange {
   return { id, type: type as ConfChangeType, nodeId: nodeId as MemberId, context };
 }
 
-/** Throws RangeError on bytes that are not a ConfChangeV2. */
+/** @throws RangeError if `bytes` is malformed. */
 export function decodeConfChangeV2(bytes: Uint8Array): ConfChangeV2 {
   let transition = 0;
   const changes: ConfChangeSingle[] = [];
@@ -68,7 +69,7 @@ export function decodeConfChangeV2(bytes: Uint8Array): ConfChangeV2 {
   return { transition: transition as ConfChangeTransition, changes, context };
 }
 
-/** What a configuration entry says, in the newer form; undefined for a normal entry. */
+/** Decodes a configuration entry as a ConfChangeV2. Returns undefined for a normal entry. */
 export function confChangeOf(entry: Entry): ConfChangeV2 | undefined {
   switch (entry.type) {
     case EntryType.normal:
@@ -111,7 +112,9 @@ function putBytesField(out: number[], field: number, bytes: ArrayLike<number>): 
   for (let i = 0; i < bytes.length; i++) out.push(bytes[i]!);
 }
 
-/** Calls `visit` for each varint (as bigint) and length-delimited field (as bytes that share memory). */
+/**
+ * Calls `visit` for each varint field (as a bigint) and each length-delimited field (as a view into `bytes`).
+ */
 function readFields(bytes: Uint8Array, visit: (field: number, value: bigint | Uint8Array) => void): void {
   let at = 0;
   const varint = (): bigint => {

@@ -1,5 +1,6 @@
 /**
- * A follower: does what the leader says, and passes on what only a leader can do (Raft paper, 5.1 and 8).
+ * Message handling for followers: processes the leader's messages and forwards client requests to it (Raft
+ * paper, 5.1 and 8).
  */
 import { noMember } from "../../lib/ids.ts";
 import { type Message, MessageType } from "../../lib/raft-message.ts";
@@ -38,13 +39,13 @@ export function stepFollower(raft: Raft, message: Message): void {
       }
       break;
     case MessageType.timeoutNow:
-      // No pre-vote: the leader itself wants this election (dissertation 3.10).
+      // Skip the pre-vote, because the leader requested this election (dissertation 3.10).
       hup(raft, "transfer");
       break;
   }
 }
 
-/** The leader of this term has spoken: no election for now. */
+/** Records the current term's leader and resets the election timer. */
 export function hearLeader(raft: Raft, message: Message): void {
   raft.electionElapsed = 0;
   raft.leader = message.from;

@@ -1,5 +1,5 @@
 /**
- * A leader's heartbeat: its commit index never exceeds what it knows this member to hold.
+ * Handles a heartbeat. The leader caps its commit index at this member's match index, so it is safe to adopt.
  */
 import { type Message, MessageType } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";

@@ -1,6 +1,4 @@
-/**
- * A snapshot from the leader (InstallSnapshot, Raft paper section 7).
- */
+/** Handles InstallSnapshot from the leader (Raft paper, section 7). */
 import { type Message, MessageType, type Snapshot } from "../../lib/raft-message.ts";
 import { checkConfig } from "../confchange/changer.ts";
 import type { Raft } from "../raft.ts";
@@ -15,7 +13,7 @@ export function handleSnapshot(raft: Raft, message: Message): void {
   });
 }
 
-/** False if the snapshot has nothing new. */
+/** Returns false if the snapshot is not needed or is ignored. */
 function restore(raft: Raft, snapshot: Snapshot): boolean {
   const { log, config } = raft;
   const { index, term, confState } = snapshot.metadata;
@@ -26,7 +24,7 @@ function restore(raft: Raft, snapshot: Snapshot): boolean {
     return false;
   }
   if (log.matches(index, term)) {
-    // The log holds everything in the snapshot; all it says is that this is committed.
+    // The log already has every entry in the snapshot, so only advance the commit index.
     log.commitTo(index);
     return false;
   }

@@ -1,6 +1,4 @@
-/**
- * A follower's answer to an append (Raft paper, 5.3).
- */
+/** Handles a follower's response to an append (Raft paper, 5.3). */
 import type { Message } from "../../lib/raft-message.ts";
 import { maybeCommit } from "../commit.ts";
 import type { Raft } from "../raft.ts";
@@ -15,10 +13,11 @@ export function handleAppendResponse(raft: Raft, message: Message, progress: Pro
 }
 
 /**
- * The logs differ at `message.index`. The follower names a position and its term there (`rejectHint`, `logTerm`).
- * Where this log's term is above that one they cannot match either, because terms in a log only rise: so the next
- * probe goes to the last entry at or before the hint whose term is not above it. With both sides skipping like this
- * there is at most one probe per term, not one per entry.
+ * The logs differ at `message.index`. The follower reports an index and its term there (`rejectHint`,
+ * `logTerm`). Terms in a log never decrease, so the logs cannot match at any index where the leader's term is
+ * higher. The next probe therefore targets the last entry at or before the hint whose term is at most
+ * `logTerm`. With both sides skipping in this way, there is at most one probe per term instead of one per
+ * entry.
  */
 function handleRejection(raft: Raft, message: Message, progress: Progress): void {
   let next: number = message.rejectHint;
@@ -34,16 +33,17 @@ function handleRejection(raft: Raft, message: Message, progress: Progress): void
 function handleSuccess(raft: Raft, message: Message, progress: Progress): void {
   const { log } = raft;
   const { index } = message;
-  // The follower acknowledges an entry that this log does not have: one of the two was restarted since.
+  // The follower acknowledged an entry that this log lacks, so one of the two members has since restarted.
   if (index > log.last) return;
-  // An acknowledgement that brings nothing new still ends a probe: the follower answers, so entries can be streamed.
+  // A duplicate acknowledgment still ends a probe: the follower is responsive, so streaming can resume.
   if (!progress.acknowledge(index) && !(progress.match === index && progress.state === "probe")) return;
   if (progress.state === "probe") {
     progress.becomeReplicate();
   } else if (progress.state === "replicate") {
     progress.inflights.freeTo(index);
   } else if (progress.match + 1 >= log.first) {
-    // The follower has a snapshot, whoever sent it, and this log has all the entries after it.
+    // The follower has installed a snapshot, possibly from another leader, and this log has all later
+    // entries.
     progress.becomeProbe();
     progress.becomeReplicate();
   }

@@ -1,7 +1,7 @@
 /**
- * Replication of entries that have left memory but are still in the leader's durable log. The core requests them in
- * `Ready.logReads`, and the server returns them through `RawNode.logRead`. They are committed, so a result stays valid
- * however late it arrives.
+ * Replicates entries that were evicted from memory but are still in the leader's durable log. The core
+ * requests them in `Ready.logReads`, and the server returns them through `RawNode.logRead`. They are
+ * committed, so a result stays valid however late it arrives.
  */
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
@@ -10,13 +10,16 @@ import { entryBytes } from "../log/window.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
 
-/** Unacknowledged messages of `maxMessageBytes` at which reading pauses. This bounds the memory that a catch-up uses. */
+/**
+ * Reading pauses when this many messages of `maxMessageBytes` are unacknowledged. This bounds the memory used
+ * by a catch-up.
+ */
 const windowMessages = 8;
 
 /** A request for durable entries. At most one per follower is outstanding in a term. */
 export interface LogRead {
   readonly to: MemberId;
-  /** The entries after this index are needed, and the term at this index. */
+  /** Requests the entries after this index, and the term at this index. */
   readonly after: RaftIndex;
   /** The last entry that may be returned. It is committed and durable. */
   readonly last: { readonly index: RaftIndex; readonly term: Term };

@@ -1,6 +1,6 @@
 /**
- * A follower answered a heartbeat: it is there, this member still leads its term as far as it knows, and whatever was
- * lost on the way to it may be sent again.
+ * Handles a heartbeat response. It shows that the follower is reachable and still recognizes this leader, so
+ * lost appends can be resent.
  */
 import type { Message } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
@@ -10,8 +10,8 @@ import { confirmReads, newestReadOf } from "./read-index.ts";
 export function handleHeartbeatResponse(raft: Raft, message: Message, progress: Progress): void {
   progress.recentActive = true;
   progress.paused = false;
-  // With a full window one empty append is sent all the same: if all the messages in the window were lost, only the
-  // answer to that append frees the window.
+  // Send one empty append even if the window is full. If every message in the window was lost, only the
+  // response to that append can free it.
   if (progress.match < raft.log.last || progress.state === "probe") {
     progress.appendOwed = true;
     raft.appendsOwed = true;

@@ -1,6 +1,4 @@
-/**
- * A leader: what it does with each message. Answers count only if they come from a member of the configuration.
- */
+/** Message handling for leaders. Responses from members outside the configuration are ignored. */
 import { type Message, MessageType } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
 import { handleAppendResponse } from "./append-response.ts";

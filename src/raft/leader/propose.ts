@@ -1,6 +1,4 @@
-/**
- * New entries (Raft paper, 5.3: the leader appends to its log, then replicates).
- */
+/** Appends proposals to the leader's log (Raft paper, 5.3). */
 import { noMember, type RaftIndex } from "../../lib/ids.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { type Message, noBytes } from "../../lib/raft-message.ts";
@@ -9,30 +7,33 @@ import { confChangeOf } from "../confchange/wire.ts";
 import { holdProposal } from "../held-proposals.ts";
 import type { Raft } from "../raft.ts";
 
-/** Why a batch of proposals was refused. Nothing of a refused batch is in the log. */
+/** The reason why a batch of proposals was rejected. No entry of a rejected batch is appended. */
 export type ProposeRefusal =
-  /** There is no leader, or this member does not know it. */
+  /** No leader is known. */
   | "no leader"
   /** The leader was removed from the cluster. */
   | "removed"
-  /** Leadership is being handed over. */
+  /** A leadership transfer is in progress. */
   | "transferring"
   /** `maxUncommittedBytes` would be exceeded. */
   | "too many uncommitted bytes"
-  /** A configuration change is under way, or this one does not fit the configuration. */
+  /** Another configuration change is pending, or this one is invalid. */
   | "conf change not possible now";
 
 const knownTypes = Object.values(ConfChangeType);
 
-/** Appends a batch to the leader's log, all of it or nothing. Sets the entries' terms and indexes. */
+/**
+ * Atomically appends a batch to the leader's log and sets each entry's term and index. Returns the reason if
+ * the batch is rejected.
+ */
 export function appendProposals(raft: Raft, entries: readonly Entry[]): ProposeRefusal | undefined {
   const refusal = refuses(raft);
   if (refusal !== undefined) return refusal;
   const { log, term } = raft;
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length;
-  // While nothing is uncommitted a batch of any size is taken: otherwise an entry larger than the limit could never
-  // be written. Empty entries are always taken.
+  // A batch of any size is accepted if nothing is uncommitted; otherwise an entry above the limit could never
+  // be written. Empty entries are always accepted.
   const { uncommittedBytes } = raft;
   if (uncommittedBytes > 0 && bytes > 0 && uncommittedBytes + bytes > raft.config.maxUncommittedBytes) {
     return "too many uncommitted bytes";
@@ -49,37 +50,37 @@ export function appendProposals(raft: Raft, entries: readonly Entry[]): ProposeR
   return undefined;
 }
 
-/** Entries that a follower passed on. A refusal is silent: who proposed has a timeout. */
+/** Appends or buffers a forwarded proposal. Failures are not reported; the proposer times out. */
 export function proposeForwarded(raft: Raft, message: Message): void {
   if (!takeForwarded(raft, message)) holdProposal(raft, message);
 }
 
-/** Appends the entries of another member. False if they cannot be taken now, but perhaps later. */
+/** Appends a forwarded proposal. Returns false if it cannot be appended yet. */
 export function takeForwarded(raft: Raft, { entries }: Message): boolean {
   if (refuses(raft) !== undefined || waitsForChange(raft, entries)) return false;
-  // Copies, because the message belongs to its sender and may even come twice.
+  // Copy the entries, because the sender owns the message and it may be delivered twice.
   const copies = entries.map((entry) => ({ ...entry }));
   return appendProposals(raft, copies) === undefined;
 }
 
 /**
- * Whether the entries are one change of the configuration that has to wait for the change before it. A change among
- * other entries does not wait, because these would wait with it.
+ * Whether `entries` is a single configuration change that must wait for the previous one. A change batched
+ * with other entries does not wait, because it would delay them.
  */
 function waitsForChange({ pendingConfIndex, log }: Raft, entries: readonly Entry[]): boolean {
   return entries.length === 1 && entries[0]!.type !== EntryType.normal && pendingConfIndex > log.applied;
 }
 
 /**
- * Why a configuration change cannot be made now; undefined if it can. Only one may be under way (4.1), and since
- * changes count from when they are applied, "under way" ends with that.
+ * Returns the reason why a configuration change cannot be appended now, or undefined if it can. Only one
+ * change may be pending (dissertation 4.1), and it remains pending until it is applied.
  */
 export function refusesConfChange(raft: Raft, entry: Entry): string | undefined {
   let change: ConfChangeV2 | undefined;
   try {
     change = confChangeOf(entry);
   } catch (error) {
-    // In the log it would stop each member that applies it.
+    // If appended, a malformed change would crash every member that applies it.
     return (error as RangeError).message;
   }
   if (change === undefined) return undefined;
@@ -101,7 +102,10 @@ function refuses(raft: Raft): ProposeRefusal | undefined {
   return undefined;
 }
 
-/** A change that is not possible becomes an empty entry, so that the rest of its batch keeps its place. */
+/**
+ * Appends a configuration change. An invalid change is replaced by an empty entry, so that the rest of its
+ * batch keeps its indexes.
+ */
 function appendConfChange(raft: Raft, entry: Entry): void {
   const { log } = raft;
   const problem = refusesConfChange(raft, entry);

@@ -1,6 +1,6 @@
 /**
- * Linearizable reads without a log entry (dissertation 6.4): the commit index of now, given out once it is certain
- * that this member led the cluster at a moment after the read was asked for.
+ * ReadIndex: linearizable reads without a log entry (dissertation 6.4). The leader records its commit index,
+ * and returns it after confirming that it was still the leader at some point after the request arrived.
  */
 import { type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
 import { EntryType } from "../../lib/raft-entry.ts";
@@ -8,13 +8,14 @@ import { type Message, MessageType } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
 import type { PendingRead } from "../read-only.ts";
 
-/** Takes a read request from this member or a follower. False when too many are waiting. */
+/** Queues a read request from this member or a follower. Returns false if too many are pending. */
 export function requestRead(raft: Raft, request: Message): boolean {
   if (request.entries.length !== 1) return true;
   if (raft.earlyReads.length + raft.readOnly.pending >= raft.config.maxPendingReads) return false;
   const { log } = raft;
-  // Until it has committed an entry of its own term a leader does not know what is committed (6.4, step 1). That
-  // goes for a sole voter as well: its commit index on disk may lag behind what it had acknowledged.
+  // A leader does not know the commit index until it commits an entry from its own term (dissertation 6.4,
+  // step 1). This also applies to a single voter, whose persisted commit index may lag behind what it has
+  // acknowledged.
   if (!log.matches(log.committed, raft.term)) {
     raft.earlyReads.push(request);
     return true;
@@ -23,7 +24,7 @@ export function requestRead(raft: Raft, request: Message): boolean {
   return true;
 }
 
-/** The first entry of the term is committed: the reads that waited for it may start. */
+/** Starts the reads that were waiting for the first commit of this term. */
 export function releaseEarlyReads(raft: Raft): void {
   if (raft.earlyReads.length === 0) return;
   const requests = raft.earlyReads;
@@ -47,7 +48,10 @@ function startRead(raft: Raft, request: Message): void {
   raft.readRoundOwed = true;
 }
 
-/** `from` still took this member for its leader when it answered a heartbeat that carried `newestRead`. */
+/**
+ * Records that `from` responded to a heartbeat carrying `latestRead`, and completes the reads that a quorum
+ * has now confirmed.
+ */
 export function confirmReads(raft: Raft, from: MemberId, newestRead: number): void {
   const { readOnly, tracker } = raft;
   if (readOnly.pending === 0) return;
@@ -66,14 +70,14 @@ function answerRead(raft: Raft, { from, context, index }: PendingRead): void {
   raft.send({ type: MessageType.readIndexResp, to: from, index, entries: [entry] });
 }
 
-/** What a heartbeat carries and its answer brings back: the number of the newest read that the answer confirms. */
+/** Encodes the sequence number of the latest pending read as a heartbeat context, which followers echo. */
 export function heartbeatContext(newestRead: number): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setFloat64(0, newestRead);
   return bytes;
 }
 
-/** Undefined for a context that this member did not make. */
+/** Decodes a heartbeat context. Returns undefined if it was not created by `heartbeatContext`. */
 export function newestReadOf(context: Uint8Array): number | undefined {
   if (context.length !== 8) return undefined;
   return new DataView(context.buffer, context.byteOffset, 8).getFloat64(0);

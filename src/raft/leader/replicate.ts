@@ -1,9 +1,9 @@
 /**
- * What a leader sends to its followers: entries, snapshots, heartbeats.
+ * Generates the leader's appends, snapshots and heartbeats.
  *
- * Nothing is sent in answer to a single message. Whatever changed is noted (`appendsOwed`, `appendOwed`), and the
- * messages are made together when the next Ready is: many proposals and acknowledgements of one turn become one
- * append to each follower.
+ * Message handlers do not send appends directly. They set flags (`appendsPending`, `appendPending`), and the
+ * messages are generated with the next Ready. All proposals and acknowledgments of one event-loop iteration
+ * thus produce one append per follower.
  */
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import { MessageType, noBytes, noEntries } from "../../lib/raft-message.ts";
@@ -12,7 +12,7 @@ import type { Progress } from "../tracker/progress.ts";
 import { catchUp } from "./catch-up.ts";
 import { heartbeatContext } from "./read-index.ts";
 
-/** Makes all the messages that are owed. */
+/** Generates all pending messages. */
 export function replicate(raft: Raft): void {
   if (raft.readRoundOwed) broadcastHeartbeat(raft);
   if (!raft.appendsOwed) return;
@@ -22,21 +22,23 @@ export function replicate(raft: Raft): void {
   }
 }
 
-/** Sends to every other member, in the order of ids. */
+/** Sends a heartbeat to every other member, in ID order. */
 export function broadcastHeartbeat(raft: Raft): void {
   raft.readRoundOwed = false;
   const { newest } = raft.readOnly;
   const context = newest > 0 ? heartbeatContext(newest) : noBytes;
   for (const [id, progress] of raft.tracker.progress) {
     if (id === raft.id) continue;
-    // Never beyond what the follower is known to hold: its log may differ after that.
+    // Cap the commit index at the match index, because the follower's log may diverge after it.
     const commit = Math.min(progress.match, raft.log.committed) as RaftIndex;
     raft.send({ type: MessageType.heartbeat, to: id, commit, context });
     progress.sentCommit = commit;
   }
 }
 
-/** One message while probing; while replicating as many as there are entries and room in the window. */
+/**
+ * Sends one message when probing. When replicating, sends until the entries run out or the window is full.
+ */
 function appendTo(raft: Raft, id: MemberId, progress: Progress): void {
   for (;;) {
     if (progress.isPaused) return;
@@ -45,7 +47,7 @@ function appendTo(raft: Raft, id: MemberId, progress: Progress): void {
   }
 }
 
-/** Sends one append if there is reason to. Returns whether it carried entries. */
+/** Sends one append if needed. Returns whether it carried entries. */
 function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
   const { log, config } = raft;
   const full = progress.state === "replicate" && progress.inflights.full;
@@ -73,10 +75,10 @@ function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
   return slice.entries.length > 0;
 }
 
-/** The entries that the follower needs are gone (section 7). */
+/** Sends a snapshot to a follower whose next entries are no longer available (Raft paper, section 7). */
 function sendSnapshot(raft: Raft, to: MemberId, progress: Progress): void {
   const { mark, first } = raft.log;
-  // A member that is away would only find the snapshot outdated when it comes back.
+  // Skip inactive members: the snapshot would be stale by the time they return.
   if (!progress.recentActive) return;
   if (mark === undefined || mark.index < first - 1) return;
   raft.config.logger.debug(`${raft.name} sends snapshot [index: ${mark.index}] to ${to.toString(16)}`);

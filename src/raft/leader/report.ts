@@ -1,21 +1,20 @@
-/**
- * What the transport tells a leader about its messages.
- */
+/** Handles delivery reports from the transport. */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Raft } from "../raft.ts";
 
-/** Entries that were streamed to this member are probably lost: the next append asks how far its log reaches. */
+/** Switches the member to probing, because the entries streamed to it were probably lost. */
 export function reportUnreachable(raft: Raft, id: MemberId): void {
   const progress = raft.tracker.progress.get(id);
   if (raft.role === "leader" && progress?.state === "replicate") progress.becomeProbe();
 }
 
-/** A snapshot was delivered, or was not. Either way nothing is sent before the member is heard from again. */
+/** Records whether a snapshot was delivered. In either case, appends are paused until the member responds. */
 export function reportSnapshot(raft: Raft, id: MemberId, ok: boolean): void {
   const progress = raft.tracker.progress.get(id);
   if (raft.role !== "leader" || progress?.state !== "snapshot") return;
   if (!ok) progress.pendingSnapshot = 0;
   progress.becomeProbe();
-  // Delivered: its answer is on the way. Failed: the next heartbeat's answer leads to another attempt.
+  // On success, the member's acknowledgment is in flight. On failure, the next heartbeat response triggers a
+  // retry.
   progress.paused = true;
 }

@@ -1,6 +1,6 @@
 /**
- * Handing leadership over (dissertation 3.10): no new proposals, the target's log is brought up to date, and then it
- * is told to start an election at once.
+ * Leadership transfer (dissertation 3.10): the leader stops accepting proposals, brings the target's log up
+ * to date, and then sends it MsgTimeoutNow.
  */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { MessageType } from "../../lib/raft-message.ts";
@@ -15,7 +15,7 @@ export function transferLeader(raft: Raft, target: MemberId, progress: Progress)
   raft.config.logger.info(
     `${raft.name} [term ${raft.term}] starts to transfer leadership to ${target.toString(16)}`,
   );
-  // It has one election timeout; after that this member goes on leading (see tick.ts).
+  // The transfer is aborted after one election timeout (see tick.ts).
   raft.electionElapsed = 0;
   raft.leadTransferee = target;
   progress.appendOwed = true;
@@ -23,7 +23,7 @@ export function transferLeader(raft: Raft, target: MemberId, progress: Progress)
   finishTransfer(raft, target, progress);
 }
 
-/** Tells the target to go ahead once it has the whole log. */
+/** Sends MsgTimeoutNow if `from` is the transfer target and its log is up to date. */
 export function finishTransfer(raft: Raft, from: MemberId, progress: Progress): void {
   if (from === raft.leadTransferee && progress.match === raft.log.last) tellToTakeOver(raft, from);
 }
@@ -32,7 +32,10 @@ export function tellToTakeOver(raft: Raft, id: MemberId): void {
   raft.send({ type: MessageType.timeoutNow, to: id });
 }
 
-/** A voter with the whole log that was heard from lately; another one each time, if there are several. */
+/**
+ * Returns a recently active voter whose log is up to date. If there are several, it rotates through them by
+ * tick.
+ */
 export function bestSuccessor(raft: Raft): MemberId | undefined {
   const { progress } = raft.tracker;
   const fit = raft.tracker.config.voters.filter((id) => {

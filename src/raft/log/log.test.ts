@@ -101,7 +101,7 @@ describe("a log", () => {
       [1, 2, 3, 4, 5].map((index) => log.term(index)),
       [1, 1, 3, 3, 3],
     );
-    // What was replaced is no longer durable.
+    // The overwritten indexes are no longer durable.
     assert.equal(log.stable, 2);
   });
 

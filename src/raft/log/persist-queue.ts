@@ -1,18 +1,18 @@
 /**
- * What has been handed out to be written and is not yet known to be on disk, oldest first, and the promises that wait
- * for it. A promise (a granted vote, an acknowledged append) leaves only when everything handed out before it is
- * durable (dissertation 3.8): nothing that a member said may be lost with its disk's cache.
+ * Tracks in-flight writes, oldest first, and the messages that wait for them. A message that asserts durable
+ * state, such as a granted vote or an append acknowledgment, is sent only after all earlier writes are
+ * durable (dissertation 3.8), so that a crash cannot invalidate it.
  */
 import { assert } from "../../lib/assert.ts";
 import type { Message } from "../../lib/raft-message.ts";
 
 export interface PersistRecord {
   readonly token: number;
-  /** The last entry of the record, or of what is left of it since later entries replaced some; 0 for none. */
+  /** Index of the last entry in this write that has not been overwritten since; 0 if none. */
   lastIndex: number;
-  /** The snapshot in the record, 0 for none. */
+  /** Index of the snapshot in this write; 0 if none. */
   readonly snapshotIndex: number;
-  /** What to send once the record is durable. */
+  /** Messages to send once this write is durable. */
   readonly promises: Message[];
 }
 
@@ -25,21 +25,24 @@ export class PersistQueue {
     return this.#head === this.#records.length;
   }
 
-  /** Records a write that is about to begin; returns its token. */
+  /** Registers a write that is about to start and returns its token. */
   add(record: { lastIndex: number; snapshotIndex: number; promises: Message[] }): number {
     this.#lastToken++;
     this.#records.push({ token: this.#lastToken, ...record });
     return this.#lastToken;
   }
 
-  /** Promises made while nothing needs writing wait for the newest write. The queue must not be empty. */
+  /**
+   * Attaches messages to the latest write, for a Ready that has nothing to write. The queue must not be
+   * empty.
+   */
   addPromises(promises: readonly Message[]): void {
     this.#records[this.#records.length - 1]!.promises.push(...promises);
   }
 
   /**
-   * The entries from `index` on are being replaced: what is on its way to the disk no longer makes them durable,
-   * even if entries with the same terms come back later (they will have a record of their own).
+   * Excludes the entries at and after `index`, which are being overwritten, from the in-flight writes. If
+   * identical entries are appended again later, they need their own write.
    */
   clip(index: number): void {
     for (let i = this.#head; i < this.#records.length; i++) {
@@ -48,7 +51,7 @@ export class PersistQueue {
     }
   }
 
-  /** Takes the oldest record if it is covered by `token`. */
+  /** Removes and returns the oldest write if `token` covers it. */
   shift(token: number): PersistRecord | undefined {
     assert(token <= this.#lastToken, "raft: persisted a token that was never given out");
     const record = this.#records[this.#head];

@@ -1,16 +1,16 @@
 /**
- * One member's log (Raft paper, 5.3), as far as it is in memory:
+ * The in-memory part of a member's log (Raft paper, 5.3):
  *
- *    first                applied   applying    stable      handed      last
+ * first                applied   applying    stable    persisting    last
  *      |------------------------|----------|---------|-----------|---------|
- *      committed lies anywhere from applied to last
+ *      committed can be anywhere from applied to last
  *
- *   applied    the state machine has it           stable   it is on this member's disk
- *   applying   handed out to be applied           handed   handed out to be written
+ * applied    applied by the state machine       stable       durable on this member
+ *   applying   passed to the state machine        persisting   passed to the WAL
  *
- * Invariants: applied <= applying <= min(committed, stable), stable <= handed <= last, committed <= last, committed
- * never goes back, and nothing up to `committed` is ever replaced. Entries below `first` are gone from memory: a follower
- * gets them from the durable log (leader/catch-up.ts), or gets a snapshot.
+ * Invariants: applied <= applying <= min(committed, stable); stable <= persisting <= last; committed <= last;
+ * committed never decreases; entries up to `committed` are never overwritten. Entries before `first` have
+ * been evicted from memory: followers get them from the durable log (leader/catch-up.ts) or a snapshot.
  */
 import { assert, fail, LostEntriesError } from "../../lib/assert.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
@@ -22,22 +22,22 @@ import { EntryWindow, entryBytes } from "./window.ts";
 
 export class RaftLog {
   readonly #window: EntryWindow;
-  /** The term of the entry before the first one in memory. */
+  /** Term of the entry at `first - 1`. */
   #termBeforeFirst: Term;
   #committed: RaftIndex;
   #applied: RaftIndex;
   #applying: RaftIndex;
   #stable: RaftIndex;
   #handed: RaftIndex;
-  /** Slices that are being applied, as the index each ends at and its bytes. */
+  /** The last index and size of each batch that is being applied. */
   #slices: { last: number; bytes: number }[] = [];
   #applyingBytes = 0;
   readonly #maxApplyingBytes: number;
-  /** A snapshot from a leader that is not yet on disk; nothing is applied meanwhile. */
+  /** A leader's snapshot that is not yet durable. No entries are applied while it is set. */
   #incoming: Snapshot | undefined;
   #incomingHanded = false;
   readonly inFlight = new PersistQueue();
-  /** The newest state that this member can send as a snapshot. */
+  /** The latest state that this member can send as a snapshot. */
   mark: SnapshotMetadata | undefined;
 
   constructor(start: LogStart, maxApplyingBytes: number) {
@@ -89,7 +89,7 @@ export class RaftLog {
   get stable(): RaftIndex {
     return this.#stable;
   }
-  /** Bytes of the entries in memory, overhead included. */
+  /** Size of the entries in memory, including overhead. */
   get bytes(): number {
     return this.#window.bytes;
   }
@@ -97,7 +97,7 @@ export class RaftLog {
     return this.#incoming !== undefined;
   }
 
-  /** The term of the entry at `index`; undefined if it is after the end, or gone from memory. */
+  /** Returns the term at `index`, or undefined if it is past the end or has been evicted. */
   term(index: number): Term | undefined {
     if (index >= this.first) return index <= this.last ? this.#window.at(index).term : undefined;
     if (index === this.first - 1) return this.#termBeforeFirst;
@@ -108,20 +108,23 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Election restriction (5.4.1): is a log that ends with this entry at least as up-to-date as this one? */
+  /**
+   * Whether a log that ends with the given entry is at least as up to date as this one (the election
+   * restriction, Raft paper 5.4.1).
+   */
   isUpToDate(lastTerm: Term, lastIndex: RaftIndex): boolean {
     const ours = this.lastTerm;
     return lastTerm > ours || (lastTerm === ours && lastIndex >= this.last);
   }
 
-  /** A leader adds an entry to its own log, which only ever grows (5.3, Leader Append-Only). */
+  /** Appends an entry on the leader, which never overwrites its log (Leader Append-Only, Raft paper 5.3). */
   append(entry: Entry): void {
     this.#window.push(entry);
   }
 
   /**
-   * A follower takes what a leader sent after the entry (`prevIndex`, `prevTerm`), which the caller has seen to
-   * match. An entry that conflicts is removed with all that follow it (5.3). Returns the last index now known to
+   * Appends the leader's entries after `prevIndex`, at which the caller has verified that the logs match. A
+   * conflicting entry is removed along with all later ones (Raft paper, 5.3). Returns the last index known to
    * match.
    */
   appendFromLeader(prevIndex: number, entries: readonly Entry[]): RaftIndex {
@@ -148,7 +151,10 @@ export class RaftLog {
     this.inFlight.clip(index);
   }
 
-  /** Raises the commit index. Never lowers it. */
+  /**
+   * Advances the commit index; lower values are ignored.
+   * @throws LostEntriesError if `index` is past the last entry.
+   */
   commitTo(index: number): void {
     if (index <= this.#committed) return;
     if (index > this.last) {
@@ -160,8 +166,9 @@ export class RaftLog {
   }
 
   /**
-   * Where this log may match another, of which one entry is known: the largest position up to `index` whose term is
-   * not above `term` (5.3, skipping a whole term at a time). Term 0 means that the term there is not known.
+   * Returns the highest position at or before `index` whose term is at most `term`. This is the last position
+   * at which the log can match another log that has `term` at `index` (Raft paper, 5.3). A returned term of 0
+   * means unknown.
    */
   findConflict(index: number, term: Term): { index: RaftIndex; term: Term } {
     for (let at = index; at > 0; at--) {
@@ -172,18 +179,21 @@ export class RaftLog {
     return { index: 0 as RaftIndex, term: 0 as Term };
   }
 
-  /** Entries to send from `from` on, limited by bytes. Undefined if they are gone. `from` may be `last + 1`. */
+  /**
+   * Returns entries starting at `from`, limited by `maxBytes`, or undefined if they have been evicted. `from`
+   * may be `last + 1`.
+   */
   entriesFrom(from: number, maxBytes: number): { entries: readonly Entry[]; bytes: number } | undefined {
     return from < this.first ? undefined : this.#window.sliceBytes(from, this.last + 1, maxBytes);
   }
 
-  // --- to the disk -----------------------------------------------------------------------------------------------
+  // Persistence.
 
   get hasUnwritten(): boolean {
     return this.#handed < this.last || (this.#incoming !== undefined && !this.#incomingHanded);
   }
 
-  /** Entries that were not handed out yet, and hands them out. */
+  /** Returns the entries not yet passed to the WAL, and marks them as persisting. */
   takeUnwritten(): Entry[] {
     const entries = this.#window.slice(this.#handed + 1, this.last + 1);
     this.#handed = this.last;
@@ -196,15 +206,15 @@ export class RaftLog {
     return this.#incoming;
   }
 
-  /** What was handed out up to `index` is on disk. */
+  /** Marks the entries up to `index` as durable. */
   stableTo(index: number): void {
     assert(index <= this.#handed, "raft: an entry is durable that was never written");
     if (index > this.#stable) this.#stable = index as RaftIndex;
   }
 
-  // --- snapshots and compaction ----------------------------------------------------------------------------------
+  // Snapshots and compaction.
 
-  /** A leader's snapshot takes the place of the whole log (section 7). */
+  /** Replaces the entire log with a leader's snapshot (Raft paper, section 7). */
   restore(snapshot: Snapshot): void {
     const { index, term } = snapshot.metadata;
     assert(index > this.#committed, "raft: a snapshot must be ahead of the commit index");
@@ -218,7 +228,7 @@ export class RaftLog {
     this.#incomingHanded = false;
   }
 
-  /** The snapshot at `index` is on disk and is the state machine's state. */
+  /** Records that the snapshot at `index` is durable and installed in the state machine. */
   snapshotInstalled(index: number): void {
     if (this.#incoming?.metadata.index === index) {
       this.mark = this.#incoming.metadata;
@@ -231,7 +241,7 @@ export class RaftLog {
     if (index > this.#applying) this.#applying = index as RaftIndex;
   }
 
-  /** The last index to drop so that at least `bytes` leave memory, but never more than `limit`. */
+  /** Returns the index to compact to in order to free at least `bytes`, capped at `limit`. */
   indexAtBytes(bytes: number, limit: number): number {
     let index = this.first as number;
     for (let dropped = entryBytes(this.#window.at(index)); dropped < bytes && index < limit; ) {
@@ -240,7 +250,7 @@ export class RaftLog {
     return index;
   }
 
-  /** Forgets the entries up to `index`. What is not applied, or not covered by the mark, is never forgotten. */
+  /** Evicts the entries up to `index`, which must be applied, durable and covered by `snapshotMeta`. */
   compact(index: number): void {
     if (index < this.first) return;
     const limit = Math.min(this.#applied, this.#stable, this.mark?.index ?? 0);
@@ -249,7 +259,7 @@ export class RaftLog {
     this.#window.dropTo(index);
   }
 
-  // --- to the state machine --------------------------------------------------------------------------------------
+  // Applying entries.
 
   get hasUnapplied(): boolean {
     if (this.#incoming !== undefined || this.#applyingBytes >= this.#maxApplyingBytes) return false;
@@ -257,8 +267,8 @@ export class RaftLog {
   }
 
   /**
-   * Committed entries to apply. They are on this member's disk, so that what is applied can always be replayed, and
-   * together with those still being applied they stay within the byte limit (but for one entry).
+   * Returns the next committed entries to apply. They are locally durable, so applied entries can always be
+   * replayed. Together with the entries still being applied, they exceed the byte limit by at most one entry.
    */
   takeCommitted(): Entry[] {
     const to = Math.min(this.#committed, this.#stable) + 1;
@@ -283,16 +293,16 @@ export class RaftLog {
     }
   }
 
-  /** Committed entries after `after`, which must not be before `first - 1`. */
+  /** Yields the committed entries after `after`, which must be at least `first - 1`. */
   *committedAfter(after: number): Generator<Entry> {
     for (let index = after + 1; index <= this.#committed; index++) yield this.#window.at(index);
   }
 }
 
 /**
- * A configuration change is proposed only when the one before is applied. So of two in a log the first is committed,
- * whatever commit index got to the disk: a write may have been torn between its entries and its hard state. This keeps
- * every member within one change of any other (dissertation 4.1).
+ * Returns the index of the second-to-last configuration change, or 0. A change is proposed only after the
+ * previous one is applied, so that entry is committed even if a torn write lost the hard state that recorded
+ * it. This keeps all members within one change of each other (dissertation 4.1).
  */
 function impliedCommit(entries: readonly Entry[]): number {
   let before = 0;
@@ -305,14 +315,14 @@ function impliedCommit(entries: readonly Entry[]): number {
   return before;
 }
 
-/** The entry just before the log in memory, and what comes after it. */
+/** Returns the index and term that precede the in-memory log, and the entries that follow. */
 function logOrigin(start: LogStart): { before: number; term: Term; entries: readonly Entry[] } {
   const { entries, snapshot } = start;
   const first = entries[0];
   const before = first === undefined ? (snapshot?.index ?? 0) : first.index - 1;
   if (before === 0) return { before, term: 0 as Term, entries };
   if (snapshot?.index === before) return { before, term: snapshot.term, entries };
-  // The term of the first entry is known, so that the log can begin right after it.
+  // The preceding term is unknown, so use the first entry as the origin and start the log after it.
   if (first === undefined || first.index > start.applied) {
     fail(`raft: the term of entry ${before}, before the log, is not known`);
   }

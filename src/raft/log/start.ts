@@ -1,30 +1,28 @@
-/**
- * What a member starts from: the contents of its disk.
- */
+/** The persisted state from which a member starts. */
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { type ConfState, type Entry, emptyConfState, type SnapshotMetadata } from "../../lib/raft-entry.ts";
 
 export interface LogStart {
-  /** Where the log begins, if not at index 1: the entry before the first one, and the state it stands for. */
+  /** The snapshot that precedes the first entry. Undefined if the log starts at index 1. */
   readonly snapshot: SnapshotMetadata | undefined;
-  /** All entries after `snapshot`, without holes. They are on disk. */
+  /** The consecutive durable entries after `snapshot`. */
   readonly entries: readonly Entry[];
-  /** HardState.commit. It may lag behind `applied`, because a moved commit index alone is not synced. */
+  /** HardState.commit. It may lag behind `applied`, because a commit index update alone is not synced. */
   readonly commit: RaftIndex;
-  /** The state machine holds everything up to here; only entries after it are handed out to be applied. */
+  /** The state machine's applied index. Only later entries are returned for applying. */
   readonly applied: RaftIndex;
 }
 
-/** Everything a member starts from. A new member has `freshStart`. */
+/** The complete initial state of a member. A new member uses `freshStart`. */
 export interface RaftStart extends Omit<LogStart, "commit"> {
   readonly hardState:
     | { readonly term: Term; readonly vote: MemberId; readonly commit: RaftIndex }
     | undefined;
-  /** The configuration in force at `applied`. */
+  /** The configuration at `applied`. */
   readonly confState: ConfState;
 }
 
-/** The start of a member with an empty disk, to which a leader will send everything. */
+/** The initial state of a member with an empty disk, which receives everything from the leader. */
 export const freshStart: RaftStart = {
   snapshot: undefined,
   entries: [],

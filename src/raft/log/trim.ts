@@ -1,15 +1,13 @@
-/**
- * How much of the log stays in memory.
- */
+/** Retention of log entries in memory. */
 import { catchUpFloor } from "../leader/catch-up.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
 
 /**
- * Forgets entries that are applied, on disk and covered by the snapshot mark, but keeps the last `keepEntries` of
- * them if there are other members, and those that an active follower still needs. Above `maxLogBytes` neither of the two is kept: memory stays
- * bounded, and a follower that lags is served from the durable log or gets a snapshot. Entries appended during a snapshot are
- * kept until the follower has caught up, up to `maxCatchUpBytes`.
+ * Evicts entries that are applied, durable and covered by the latest snapshot. Retains the last `keepEntries`
+ * of them if there are other members, and those that an active follower needs. Above `maxLogBytes`, these are
+ * evicted too, and a lagging follower is served from the durable log or a snapshot. Entries appended while a
+ * follower receives a snapshot are retained, up to `maxCatchUpBytes`, until it catches up.
  */
 export function trimLog(raft: Raft): void {
   const { log, config } = raft;
@@ -44,12 +42,18 @@ export function oldestNeededIndex(raft: Raft): number | undefined {
   return index;
 }
 
-/** Nobody is heard from right after a check of the quorum. A member that gets a snapshot may have no time to answer. */
+/**
+ * `recentActive` alone is not enough: it is cleared by each quorum check, and a member that is receiving a
+ * snapshot may be too busy to respond.
+ */
 function isThere({ recentActive, wasActive, state }: Progress): boolean {
   return recentActive || wasActive || state === "snapshot";
 }
 
-/** Until what a member lacks takes half of the memory that there is for entries. */
+/**
+ * Whether the member is still catching up after a snapshot. Clears the flag once the entries that it lacks
+ * take less than half of `maxLogBytes`.
+ */
 function stillCatchesUp({ log, config }: Raft, progress: Progress): boolean {
   const lacked = (log.last - progress.match) / (log.last - log.first + 1);
   if (progress.state === "replicate" && lacked * log.bytes < config.maxLogBytes / 2) {

@@ -1,16 +1,14 @@
-/**
- * The entries held in memory: a run of indexes without holes, cheap to extend at its end and to drop at its front.
- */
+/** The consecutive entries held in memory. Appending at the end and dropping from the front are cheap. */
 import { assert } from "../../lib/assert.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
 
-/** What an entry is taken to cost in memory and on the wire besides its data. */
+/** Estimated per-entry overhead in memory and on the wire. */
 const entryOverheadBytes = 32;
-/** Dropped slots are given back when there are this many and they are most of the array. */
+/** Dropped slots are reclaimed once there are more than this many and they make up over half of the array. */
 const compactSlots = 1024;
 
-/** The bytes that limits and accounts count for one entry. */
+/** The size of an entry for limits and accounting. */
 export function entryBytes(entry: Entry): number {
   return entry.data.length + entryOverheadBytes;
 }
@@ -18,7 +16,7 @@ export function entryBytes(entry: Entry): number {
 export class EntryWindow {
   #slots: (Entry | undefined)[] = [];
   #head = 0;
-  /** The index of the first entry held, or the one the next entry will get if none is. */
+  /** Index of the first entry or, if the window is empty, of the next one. */
   #first: number;
   #bytes = 0;
 
@@ -39,7 +37,7 @@ export class EntryWindow {
     return this.#bytes;
   }
 
-  /** The entry at `index`, which must be held. */
+  /** Returns the entry at `index`, which must be in the window. */
   at(index: number): Entry {
     return this.#slots[this.#head + index - this.#first]!;
   }
@@ -50,13 +48,13 @@ export class EntryWindow {
     this.#bytes += entryBytes(entry);
   }
 
-  /** Entries from `from` up to and without `to`, all of which must be held. */
+  /** Returns the entries in [from, to), which must be in the window. */
   slice(from: number, to: number): Entry[] {
     assert(from >= this.#first && to <= this.last + 1, "raft: slice outside of the entries in memory");
     return this.#slots.slice(this.#head + from - this.#first, this.#head + to - this.#first) as Entry[];
   }
 
-  /** Like `slice`, but ends before the entry that would make it larger than `maxBytes`; at least one is given. */
+  /** Like `slice`, but limited to `maxBytes`. A non-empty range yields at least one entry. */
   sliceBytes(from: number, to: number, maxBytes: number): { entries: Entry[]; bytes: number } {
     let end = from;
     let bytes = 0;
@@ -68,13 +66,13 @@ export class EntryWindow {
     return { entries: this.slice(from, end), bytes };
   }
 
-  /** Removes the entries from `index` to the end. */
+  /** Removes the entries at and after `index`. */
   truncateFrom(index: number): void {
     for (let at = this.last; at >= index; at--) this.#bytes -= entryBytes(this.at(at));
     this.#slots.length = Math.max(this.#head, this.#head + index - this.#first);
   }
 
-  /** Removes the entries up to and with `index`, which must be held. */
+  /** Removes the entries up to and including `index`, which must be in the window. */
   dropTo(index: number): void {
     const count = index - this.#first + 1;
     for (let i = 0; i < count; i++) {
@@ -88,7 +86,7 @@ export class EntryWindow {
     }
   }
 
-  /** Empties the window; the next entry will be `first`. */
+  /** Empties the window. The next entry will have index `first`. */
   restart(first: RaftIndex): void {
     this.#slots = [];
     this.#head = 0;

@@ -1,24 +1,24 @@
 /**
- * Joint consensus (Raft paper, section 6; dissertation 4.3): a decision needs a majority of both configurations. A
- * plain configuration is a joint one whose outgoing half is empty.
+ * Joint consensus (Raft paper, section 6; dissertation 4.3): a decision needs a majority of both voter sets.
+ * A non-joint configuration has an empty outgoing set.
  */
 import type { MemberId } from "../../lib/ids.ts";
 import { majorityIndex, majorityVote, type VoteResult } from "./majority.ts";
 
-/** The two halves of a configuration. ConfState has this shape. */
+/** The two voter sets of a configuration. ConfState satisfies this interface. */
 export interface JointVoters {
   readonly voters: readonly MemberId[];
   readonly votersOutgoing: readonly MemberId[];
 }
 
-/** The largest index acknowledged by a majority of both halves. */
+/** Returns the highest index acknowledged by a majority of both sets. */
 export function jointIndex(config: JointVoters, acked: (id: MemberId) => number): number {
   const incoming = majorityIndex(config.voters, acked);
   if (config.votersOutgoing.length === 0) return incoming;
   return Math.min(incoming, majorityIndex(config.votersOutgoing, acked));
 }
 
-/** Lost when either half is lost, won when both are won. */
+/** The vote is lost if it is lost in either set, and won if it is won in both. */
 export function jointVote(config: JointVoters, vote: (id: MemberId) => boolean | undefined): VoteResult {
   const incoming = majorityVote(config.voters, vote);
   if (config.votersOutgoing.length === 0) return incoming;

@@ -1,15 +1,12 @@
-/**
- * What a majority of a set of voters agrees on (Raft paper, section 5.2 for votes and 5.3 for entries).
- */
+/** Majority quorums (Raft paper, 5.2 for votes and 5.3 for entries). */
 import type { MemberId } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 
-/** How an election stands. */
 export type VoteResult = "won" | "lost" | "pending";
 
 /**
- * The largest index that a majority of `voters` has acknowledged. `acked` gives what one voter acknowledged, 0 if
- * nothing. No voters at all put no bound on it: Infinity, which makes a joint quorum behave as its other half.
+ * Returns the highest index acknowledged by a majority of `voters`. `acked` returns a voter's acknowledged
+ * index, or 0. An empty set yields Infinity, so that a joint quorum reduces to its other set.
  */
 export function majorityIndex(voters: readonly MemberId[], acked: (id: MemberId) => number): number {
   const count = voters.length;
@@ -22,11 +19,14 @@ export function majorityIndex(voters: readonly MemberId[], acked: (id: MemberId)
     while (at > 0 && sorted[at - 1]! > index) at--;
     sorted.splice(at, 0, index);
   }
-  // Ascending: from this position on there is a quorum of voters.
+  // The values are ascending, so a quorum has reached the one at this position.
   return sorted[count - quorumOf(count)]!;
 }
 
-/** The result of a vote among `voters`; `vote` says undefined for who has not answered. Nobody to ask is a win. */
+/**
+ * Tallies a vote among `voters`. `vote` returns undefined for a voter that has not responded. An empty set
+ * counts as won.
+ */
 export function majorityVote(
   voters: readonly MemberId[],
   vote: (id: MemberId) => boolean | undefined,

@@ -8,7 +8,7 @@ import { majorityIndex, majorityVote, type VoteResult } from "./majority.ts";
 const ids = (count: number, from = 1) =>
   Array.from({ length: count }, (_, i) => BigInt(from + i) as MemberId);
 
-/** Straight from the definition: the largest index that more than half of the voters have reached. */
+/** Reference implementation: the highest index that more than half of the voters have reached. */
 function slowIndex(voters: readonly MemberId[], acked: (id: MemberId) => number): number {
   if (voters.length === 0) return Number.POSITIVE_INFINITY;
   let best = 0;
@@ -19,7 +19,7 @@ function slowIndex(voters: readonly MemberId[], acked: (id: MemberId) => number)
   return best;
 }
 
-/** By trying all ways in which the missing voters may answer. */
+/** Reference implementation: tries every combination of the missing votes. */
 function slowVote(voters: readonly MemberId[], votes: ReadonlyMap<MemberId, boolean>): VoteResult {
   const missing = voters.filter((id) => !votes.has(id));
   const outcomes = new Set<boolean>();
@@ -111,7 +111,8 @@ describe("a joint quorum", () => {
   });
 
   it("and the next configuration share a member in every pair of quorums", () => {
-    // What makes changes safe (dissertation 4.1 and 4.3), for all configurations of up to four of five members.
+    // This property makes changes safe (dissertation 4.1 and 4.3). Checked for all configurations of up to
+    // four of five members.
     const all = ids(5);
     const subsets = Array.from({ length: 31 }, (_, i) => all.filter((_, bit) => ((i + 1) >> bit) & 1));
     const quorums = (voters: readonly MemberId[]) =>

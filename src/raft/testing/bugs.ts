@@ -1,6 +1,6 @@
 /**
- * Cores with a bug each, put in on purpose: whoever checks must be seen to find them. They live in subclasses of the
- * tests' own node; the product has no switches for them.
+ * Nodes with one injected bug each, used to verify that the checker detects them. They are subclasses of
+ * TestNode, so production code needs no test switches. Section numbers refer to the Raft paper unless noted.
  */
 import { noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { type Message, MessageType } from "../../lib/raft-message.ts";
@@ -8,7 +8,7 @@ import { majorityIndex } from "../quorum/majority.ts";
 import type { Ready } from "../ready.ts";
 import { TestNode } from "./member.ts";
 
-/** Votes for everybody who asks, as often as they ask (5.2). */
+/** Grants every vote request, even within one term (5.2). */
 export class VotesTwice extends TestNode {
   override step(message: Message): void {
     if (message.type === MessageType.vote && message.term === this.raft.term && this.role === "follower") {
@@ -19,7 +19,7 @@ export class VotesTwice extends TestNode {
   }
 }
 
-/** Votes for candidates whose logs are behind (5.4.1). */
+/** Votes for candidates with stale logs (5.4.1). */
 export class IgnoresOldLogs extends TestNode {
   override step(message: Message): void {
     const asks = message.type === MessageType.vote || message.type === MessageType.preVote;
@@ -28,7 +28,7 @@ export class IgnoresOldLogs extends TestNode {
   }
 }
 
-/** Commits entries of earlier terms by counting (5.4.2, figure 8). */
+/** Commits entries from earlier terms by counting replicas (5.4.2, figure 8). */
 export class CommitsOldTerms extends TestNode {
   override step(message: Message): void {
     super.step(message);
@@ -36,7 +36,7 @@ export class CommitsOldTerms extends TestNode {
   }
 }
 
-/** Appends wherever it is told, without looking at what comes before (5.3). */
+/** Appends entries without checking the previous entry's term (5.3). */
 export class SkipsLogMatching extends TestNode {
   override step(message: Message): void {
     const term = this.raft.log.term(message.index);
@@ -45,7 +45,7 @@ export class SkipsLogMatching extends TestNode {
   }
 }
 
-/** Tells followers in heartbeats that all is committed, whether they have it or not. */
+/** Sends its full commit index in heartbeats, regardless of the follower's match index. */
 export class HeartbeatsWithoutMatch extends TestNode {
   override ready(): Ready {
     const ready = super.ready();
@@ -56,7 +56,7 @@ export class HeartbeatsWithoutMatch extends TestNode {
   }
 }
 
-/** Counts only the new half of a joint configuration (6). */
+/** Counts only the incoming voters of a joint configuration (section 6). */
 export class ForgetsOutgoingVoters extends TestNode {
   override step(message: Message): void {
     super.step(message);
@@ -68,7 +68,7 @@ export class ForgetsOutgoingVoters extends TestNode {
   }
 }
 
-/** Lets a second change of the configuration begin before the first is applied (dissertation 4.1). */
+/** Accepts a second configuration change before the first is applied (dissertation 4.1). */
 export class ChangesTwoAtOnce extends TestNode {
   override proposeConfChange(change: Parameters<TestNode["proposeConfChange"]>[0]) {
     this.raft.pendingConfIndex = 0 as RaftIndex;
@@ -76,7 +76,7 @@ export class ChangesTwoAtOnce extends TestNode {
   }
 }
 
-/** Answers reads without asking anybody whether it still leads (6.4). */
+/** Serves reads without confirming its leadership (dissertation 6.4). */
 export class ReadsWithoutQuorum extends TestNode {
   override readIndex(context: Uint8Array) {
     if (this.role !== "leader") return super.readIndex(context);
@@ -85,7 +85,7 @@ export class ReadsWithoutQuorum extends TestNode {
   }
 }
 
-/** Answers reads before it has committed an entry of its term (6.4). */
+/** Serves reads before committing an entry from its term (dissertation 6.4). */
 export class ReadsTooEarly extends TestNode {
   override step(message: Message): void {
     const { raft } = this;
@@ -103,7 +103,7 @@ export class ReadsTooEarly extends TestNode {
   }
 }
 
-/** Forgets one entry in a hundred, when it passes a batch on to its state machine. */
+/** Omits one in 100 committed entries from its Readys. */
 export class SkipsEntries extends TestNode {
   override ready(): Ready {
     const ready = super.ready();
@@ -112,7 +112,7 @@ export class SkipsEntries extends TestNode {
   }
 }
 
-/** Counts a quorum of answers to any heartbeat, however old, as proof that it leads. */
+/** Treats any heartbeat response, however stale, as confirmation of leadership. */
 export class CountsOldAnswers extends TestNode {
   override step(message: Message): void {
     if (message.type === MessageType.heartbeatResp && this.role === "leader") {
@@ -123,7 +123,7 @@ export class CountsOldAnswers extends TestNode {
   }
 }
 
-/** Draws its election timeout when it starts, and keeps it (5.2). */
+/** Randomizes its election timeout only once, at startup (5.2). */
 export class KeepsElectionTimeout extends TestNode {
   constructor(...args: ConstructorParameters<typeof TestNode>) {
     super(...args);
@@ -131,7 +131,7 @@ export class KeepsElectionTimeout extends TestNode {
   }
 }
 
-/** Takes whatever its leader sends for a sign that it leads, even the question whether it could again (9.6). */
+/** Treats a pre-vote request from its former leader as leader contact (dissertation 9.6). */
 export class HearsLeaderInPreVote extends TestNode {
   override step(message: Message): void {
     if (message.type === MessageType.preVote && message.from === this.leader) this.raft.electionElapsed = 0;

@@ -1,6 +1,6 @@
 /**
- * Watches all members of a simulated cluster at once, and throws when one of Raft's properties (figure 3 of the
- * paper), or a promise made to others or to clients, does not hold.
+ * Observes all members of a simulated cluster. Throws if a Raft safety property (figure 3 of the paper) or a
+ * guarantee to peers or clients is violated.
  */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
@@ -11,7 +11,7 @@ import type { Ready } from "../ready.ts";
 import { toText } from "./machine.ts";
 import type { TestMember } from "./member.ts";
 
-/** A property of Raft does not hold. */
+/** A violated Raft property. */
 export class Violation extends Error {
   constructor(property: string, what: string) {
     super(`${property}: ${what}`);
@@ -20,9 +20,11 @@ export class Violation extends Error {
 }
 
 export interface CheckerOptions {
-  /** Check each vote and acknowledgement against the disk as it leaves. Default true. */
+  /**
+   * Checks that the state asserted by each vote and acknowledgment is durable when it is sent. Default true.
+   */
   readonly promises?: boolean;
-  /** Check each new commit against the disks of a quorum. Default true. */
+  /** Checks that each newly committed entry is durable on a quorum. Default true. */
   readonly durability?: boolean;
 }
 
@@ -35,13 +37,13 @@ export class Checker {
   readonly #members: ReadonlyMap<MemberId, TestMember>;
   readonly #options: Required<CheckerOptions>;
   readonly #leaders = new Map<number, MemberId>();
-  /** By index and term: what that entry is, and the term of the one before it in the same log. */
+  /** Each entry's content and its predecessor's term, keyed by index and term. */
   readonly #entries = new Map<string, { text: string; prevTerm: number | undefined }>();
   readonly #committed: (Known | undefined)[] = [];
   readonly #appliedTexts: (string | undefined)[] = [];
   readonly #commitSeen = new Map<MemberId, number>();
   readonly #reads = new Map<string, number>();
-  /** The highest index that any member has applied: what clients may have been told. */
+  /** The highest index applied by any member, which clients may therefore have observed. */
   #applied = 0;
 
   constructor(members: ReadonlyMap<MemberId, TestMember>, options: CheckerOptions = {}) {
@@ -53,7 +55,7 @@ export class Checker {
     return Math.max(0, this.#committed.length - 1);
   }
 
-  /** To be called after anything that happened to a member. */
+  /** Checks a member. Must be called after every event on it. */
   observe(member: TestMember): void {
     if (!member.running) return;
     this.#electionSafety(member);
@@ -76,7 +78,7 @@ export class Checker {
     }
   }
 
-  /** Entries exist for others from when they are sent or on disk. */
+  /** Checks persisted entries. An entry can affect other members once it is sent or durable. */
   onPersisted(member: TestMember, ready: Ready): void {
     for (const entry of ready.entries) {
       this.#logMatching(member, entry, member.disk.term(entry.index - 1));
@@ -100,12 +102,14 @@ export class Checker {
     this.#applied = Math.max(this.#applied, entry.index);
   }
 
-  /** A client asks for a read index. */
+  /** Records that a client requested a read index. */
   readAsked(context: Uint8Array): void {
     this.#reads.set(toText(context), this.#applied);
   }
 
-  /** Linearizability: a read sees everything that anybody may have been told before it was asked for. */
+  /**
+   * Linearizability: a read must observe everything that any member applied before the read was requested.
+   */
   onRead(member: TestMember, read: ReadState): void {
     const least = this.#reads.get(toText(read.context)) ?? 0;
     if (read.index < least) {
@@ -127,7 +131,7 @@ export class Checker {
     for (let index = 1; index < this.#committed.length; index++) this.#holds(member, index);
   }
 
-  /** Leader Completeness: whoever leads holds what was committed in earlier terms. */
+  /** Leader Completeness: a leader has every entry committed in earlier terms. */
   #holds(leader: TestMember, index: number): void {
     const { log } = leader.core;
     if (index < log.first) return;
@@ -170,7 +174,7 @@ export class Checker {
     }
   }
 
-  /** What is committed is on the disks of a quorum. */
+  /** Checks that a committed entry is durable on a quorum. */
   #onQuorum(member: TestMember, index: number, term: number): void {
     const holds = (id: MemberId): boolean => {
       const { disk } = this.#members.get(id)!;
@@ -181,7 +185,10 @@ export class Checker {
     }
   }
 
-  /** Log Matching, by induction: entries with the same index and term are equal, and so are the terms before them. */
+  /**
+   * Log Matching, by induction: entries with the same index and term are equal, and so are their
+   * predecessors' terms.
+   */
   #logMatching(member: TestMember, entry: Entry, prevTerm: number | undefined): void {
     const key = `${entry.index}/${entry.term}`;
     const text = describe(entry);
@@ -198,7 +205,7 @@ export class Checker {
     }
   }
 
-  /** What is said about the disk is true when it is said. */
+  /** Checks that the state asserted by a message is durable when the message is sent. */
   #promise(member: TestMember, message: Message): void {
     const { disk } = member;
     const term = disk.hardState?.term ?? 0;

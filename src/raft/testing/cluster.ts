@@ -1,6 +1,4 @@
-/**
- * Several members and the messages between them, moved by hand: for tests that tell a story step by step.
- */
+/** A cluster with manually controlled message delivery, for scripted tests. */
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { type ConfState, type Entry, emptyConfState } from "../../lib/raft-entry.ts";
@@ -9,15 +7,15 @@ import type { RaftConfig } from "../config.ts";
 import { type MemberHooks, makeEntry, type NodeClass, TestMember } from "./member.ts";
 
 export interface ClusterOptions {
-  /** How many members; their ids are 1 and up. The last `learners` of them are learners. */
+  /** Number of members, with IDs starting at 1. The last `learners` of them are learners. */
   readonly size: number;
   readonly learners?: number;
-  /** Members that exist but are not in the configuration yet, with the ids that follow. */
+  /** Number of additional members that are not yet in the configuration. They get the next IDs. */
   readonly outsiders?: number;
-  /** The terms of the entries in each member's log, for logs that differ from the beginning. */
+  /** Each member's initial log, as a list of entry terms. */
   readonly logs?: Readonly<Record<number, readonly number[]>>;
   readonly config?: Partial<RaftConfig>;
-  /** Each member's source of chance. Default: a seed of its own. */
+  /** Returns a member's random source. Defaults to a PRNG seeded with its ID. */
   readonly randomOf?: (id: number) => (bound: number) => number;
   readonly nodeClass?: NodeClass;
   readonly hooks?: MemberHooks;
@@ -27,9 +25,9 @@ export type MessageFilter = (message: Message) => boolean;
 
 export class Cluster {
   readonly members = new Map<number, TestMember>();
-  /** Messages on their way, oldest first. */
+  /** In-flight messages, oldest first. */
   wire: Message[] = [];
-  /** What is on its way and matches one of these is lost. */
+  /** Messages that match any of these filters are dropped on delivery. */
   readonly #lost: MessageFilter[] = [];
   readonly #options: ClusterOptions;
   readonly confState: ConfState;
@@ -41,7 +39,7 @@ export class Cluster {
     const learners = ids.slice(voters.length);
     this.confState = { ...emptyConfState, voters, learners };
     for (const id of ids) this.#add(id);
-    // They know the founders too, because here those are not in the log.
+    // Outsiders also start with the initial configuration, because it is not recorded in the log here.
     for (let i = 0; i < (options.outsiders ?? 0); i++) this.#add(BigInt(options.size + i + 1) as MemberId);
   }
 
@@ -59,7 +57,7 @@ export class Cluster {
     return this.member(id).core;
   }
 
-  /** The terms of a member's log, oldest first; only the part in memory. */
+  /** Returns the terms of a member's in-memory entries, oldest first. */
   terms(id: number): number[] {
     const { log } = this.core(id);
     const terms: number[] = [];
@@ -67,28 +65,28 @@ export class Cluster {
     return terms;
   }
 
-  /** From now on messages like this are lost. */
+  /** Drops all future deliveries that match `filter`. */
   lose(filter: MessageFilter): void {
     this.#lost.push(filter);
   }
 
-  /** Nothing reaches these members or leaves them. */
+  /** Drops all messages to and from these members. */
   isolate(...ids: number[]): void {
     this.lose(({ from, to }) => ids.includes(Number(from)) || ids.includes(Number(to)));
   }
 
-  /** Messages only pass within each group. */
+  /** Drops all messages between different groups. */
   partition(...groups: number[][]): void {
     const group = (id: bigint) => groups.findIndex((ids) => ids.includes(Number(id)));
     this.lose(({ from, to }) => group(from) !== group(to));
   }
 
-  /** Nothing is lost any more. */
+  /** Removes all drop filters. */
   heal(): void {
     this.#lost.length = 0;
   }
 
-  /** Removes the messages on their way that match, and returns them. */
+  /** Removes and returns the in-flight messages that match `filter`. */
   take(filter: MessageFilter): Message[] {
     const taken = this.wire.filter(filter);
     this.wire = this.wire.filter((message) => !taken.includes(message));
@@ -99,7 +97,7 @@ export class Cluster {
     return this.take((message) => message.type === type);
   }
 
-  /** Everything a member has to do, disk included. */
+  /** Processes all of a member's Readys and completes its writes. */
   work(id: number): void {
     const member = this.members.get(id);
     if (!member?.running) return;
@@ -107,7 +105,7 @@ export class Cluster {
     while (member.persistNext());
   }
 
-  /** Delivers what is on its way now, but not the answers. */
+  /** Delivers the current in-flight messages, but not their responses. */
   deliver(): void {
     const messages = this.wire;
     this.wire = [];
@@ -120,7 +118,7 @@ export class Cluster {
     if (member?.running) member.node.step(message);
   }
 
-  /** Delivers and works until nothing moves. */
+  /** Runs all members and delivers messages until the cluster is quiescent. */
   settle(): void {
     for (let round = 0; round < 1000; round++) {
       for (const id of this.members.keys()) this.work(id);
@@ -134,7 +132,7 @@ export class Cluster {
     for (let i = 0; i < count; i++) this.node(id).tick();
   }
 
-  /** Time passes for all, and everything that follows from it. */
+  /** Ticks all members `ticks` times, settling after each tick. */
   pass(ticks: number): void {
     for (let i = 0; i < ticks; i++) {
       for (const [id, member] of this.members) if (member.running) this.tick(id);
@@ -142,12 +140,12 @@ export class Cluster {
     }
   }
 
-  /** Makes `id` leader, whatever it takes. */
+  /** Forces the election of `id`, or throws after 10 attempts. */
   elect(id: number): void {
     for (let attempt = 0; attempt < 10 && this.node(id).role !== "leader"; attempt++) {
       for (const member of this.members.values()) {
         if (!member.running) continue;
-        // A leader heard from lately would hold up the election.
+        // Recent leader contact would block the election.
         if (member.node.role === "follower") member.core.leader = 0n as MemberId;
       }
       this.node(id).campaign();
@@ -185,7 +183,7 @@ export class Cluster {
     disk.entries = terms.map((term, i): Entry => {
       return { ...makeEntry(`${term}/${i + 1}`), term: term as Term, index: (i + 1) as RaftIndex };
     });
-    // Where there is an entry of a term, a majority had voted in it: so every member may know it.
+    // An entry's existence implies that a majority voted in its term, so any member may know that term.
     const newest = Math.max(0, ...Object.values(logs ?? {}).flat());
     disk.hardState = {
       term: newest as Term,

@@ -1,6 +1,7 @@
 /**
- * Cores that count a change of the configuration from when it is in their log, as the dissertation has it (4.1), and not
- * from when it is applied. Each leaves out something without which that is not safe. They know no joint configurations.
+ * Nodes that use a configuration change as soon as it is appended, as in the dissertation (4.1), instead of
+ * when it is applied. Each omits a rule that this approach needs to be safe. They do not support joint
+ * configurations.
  */
 import { type ConfState, type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { type Message, MessageType } from "../../lib/raft-message.ts";
@@ -11,11 +12,11 @@ import type { RaftStart } from "../log/start.ts";
 import { TestNode } from "./member.ts";
 
 /**
- * Proposes a change before it has committed an entry of its own term: two leaders may then each commit a change of their
- * own in the same place, by majorities that have nothing in common.
+ * Proposes a change before committing an entry from its own term. Two leaders can then commit different
+ * changes at the same index with disjoint majorities.
  */
 export class ChangesTooEarly extends TestNode {
-  /** What is in force when no change in the log is waiting to be applied. */
+  /** The configuration without any unapplied change. */
   protected settled: ConfState;
   #newest: Entry | undefined;
 
@@ -43,12 +44,12 @@ export class ChangesTooEarly extends TestNode {
     return this.settled;
   }
 
-  /** The change that was in force is no longer in the log. */
+  /** Returns the configuration to use after the active change is truncated from the log. */
   protected truncated(): ConfState {
     return this.settled;
   }
 
-  /** A snapshot has taken the place of the log. */
+  /** Called when a snapshot has replaced the log. */
   protected installed(): void {
     this.settled = this.confState;
     this.#newest = undefined;
@@ -69,7 +70,7 @@ export class ChangesTooEarly extends TestNode {
   }
 }
 
-/** When a change leaves the log, it knows only the configuration with which the log began, not the one before it. */
+/** When a change is truncated, reverts to the initial configuration instead of the previous one. */
 export class ForgetsConfigBeforeLast extends ChangesTooEarly {
   readonly #first: ConfState;
 
@@ -83,7 +84,7 @@ export class ForgetsConfigBeforeLast extends ChangesTooEarly {
   }
 }
 
-/** A change that was never committed stays in force when a snapshot takes the place of the log that it was in. */
+/** Keeps an uncommitted change in effect after a snapshot replaces the log that contained it. */
 export class KeepsConfigUnderSnapshot extends ChangesTooEarly {
   #inForce: ConfState | undefined;
 

@@ -1,6 +1,6 @@
 /**
- * A member's disk for tests: what is durable, and writes that are under way and vanish in a crash. Writes become
- * durable in order, as a write-ahead log's do.
+ * A simulated disk with durable state and in-flight writes, which a crash discards. Writes become durable in
+ * order, as in a WAL.
  */
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../../lib/raft-entry.ts";
@@ -15,11 +15,11 @@ export interface PendingWrite {
 
 export class TestDisk {
   hardState: HardState | undefined;
-  /** Where the log begins. */
+  /** The snapshot that precedes the log. */
   mark: SnapshotMetadata | undefined;
-  /** Without holes, from the one after `mark`. */
+  /** The consecutive entries after `snapshotMeta`. */
   entries: Entry[] = [];
-  /** The state machine's durable state: what a restart begins with. */
+  /** The state machine's durable state, restored on restart. */
   checkpoint: MachineState = emptyMachine;
   readonly pending: PendingWrite[] = [];
 
@@ -31,18 +31,18 @@ export class TestDisk {
     return this.firstIndex + this.entries.length - 1;
   }
 
-  /** The term of a durable entry; undefined if it is not there. */
+  /** Returns the term of a durable entry, or undefined if there is none at `index`. */
   term(index: number): number | undefined {
     if (index === this.mark?.index) return this.mark.term;
     return this.entries[index - this.firstIndex]?.term;
   }
 
-  /** A Ready's write begins. */
+  /** Starts writing a Ready. */
   begin(ready: Ready): void {
     this.pending.push({ token: ready.token, ready });
   }
 
-  /** The oldest write becomes durable. Undefined if there is none. */
+  /** Completes and returns the oldest in-flight write, if any. */
   completeNext(): PendingWrite | undefined {
     const write = this.pending.shift();
     if (write !== undefined) this.#apply(write.ready);
@@ -50,8 +50,8 @@ export class TestDisk {
   }
 
   /**
-   * A crash: all that is under way is lost, except for the first `survivors` writes, and the first `tornEntries`
-   * entries of the next one, whose hard state would have come after them.
+   * Simulates a crash. Only the first `survivors` in-flight writes complete, plus the first `tornEntries`
+   * entries of the next one, without its hard state.
    */
   crash(survivors: number, tornEntries = 0): void {
     for (let i = 0; i < survivors; i++) this.completeNext();
@@ -62,7 +62,7 @@ export class TestDisk {
     this.pending.length = 0;
   }
 
-  /** The state machine's state is durable up to `state.index`, and the log is cut up to `logFrom`. */
+  /** Persists the state machine's state and discards the log up to `snapshotMeta`. */
   saveCheckpoint(state: MachineState, mark: SnapshotMetadata | undefined): void {
     this.checkpoint = state;
     if (mark === undefined || mark.index < this.firstIndex) return;
@@ -70,7 +70,7 @@ export class TestDisk {
     this.mark = mark;
   }
 
-  /** What a member that starts now finds. */
+  /** Returns the state that a restarting member would recover. */
   start(): RaftStart {
     if (this.hardState === undefined) return freshStart;
     return {

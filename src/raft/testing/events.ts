@@ -1,14 +1,11 @@
-/**
- * Simulated time: what is to happen, in the order of when.
- */
+/** A discrete-event scheduler for simulated time. */
 export class EventQueue {
-  /** Milliseconds since the beginning. */
+  /** Simulated milliseconds since the start. */
   now = 0;
   #sequence = 0;
-  /** A binary heap by time, and among equals by order of scheduling. */
+  /** A binary heap ordered by time, then by scheduling order. */
   readonly #heap: { at: number; sequence: number; run: () => void }[] = [];
 
-  /** Runs `run` after `delayMs`. */
   after(delayMs: number, run: () => void): void {
     const event = { at: this.now + delayMs, sequence: this.#sequence++, run };
     let at = this.#heap.push(event) - 1;
@@ -20,7 +17,7 @@ export class EventQueue {
     }
   }
 
-  /** Runs everything up to `until`. */
+  /** Runs all events up to time `until`. */
   runUntil(until: number): void {
     for (;;) {
       const first = this.#heap[0];

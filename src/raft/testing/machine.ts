@@ -1,19 +1,17 @@
-/**
- * The smallest state machine: it remembers the texts of the entries that were applied.
- */
+/** A minimal state machine that records the text of each applied entry. */
 import { type ConfState, emptyConfState, type SnapshotMetadata } from "../../lib/raft-entry.ts";
 
 export interface MachineState {
-  /** The last entry applied. */
+  /** The applied index. */
   readonly index: number;
   readonly confState: ConfState;
-  /** The texts applied, oldest first. Empty entries leave no trace. */
+  /** The applied texts, oldest first. Empty entries are omitted. */
   readonly texts: string[];
 }
 
 export const emptyMachine: MachineState = { index: 0, confState: emptyConfState, texts: [] };
 
-/** A state that no longer changes with the first one. */
+/** Returns an independent copy. */
 export function copyState(state: MachineState): MachineState {
   return { ...state, texts: state.texts.slice() };
 }
@@ -26,7 +24,7 @@ export function toText(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
 
-/** A snapshot's data. */
+/** Serializes the state as snapshot data. */
 export function machineToBytes(state: MachineState): Uint8Array {
   return toBytes(JSON.stringify(state.texts));
 }

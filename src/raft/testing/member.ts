@@ -1,6 +1,4 @@
-/**
- * A member under test: a core, its disk and its state machine, driven the way a server drives it.
- */
+/** A member under test: a Raft core with a disk and a state machine, driven as a server would drive it. */
 import { AssertionError } from "../../lib/assert.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
@@ -15,7 +13,7 @@ import type { Ready } from "../ready.ts";
 import { TestDisk } from "./disk.ts";
 import { copyState, type MachineState, machineToBytes, toBytes, toText } from "./machine.ts";
 
-/** A RawNode that lets tests look inside. */
+/** A RawNode that exposes its internal state. */
 export class TestNode extends RawNode {
   get core(): Raft {
     return this.raft;
@@ -24,7 +22,7 @@ export class TestNode extends RawNode {
 
 export type NodeClass = new (config: RaftConfig, start: RaftStart) => TestNode;
 
-/** What a test wants to see. All optional. */
+/** Optional observers of a member's events. */
 export interface MemberHooks {
   onReady?(member: TestMember, ready: Ready): void;
   onPersisted?(member: TestMember, ready: Ready): void;
@@ -58,7 +56,7 @@ export class TestMember {
     return this.#node !== undefined;
   }
 
-  /** The core. A crashed member has none. */
+  /** Throws if the member is down. */
   get node(): TestNode {
     if (this.#node === undefined) throw new Error(`member ${this.id} is down`);
     return this.#node;
@@ -68,7 +66,7 @@ export class TestMember {
     return this.node.core;
   }
 
-  /** Stops, keeping what is durable, the first `survivors` of the writes under way, and a torn part of the next. */
+  /** Crashes the member. See `TestDisk.crash` for the parameters. */
   crash(survivors = 0, tornEntries = 0): void {
     this.#node = undefined;
     this.disk.crash(survivors, tornEntries);
@@ -84,7 +82,7 @@ export class TestMember {
     return this.node.propose([makeEntry(text)]);
   }
 
-  /** Takes one Ready: begins its write, sends, applies. */
+  /** Processes one Ready: starts its write, sends its messages and applies its entries. */
   takeReady(): Ready {
     const { node } = this;
     const ready = node.ready();
@@ -101,12 +99,12 @@ export class TestMember {
     return ready;
   }
 
-  /** Takes Readys until there is nothing to do. */
+  /** Processes Readys until none is pending. */
   process(): void {
     while (this.node.hasReady()) this.takeReady();
   }
 
-  /** The oldest write under way becomes durable. False if there is none. */
+  /** Completes the oldest in-flight write. Returns false if there is none. */
   persistNext(): boolean {
     const write = this.disk.completeNext();
     if (write === undefined) return false;
@@ -116,7 +114,7 @@ export class TestMember {
     return true;
   }
 
-  /** Saves the state machine, tells the core, and cuts the log on disk and in memory up to `index`. */
+  /** Checkpoints the state machine, and compacts the log on disk and in memory up to `index`. */
   compact(index = this.machine.index): void {
     const { node, machine } = this;
     const mark = node.createSnapshot(machine.index as RaftIndex, machine.confState);
@@ -142,7 +140,7 @@ export class TestMember {
     this.machine = { index: entry.index, confState, texts };
   }
 
-  /** As etcd does: a change that does not fit is applied as one that changes nothing. */
+  /** As in etcd, an invalid change is applied as a no-op. */
   #applyConfChange(entry: Entry, node: TestNode) {
     const change = confChangeOf(entry)!;
     try {
@@ -153,7 +151,7 @@ export class TestMember {
     }
   }
 
-  /** A snapshot leaves with the state machine's state of now, as a server's would. */
+  /** Attaches the current state machine state to a MsgSnap, as a server would. */
   #withState(message: Message): Message {
     if (message.type !== MessageType.snap) return message;
     const { index, confState } = this.machine;

@@ -1,10 +1,10 @@
-/** What the tests of the paper's section 5 share. */
+/** Helpers for the tests of section 5 of the Raft paper. */
 import type { MemberId, Term } from "../../lib/ids.ts";
 import { createMessage, type Message, type MessageType } from "../../lib/raft-message.ts";
 import type { Cluster } from "./cluster.ts";
 
 export const memberId = (id: number) => BigInt(id) as MemberId;
-/** Without what etcd adds to the paper. */
+/** Disables etcd's extensions to the paper's algorithm. */
 export const plain = { preVote: false, checkQuorum: false };
 
 export function message(
@@ -18,7 +18,7 @@ export function message(
   });
 }
 
-/** What was sent of a type, once everybody has worked. */
+/** Runs all members and returns the in-flight messages of `type`. */
 export function sent(cluster: Cluster, type: MessageType): Message[] {
   for (const id of cluster.members.keys()) cluster.work(id);
   return cluster.wire.filter((m) => m.type === type);

@@ -1,8 +1,8 @@
 /**
- * A cluster in a world that is as unkind as a seed makes it: messages are lost, late, doubled and out of order,
- * networks split, disks are slow, members crash and lose what was not on disk. Meanwhile clients propose and read,
- * members come and go, leadership is handed around, logs are compacted. Checker watches. At the end the world turns
- * kind, and the cluster has to come to rest with equal logs.
+ * Seeded fault injection for a Raft cluster. Messages are dropped, delayed, duplicated and reordered; the
+ * network partitions; disks stall; and members crash and lose unsynced writes. Meanwhile, clients propose and
+ * read, membership changes, leadership is transferred and logs are compacted, all observed by a Checker.
+ * Finally, the faults stop and the cluster must converge on identical logs.
  */
 import { ConfChangeTransition, type ConfChangeType } from "../confchange/types.ts";
 import { Violation } from "./checker.ts";
@@ -23,7 +23,7 @@ export class Simulation {
     this.#world = new World(options);
   }
 
-  /** Runs to the end. Throws the first Violation, with the seed in its message. */
+  /** Runs the simulation. Throws on the first violation, with the seed in the message. */
   run(): SimulationReport {
     try {
       this.#repeat(20, () => this.#client());
@@ -39,7 +39,7 @@ export class Simulation {
     return this.#world.report;
   }
 
-  // --- the clients -----------------------------------------------------------------------------------------------
+  // Clients.
 
   #client(): void {
     const member = this.#world.anyone();
@@ -55,7 +55,7 @@ export class Simulation {
     this.#world.touched(member);
   }
 
-  // --- what goes wrong -------------------------------------------------------------------------------------------
+  // Faults.
 
   #fault(): void {
     const roll = this.#world.prng.below(100);
@@ -86,7 +86,7 @@ export class Simulation {
     const member = this.#world.prng.chance(0.4) ? this.#world.leader() : this.#world.anyone();
     if (member === undefined) return;
     this.#world.crash(member);
-    // A process that dies is often back at once.
+    // A crashed process is often restarted immediately.
     if (this.#world.prng.chance(0.5))
       this.#world.queue.after(this.#world.prng.below(300), () => this.#world.restart(member));
   }
@@ -99,7 +99,7 @@ export class Simulation {
   #compactOne(): void {
     const member = this.#world.anyone();
     if (member === undefined || member.core.log.installingSnapshot) return;
-    // A store that is written behind: what it holds must be on disk in the log too.
+    // The state machine may be checkpointed only at an index that is in the durable log.
     if (member.machine.index > member.disk.lastIndex || member.machine.index < member.disk.firstIndex) return;
     const { first } = member.core.log;
     const keep = this.#world.prng.below(10);
@@ -114,7 +114,7 @@ export class Simulation {
     this.#world.touched(member);
   }
 
-  /** Often several changes in a row, of which a leader may take only the first. */
+  /** Often proposes several changes in a row, of which the leader may accept only the first. */
   #reconfigure(): void {
     do this.#proposeChange();
     while (this.#world.prng.chance(0.5));
@@ -129,7 +129,7 @@ export class Simulation {
       type: this.#world.prng.pick([0, 0, 1, 3]) as ConfChangeType,
       nodeId: this.#world.prng.pick([...this.#world.members.keys()]),
     }));
-    // etcd never leaves a cluster without enough voters; neither does this.
+    // Like etcd, never leave the cluster with too few voters.
     const removed = new Set(changes.filter(({ type }) => type !== 0).map(({ nodeId }) => nodeId));
     if (member.node.confState.voters.filter((id) => !removed.has(id)).length < 2 && count > 0) return;
     const transition = joint
@@ -139,9 +139,9 @@ export class Simulation {
     this.#world.touched(member);
   }
 
-  // --- the end ---------------------------------------------------------------------------------------------------
+  // Convergence.
 
-  /** No more faults: a leader has to be found, and everybody has to agree. */
+  /** Stops injecting faults and waits for a leader to be elected and all members to converge. */
   #calm(): void {
     this.#world.unkind = false;
     this.#world.cut.clear();

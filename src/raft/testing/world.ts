@@ -1,6 +1,6 @@
 /**
- * The world of a simulated cluster: its members, their clocks and disks, the network between them, all from one seed
- * and watched by a Checker. What is done to it is in simulation.ts.
+ * The environment of a simulated cluster: members, clocks, disks and network, all derived from one seed and
+ * observed by a Checker. simulation.ts drives the workload and faults.
  */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
@@ -13,24 +13,24 @@ import { type NodeClass, TestMember } from "./member.ts";
 
 export interface SimulationOptions {
   readonly seed: number;
-  /** Founding voters. */
+  /** Number of initial voters. */
   readonly size: number;
-  /** Members that may join later. */
+  /** Number of members that may join later. */
   readonly outsiders?: number;
-  /** Simulated time with faults, in seconds. */
+  /** Duration of fault injection, in simulated seconds. */
   readonly seconds: number;
   readonly config?: Partial<RaftConfig>;
   readonly nodeClass?: NodeClass;
   readonly checker?: CheckerOptions;
-  /** Milliseconds between two faults, on average. Default 400. */
+  /** Mean interval between faults. Default 400. */
   readonly faultMs?: number;
-  /** How many of a hundred messages are late, by up to three seconds. Default 2. */
+  /** Percentage of messages that are delayed by up to 3 s. Default 2. */
   readonly latePercent?: number;
-  /** Disks that tell more than is true, for tests of the checkers. */
+  /** Disk behavior. The faulty modes are for testing the checker. */
   readonly disk?: "honest" | "acknowledges early" | "forgets votes";
 }
 
-/** What happened, to see that enough did. */
+/** Event counts, which tests use to verify that a run had enough activity. */
 export interface SimulationReport {
   elections: number;
   commits: number;
@@ -50,9 +50,9 @@ export class World {
   readonly queue = new EventQueue();
   readonly members = new Map<MemberId, TestMember>();
   readonly checker: Checker;
-  /** Cut links, as "from-to". */
+  /** Partitioned links, as "from-to". */
   readonly cut = new Set<string>();
-  /** While false nothing goes wrong by itself any more. */
+  /** Whether random faults are injected. */
   unkind = true;
   readonly report: SimulationReport = {
     elections: 0,
@@ -63,7 +63,7 @@ export class World {
     snapshots: 0,
     confChanges: 0,
   };
-  /** Each crash ends an incarnation; what was scheduled for it no longer happens. */
+  /** Incremented on each start, which cancels the events scheduled before a crash. */
   readonly #incarnation = new Map<MemberId, number>();
   readonly #processing = new Set<MemberId>();
   readonly #writing = new Set<MemberId>();
@@ -82,13 +82,13 @@ export class World {
     }
   }
 
-  /** A running member by chance. */
+  /** Returns a random running member. */
   anyone(): TestMember | undefined {
     const running = [...this.members.values()].filter((member) => member.running);
     return running.length === 0 ? undefined : this.prng.pick(running);
   }
 
-  /** One of those that lead, or believe so. */
+  /** Returns a random member that considers itself the leader. */
   leader(): TestMember | undefined {
     const leading = [...this.members.values()].filter(
       (member) => member.running && member.node.role === "leader",
@@ -101,7 +101,7 @@ export class World {
     member.crash(this.prng.below(member.disk.pending.length + 1), this.prng.below(3));
   }
 
-  /** Starts a member that is down. */
+  /** Restarts the member if it is down. */
   restart(member: TestMember): void {
     if (member.running) return;
     this.#start(member);
@@ -153,7 +153,7 @@ export class World {
     }
     member.restart();
     this.checker.restarted(member);
-    // Clocks differ by up to 3 percent.
+    // Clock rates vary by up to 3%.
     const period = tickMs * (0.97 + this.prng.float() * 0.06);
     const tick = () => {
       member.node.tick();
@@ -163,7 +163,7 @@ export class World {
     this.#later(member, this.prng.float() * period, tick);
   }
 
-  /** Runs something on a member unless it has crashed by then. */
+  /** Schedules `run`, unless the member crashes first. */
   #later(member: TestMember, delayMs: number, run: () => void): void {
     const incarnation = this.#incarnation.get(member.id);
     this.queue.after(delayMs, () => {
@@ -171,7 +171,7 @@ export class World {
     });
   }
 
-  /** Something happened to a member: look at it, and let it work soon. */
+  /** Checks the member after an event and schedules the processing of its next Ready. */
   touched(member: TestMember): void {
     this.checker.observe(member);
     if (this.#processing.has(member.id) || !member.node.hasReady()) return;
@@ -191,7 +191,7 @@ export class World {
     });
   }
 
-  /** One write at a time, in order. */
+  /** Completes the member's writes one at a time, in order. */
   #write(member: TestMember): void {
     if (this.#writing.has(member.id) || member.disk.pending.length === 0) return;
     this.#writing.add(member.id);
@@ -204,14 +204,15 @@ export class World {
     });
   }
 
-  // --- the network -----------------------------------------------------------------------------------------------
+  // Network.
 
   #send(message: Message): void {
     const copies = this.unkind && this.prng.chance(0.03) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
       const late = this.unkind && this.prng.chance((this.#options.latePercent ?? 2) / 100);
       const delay = late ? this.prng.below(3000) : 1 + this.prng.below(20);
-      // What is late was past the cut before it was made, if it was not cut when it left.
+      // A delayed message is subject to the partitions at send time, so it can arrive during a later
+      // partition.
       const cut = late && this.#isCut(message);
       this.queue.after(delay, () => this.#deliver(message, late ? cut : this.#isCut(message)));
     }
@@ -234,7 +235,7 @@ export class World {
     if (message.type === MessageType.snap) this.#snapshotReport(message, true);
   }
 
-  /** Transports notice some of what they lose; a lost snapshot always. */
+  /** The transport reports some lost messages, and every lost snapshot. */
   #undelivered(message: Message): void {
     if (message.type === MessageType.snap) this.#snapshotReport(message, false);
     const sender = this.members.get(message.from);

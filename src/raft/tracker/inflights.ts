@@ -1,19 +1,19 @@
 /**
- * The append messages sent to one follower and not yet acknowledged: a window limited by their number and their
- * bytes, so that a slow follower is not buried (dissertation 10.2.1 pipelines; this is the bound on the pipeline).
+ * The unacknowledged appends sent to one follower. The window is limited by count and bytes, so that
+ * pipelining (dissertation 10.2.1) cannot overwhelm a slow follower.
  */
 import { assert } from "../../lib/assert.ts";
 
 export interface InflightLimits {
-  /** The most messages on their way to one follower. */
+  /** Maximum unacknowledged messages per follower. */
   readonly maxMessages: number;
-  /** A soft limit: the message that crosses it is still sent. Infinity for none. */
+  /** Soft limit: the message that crosses it is still sent. Infinity disables it. */
   readonly maxBytes: number;
 }
 
 export class Inflights {
   readonly #limits: InflightLimits;
-  /** Rings of the same length: the last index in each message, and its bytes. Grown on demand. */
+  /** Parallel ring buffers with each message's last index and size. They grow on demand. */
   #indexes: number[] = [];
   #sizes: number[] = [];
   #start = 0;
@@ -36,7 +36,9 @@ export class Inflights {
     return this.#count >= this.#limits.maxMessages || this.#bytes >= this.#limits.maxBytes;
   }
 
-  /** Notes a message whose last entry has `index`. Indexes must rise, and the window must not be full. */
+  /**
+   * Records a message whose last entry is `index`. Indexes must increase, and the window must not be full.
+   */
   add(index: number, bytes: number): void {
     assert(!this.full, "raft: message added to a full in-flight window");
     if (this.#count === this.#indexes.length) this.#grow();
@@ -47,7 +49,7 @@ export class Inflights {
     this.#bytes += bytes;
   }
 
-  /** The follower has everything up to `index`. */
+  /** Frees the messages acknowledged up to `index`. */
   freeTo(index: number): void {
     while (this.#count > 0 && this.#indexes[this.#start]! <= index) {
       this.#bytes -= this.#sizes[this.#start]!;

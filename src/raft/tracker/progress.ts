@@ -1,9 +1,10 @@
 /**
- * What a leader knows of one member's log (the paper's nextIndex and matchIndex, figure 2), and how it talks to it:
+ * The leader's view of one member's log (nextIndex and matchIndex in figure 2 of the Raft paper) and its
+ * replication state:
  *
- *   probe      where the logs match is not known: one message at a time, the next when it is answered
- *   replicate  entries are streamed ahead of the acknowledgements, within the in-flight window
- *   snapshot   the entries it needs are gone: nothing is sent until the snapshot is settled
+ * probe      the match point is unknown; one append is sent per response
+ *   replicate  entries are streamed without waiting for acknowledgments, within the in-flight window
+ *   snapshot   the required entries are unavailable; no appends are sent until the snapshot succeeds or fails
  */
 import { assert, fail } from "../../lib/assert.ts";
 import type { Term } from "../../lib/ids.ts";
@@ -12,28 +13,28 @@ import { type InflightLimits, Inflights } from "./inflights.ts";
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
 export class Progress {
-  /** The highest entry known to be on this member's disk and equal to the leader's. */
+  /** The highest index known to be durable on this member and to match the leader's log. */
   match: number;
-  /** The next entry to send. Always above `match`. */
+  /** Index of the next entry to send. Always greater than `match`. */
   next: number;
-  /** The highest commit index sent; an empty append for a newer one is only worth it above this. */
+  /** The highest commit index sent. An empty append is useful only for a higher one. */
   sentCommit = 0;
   state: ProgressState = "probe";
-  /** In state snapshot: the index of the snapshot sent. */
+  /** In the snapshot state, the index of the snapshot being sent. */
   pendingSnapshot = 0;
-  /** Heard from since the last check of the quorum (dissertation 6.2). */
+  /** Whether the member has responded since the last quorum check (dissertation 6.2). */
   recentActive = false;
-  /** The same for the time before that check. */
+  /** The value of `recentActive` at the last quorum check. */
   wasActive = false;
-  /** A snapshot was sent to it, and it is still far behind: see log/trim.ts. */
+  /** Whether the member was sent a snapshot and is still far behind (see log/trim.ts). */
   isCatchingUp = false;
-  /** Nothing more is sent until an answer or a heartbeat's answer comes. */
+  /** Whether appends are paused until the next append or heartbeat response. */
   paused = false;
-  /** An append is owed even if it is empty: a probe, or the way out of a full window. */
+  /** Whether to send an append even if it is empty, as a probe or to recover from a full window. */
   appendOwed = false;
   /** A read of the durable log is outstanding for this member (leader/catch-up.ts). */
   isReading = false;
-  /** An entry whose term is known from the last read of the durable log. */
+  /** A position whose term is known from the last read of the durable log. */
   lastRead: { readonly index: number; readonly term: Term } | undefined = undefined;
   /** The index after which a read of the durable log failed; -1 for none. */
   unreadableAfter = -1;
@@ -49,7 +50,7 @@ export class Progress {
     this.inflights = new Inflights(options.limits);
   }
 
-  /** Back to finding out. After a snapshot that was delivered, the probe starts behind it. */
+  /** Enters the probe state. If a snapshot was delivered, probing starts after it. */
   becomeProbe(): void {
     const delivered = this.state === "snapshot" ? this.pendingSnapshot : 0;
     this.#enter("probe");
@@ -70,14 +71,14 @@ export class Progress {
     this.sentCommit = index;
   }
 
-  /** An append with `count` entries from `next` on is on its way. */
+  /** Records that an append with `count` entries starting at `next` was sent. */
   sentEntries(count: number, bytes: number): void {
     if (this.state === "replicate") {
       if (count > 0) {
         this.next += count;
         this.inflights.add(this.next - 1, bytes);
       }
-      // After the message that fills the window nothing is sent until the member answers.
+      // Once the window is full, pause until the member responds.
       this.paused = this.inflights.full;
     } else if (this.state === "probe") {
       this.paused = true;
@@ -86,12 +87,12 @@ export class Progress {
     }
   }
 
-  /** True when telling `commit` could move the member's own commit index. */
+  /** Whether sending `commit` could advance the member's commit index. */
   canBumpCommit(commit: number): boolean {
     return commit > this.sentCommit && this.sentCommit < this.next - 1;
   }
 
-  /** The member acknowledged all up to `index`. False if that was known. */
+  /** Records an acknowledgment up to `index`. Returns false if it is stale. */
   acknowledge(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -101,15 +102,15 @@ export class Progress {
   }
 
   /**
-   * The member refused the append anchored at `rejected` and suggests that the logs may match at `hint`. False when
-   * this answers a message that later ones have made irrelevant.
+   * Lowers `next` after the member rejected the append that follows index `rejected`. `hint` is the index at
+   * which the logs may match. Returns false if the rejection is stale.
    */
   retreat(rejected: number, hint: number): boolean {
     if (this.state === "replicate") {
       if (rejected <= this.match) return false;
       this.next = this.match + 1;
     } else {
-      // While probing there is one message out, so anything else is an old answer.
+      // Only one probe is in flight, so a rejection of any other index is stale.
       if (this.next - 1 !== rejected) return false;
       this.next = Math.max(Math.min(rejected, hint + 1), this.match + 1);
       this.paused = false;

@@ -95,7 +95,8 @@ describe("a member's progress", () => {
     assert.deepEqual([member.match, member.next], [12, 13]);
   });
 
-  // While replicating: a refusal at or below the match is old. While probing: one that is not for the probe is old.
+  // When replicating, a rejection at or below `match` is stale. When probing, a rejection of any index but
+  // the probe's is stale.
   const refusals: [
     state: "probe" | "replicate",
     match: number,

@@ -1,6 +1,4 @@
-/**
- * The configuration in force and, for every member in it, its progress and its vote.
- */
+/** Tracks the current configuration and each member's progress and vote. */
 import type { MemberId } from "../../lib/ids.ts";
 import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { jointIndex, jointVote } from "../quorum/joint.ts";
@@ -11,7 +9,7 @@ import { Progress } from "./progress.ts";
 export class Tracker {
   readonly limits: InflightLimits;
   #config: ConfState = emptyConfState;
-  /** In the order of the ids, so that equal inputs give equal message orders on every run. */
+  /** Sorted by ID, so that message order is deterministic. */
   #progress = new Map<MemberId, Progress>();
   readonly #votes = new Map<MemberId, boolean>();
   readonly #match = (id: MemberId): number => this.#progress.get(id)?.match ?? 0;
@@ -29,7 +27,7 @@ export class Tracker {
     return this.#progress;
   }
 
-  /** Members of the configuration, learners too. */
+  /** Number of members, including learners. */
   get size(): number {
     return this.#progress.size;
   }
@@ -38,7 +36,7 @@ export class Tracker {
     return this.#config.votersOutgoing.length > 0;
   }
 
-  /** Exactly one voter decides everything. */
+  /** Whether the configuration has exactly one voter and is not joint. */
   get isSingleton(): boolean {
     return this.#config.voters.length === 1 && !this.isJoint;
   }
@@ -47,15 +45,15 @@ export class Tracker {
     return this.#config.voters.includes(id) || this.#config.votersOutgoing.includes(id);
   }
 
-  /** All voters of both halves, each once, ascending. */
+  /** Returns the distinct voters of both sets in ascending order. */
   voterIds(): readonly MemberId[] {
     if (!this.isJoint) return this.#config.voters;
     return sortIds([...new Set([...this.#config.voters, ...this.#config.votersOutgoing])]);
   }
 
   /**
-   * Puts `config` in force. Members that stay keep their progress; new ones are probed from `lastIndex`, and count
-   * as recently active so that adding one cannot at once cost the leader its quorum.
+   * Switches to `config`. Existing members keep their progress. New members are probed from `lastIndex` and
+   * start as recently active, so that adding one cannot immediately fail the quorum check.
    */
   reconfigure(config: ConfState, lastIndex: number): void {
     const old = this.#progress;
@@ -77,19 +75,19 @@ export class Tracker {
     }
   }
 
-  /** Forgets what was known of every log: a new term begins. */
+  /** Resets every member's progress for a new term. */
   resetProgress(lastIndex: number): void {
     for (const [id, { isLearner }] of this.#progress) {
       this.#progress.set(id, new Progress({ match: 0, next: lastIndex + 1, isLearner, limits: this.limits }));
     }
   }
 
-  /** The largest index on the disks of a quorum. */
+  /** Returns the highest index that is durable on a quorum. */
   committed(): number {
     return jointIndex(this.#config, this.#match);
   }
 
-  /** The largest value that a quorum has reached, by any other measure. */
+  /** Returns the highest value of `acked` that a quorum has reached. */
   quorumOf(acked: (id: MemberId) => number): number {
     return jointIndex(this.#config, acked);
   }
@@ -103,14 +101,14 @@ export class Tracker {
     this.#votes.clear();
   }
 
-  /** A member's first answer counts; a second one in the same election changes nothing. */
+  /** Records a vote and returns the tally. Only a member's first vote in an election counts. */
   recordVote(id: MemberId, granted: boolean): VoteResult {
     if (!this.#votes.has(id)) this.#votes.set(id, granted);
     return jointVote(this.#config, this.#vote);
   }
 }
 
-/** Ascending, in place. */
+/** Sorts IDs in place, in ascending order. */
 export function sortIds(ids: MemberId[]): MemberId[] {
   return ids.sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
 }

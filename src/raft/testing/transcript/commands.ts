@@ -1,6 +1,4 @@
-/**
- * What can be done in a transcript. Each command prints lines.
- */
+/** The commands available in transcripts. Each returns its output lines. */
 import type { MemberId, RaftIndex } from "../../../lib/ids.ts";
 import type { Message } from "../../../lib/raft-message.ts";
 import { type ConfChangeSingle, ConfChangeTransition, type ConfChangeType } from "../../confchange/types.ts";
@@ -12,10 +10,10 @@ import { toBytes } from "../machine.ts";
 import { formatMember, formatMessage, formatProgress, formatReady } from "./format.ts";
 import type { Arguments } from "./parse.ts";
 
-/** The world of one transcript. */
+/** The state of one transcript run. */
 export class Stage {
   #cluster: Cluster | undefined;
-  /** What the cores said since the last command began. */
+  /** Log lines emitted by the members since the current command started. */
   readonly #said: string[] = [];
 
   get cluster(): Cluster {
@@ -40,10 +38,12 @@ type Command = (stage: Stage, args: Arguments) => string[];
 
 const ok = ["ok"];
 
-/** Member 1 waits for 10 ticks, member 2 for 13, and so on: nobody gets in another's way by chance. */
+/**
+ * Election timeouts are 10 ticks for member 1, 13 for member 2, and so on, so that elections do not collide.
+ */
 const staggered = (id: number) => (bound: number) => ((id - 1) * 3) % bound;
 
-/** Runs a command; answers what it prints: what it did, and what the cores said meanwhile. */
+/** Runs a command and returns the log lines that it caused, followed by its own output. */
 export function runCommand(stage: Stage, args: Arguments): string[] {
   const command = commands[args.name];
   if (command === undefined) throw new Error(`unknown command ${args.name}`);
@@ -74,19 +74,19 @@ const commands: Record<string, Command> = {
   /** campaign 1 */
   campaign: (stage, args) => each(stage, args, (id) => stage.cluster.node(id).campaign()),
 
-  /** tick 1 5: five ticks of member 1. */
+  /** tick 1 5: ticks member 1 five times. */
   tick(stage, { words }) {
     stage.cluster.tick(Number(words[0]), Number(words[1] ?? 1));
     return [];
   },
 
-  /** pass 10: so many ticks for all, and whatever follows from each. */
+  /** pass 10: ticks all members 10 times, settling after each tick. */
   pass(stage, { words }) {
     stage.cluster.pass(Number(words[0]));
     return [];
   },
 
-  /** propose 1 a b: one proposal for each text. */
+  /** propose 1 a b: member 1 proposes each text. */
   propose(stage, { words }) {
     const [id, ...texts] = words;
     return texts.flatMap((text) => {
@@ -95,7 +95,10 @@ const commands: Record<string, Command> = {
     });
   },
 
-  /** change 1 v4 l5 r1 [joint=explicit|implicit]; without letters it leaves a joint configuration. */
+  /**
+   * change 1 v4 l5 r1 [joint=explicit|implicit]: proposes a configuration change. An empty change leaves a
+   * joint configuration.
+   */
   change(stage, { words, options }) {
     const [id, ...parts] = words;
     const joint = options.get("joint");
@@ -110,7 +113,7 @@ const commands: Record<string, Command> = {
     return refusal === undefined ? [] : [`refused: ${refusal}`];
   },
 
-  /** ready 1 2: each takes one Ready; what it writes is under way from then on. */
+  /** ready 1 2: each member processes one Ready and starts its write. */
   ready(stage, { words }) {
     return words.map(Number).flatMap((id) => {
       const member = stage.cluster.member(id);
@@ -119,7 +122,7 @@ const commands: Record<string, Command> = {
     });
   },
 
-  /** persist 1 [all]: the oldest write of member 1 becomes durable. */
+  /** persist 1 [all]: completes member 1's oldest write, or all of its writes. */
   persist(stage, { words }) {
     const member = stage.cluster.member(Number(words[0]));
     const lines: string[] = [];
@@ -130,19 +133,19 @@ const commands: Record<string, Command> = {
     return lines;
   },
 
-  /** work 1 2: each does everything it has to do, disk included. */
+  /** work 1 2: each member processes all Readys and completes its writes. */
   work: (stage, args) => each(stage, args, (id) => stage.cluster.work(id)),
 
-  /** settle: everybody works, and everything is delivered, until nothing moves. */
+  /** settle: runs all members and delivers messages until the cluster is quiescent. */
   settle(stage) {
     stage.cluster.settle();
     return [];
   },
 
-  /** wire: what is on its way. */
+  /** wire: prints the in-flight messages. */
   wire: (stage) => stage.cluster.wire.map(formatMessage),
 
-  /** deliver [1>2] [type=MsgApp]: what is on its way and matches arrives. */
+  /** deliver [1>2] [type=MsgApp]: delivers the matching in-flight messages. */
   deliver(stage, args) {
     const messages = stage.cluster.take(matching(args));
     return messages.flatMap((message) => {
@@ -151,7 +154,7 @@ const commands: Record<string, Command> = {
     });
   },
 
-  /** lose [1>2] [type=MsgApp]: what is on its way and matches does not arrive. */
+  /** lose [1>2] [type=MsgApp]: drops the matching in-flight messages. */
   lose: (stage, args) =>
     stage.cluster.take(matching(args)).map((message) => `lost ${formatMessage(message)}`),
 
@@ -176,13 +179,13 @@ const commands: Record<string, Command> = {
   },
   restart: (stage, args) => each(stage, args, (id) => stage.cluster.member(id).restart()),
 
-  /** transfer 1 2: member 1 is asked to hand leadership to 2. */
+  /** transfer 1 2: asks member 1 to transfer leadership to member 2. */
   transfer(stage, { words }) {
     stage.cluster.node(Number(words[0])).transferLeader(BigInt(words[1]!) as MemberId);
     return [];
   },
 
-  /** read 2 a b: member 2 asks for a read index for each. */
+  /** read 2 a b: member 2 requests a read index for each context. */
   read(stage, { words }) {
     const [id, ...marks] = words;
     return marks.flatMap((mark) => {
@@ -191,19 +194,19 @@ const commands: Record<string, Command> = {
     });
   },
 
-  /** unreachable 1 2: member 1 is told that 2 cannot be reached. */
+  /** unreachable 1 2: reports to member 1 that member 2 is unreachable. */
   unreachable(stage, { words }) {
     stage.cluster.node(Number(words[0])).reportUnreachable(BigInt(words[1]!) as MemberId);
     return [];
   },
 
-  /** snapshot-sent 1 3 ok|failed: how the snapshot from 1 to 3 went. */
+  /** snapshot-sent 1 3 ok|failed: reports the outcome of the snapshot from member 1 to member 3. */
   "snapshot-sent"(stage, { words }) {
     stage.cluster.node(Number(words[0])).reportSnapshot(BigInt(words[1]!) as MemberId, words[2] === "ok");
     return [];
   },
 
-  /** compact 1 [5]: member 1 forgets its log up to what it applied, or to the given entry. */
+  /** compact 1 [5]: compacts member 1's log up to the given index, or to its applied index. */
   compact(stage, { words }) {
     const member = stage.cluster.member(Number(words[0]));
     member.compact(Number(words[1] ?? member.machine.index) as RaftIndex);
@@ -233,7 +236,7 @@ function indent(title: string, lines: readonly string[]): string[] {
   return [title, ...lines.map((line) => `  ${line}`)];
 }
 
-/** `1>2`, `1>`, `>2` and `type=`; all must fit. */
+/** Builds a message filter from `1>2`, `1>` or `>2`, and `type=`. All conditions must match. */
 function matching({ words, options }: Arguments): (message: Message) => boolean {
   const [from, to] = (words[0] ?? ">").split(">");
   const type = options.get("type");

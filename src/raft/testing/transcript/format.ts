@@ -1,6 +1,4 @@
-/**
- * How transcripts show messages, entries, Readys and members.
- */
+/** Formats messages, entries, Readys and members for transcripts. */
 import { type Entry, EntryType } from "../../../lib/raft-entry.ts";
 import { type Message, MessageType } from "../../../lib/raft-message.ts";
 import { describeConfChange } from "../../confchange/types.ts";
@@ -11,7 +9,7 @@ import { describeConfig } from "../../reconfigure.ts";
 import { toText } from "../machine.ts";
 import type { TestMember } from "../member.ts";
 
-/** `2/7 "x"`, or `2/7 v4` for a change of the configuration. */
+/** `2/7 "x"`, or `2/7 v4` for a configuration change. */
 export function formatEntry(entry: Entry): string {
   const what =
     entry.type === EntryType.normal
@@ -62,7 +60,7 @@ function formatDetail(message: Message): string {
   }
 }
 
-/** One line for each thing in a Ready. */
+/** Formats a Ready with one line per item. */
 export function formatReady(ready: Ready): string[] {
   const { softState, hardState, entries, snapshot } = ready;
   const lines: string[] = [];
@@ -89,7 +87,7 @@ export function formatMember(member: TestMember): string {
   return `${member.id}: ${role} term=${term} vote=${core.vote} leader=${leader} ${indexes}`;
 }
 
-/** What a leader knows of each member. */
+/** Formats the leader's progress for each member. */
 export function formatProgress(member: TestMember): string[] {
   return [...member.node.status().progress].map(([id, progress]) => {
     const flags = [

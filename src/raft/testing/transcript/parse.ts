@@ -1,14 +1,14 @@
 /**
- * Transcripts: commands, each followed by a line of dashes and what it printed. Lines that begin with # tell the
- * story. A command's output ends with an empty line.
+ * Parses transcripts. Each command is followed by a line of dashes and its expected output, which ends at an
+ * empty line. Lines starting with # are comments.
  */
 
 export interface Step {
-  /** Comments and empty lines before the command, as they stand. */
+  /** The comments and empty lines before the command, verbatim. */
   readonly preamble: readonly string[];
   readonly command: string;
   readonly expected: readonly string[];
-  /** The command's line in the file, from 1. */
+  /** The command's 1-based line number. */
   readonly line: number;
 }
 
@@ -36,7 +36,7 @@ export function parseTranscript(text: string): Step[] {
   return steps;
 }
 
-/** The transcript again, with what each command printed now. */
+/** Renders a transcript with new outputs. */
 export function printTranscript(steps: readonly Step[], outputs: readonly (readonly string[])[]): string {
   const lines: string[] = [];
   for (const [i, step] of steps.entries()) {
@@ -47,7 +47,7 @@ export function printTranscript(steps: readonly Step[], outputs: readonly (reado
   return `${lines.join("\n").trimEnd()}\n`;
 }
 
-/** `propose 1 x keep=3`: the command's words and its named options. */
+/** A parsed command such as `propose 1 x keep=3`: its name, positional arguments and named options. */
 export interface Arguments {
   readonly name: string;
   readonly words: readonly string[];
