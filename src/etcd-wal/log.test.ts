@@ -138,7 +138,7 @@ describe("etcd WAL", () => {
       [RecordType.snapshot, encodeSnapshotRecord(snapshotAt(4))],
       ...entries(entry(5)),
     ]);
-    const filter = { after: index(0), isWanted: () => true };
+    const filter = { after: index(0), matches: () => true };
     await assert.rejects(files.read(5, filter), /entries are missing before 5/);
     assert.deepEqual(indexes(await files.read(4)), [5]);
   });

@@ -48,8 +48,8 @@ function comesTogether(cluster: Cluster, voters: readonly number[], texts: reado
   cluster.pass(60);
   const ids = voters.map(memberId);
   for (const id of voters) {
-    assert.deepEqual(cluster.node(id).confState.voters, ids, `the voters that ${id} knows`);
-    assert.deepEqual(cluster.member(id).machine.texts, texts, `what ${id} has`);
+    assert.deepEqual(cluster.node(id).confState.voters, ids, `voters on member ${id}`);
+    assert.deepEqual(cluster.member(id).machine.texts, texts, `entries on member ${id}`);
   }
 }
 
@@ -127,7 +127,11 @@ function coveredChange(nodeClass?: NodeClass): void {
   cluster.heal();
   cluster.pass(3);
   settle();
-  assert.equal(cluster.core(1).log.mark?.index, cluster.member(3).machine.index, "it got a snapshot");
+  assert.equal(
+    cluster.core(1).log.mark?.index,
+    cluster.member(3).machine.index,
+    "member 1 received a snapshot",
+  );
   // Members 3 and 4 are a majority of the real voters. Members 1 and 2 are all voters of the uncommitted
   // configuration.
   cluster.partition([3, 4], [1, 2]);
@@ -137,19 +141,19 @@ function coveredChange(nodeClass?: NodeClass): void {
   comesTogether(cluster, [2, 3, 4], ["committed"]);
 }
 
-describe("a change of the configuration that is not committed", () => {
-  it("does not let two leaders remove a member each", () => {
+describe("an uncommitted configuration change", () => {
+  it("does not let two leaders each remove a member", () => {
     removalsUnderTwoLeaders();
     assert.throws(() => removalsUnderTwoLeaders(configBugs.ChangesTooEarly), /leader completeness/);
   });
 
-  it("leaves the one before it in force when it goes from the log", () => {
+  it("reverts to the previous configuration when it is truncated", () => {
     truncatedChange();
     truncatedChange(configBugs.ChangesTooEarly);
     assert.throws(() => truncatedChange(configBugs.ForgetsConfigBeforeLast), /leader completeness/);
   });
 
-  it("ends with a snapshot that covers it", () => {
+  it("is discarded when a snapshot replaces the log", () => {
     coveredChange();
     coveredChange(configBugs.ChangesTooEarly);
     assert.throws(() => coveredChange(configBugs.KeepsConfigUnderSnapshot), /leader completeness/);
@@ -165,7 +169,7 @@ function ticksToLeader(cluster: Cluster, limit: number): number | undefined {
   return undefined;
 }
 
-describe("two that are left of three", () => {
+describe("two surviving members of three", () => {
   for (const preVote of [true, false]) {
     /** The clocks tick in lockstep, and the first election timeouts are equal. */
     const inStep = (seed: number, nodeClass?: NodeClass): Cluster => {
@@ -183,11 +187,11 @@ describe("two that are left of three", () => {
       return cluster;
     };
 
-    it(`do not split their votes for ever, ${preVote ? "with" : "without"} pre-vote`, () => {
+    it(`do not split the vote forever, ${preVote ? "with" : "without"} pre-vote`, () => {
       for (let seed = 1; seed <= 20; seed++) {
         const ticks = ticksToLeader(inStep(seed), 200);
         assert.ok(ticks !== undefined, `no leader with seed ${seed}`);
-        assert.ok(ticks > 15, "the first votes were to be split");
+        assert.ok(ticks > 15, "the first vote should be split");
       }
       assert.equal(ticksToLeader(inStep(1, bugs.KeepsElectionTimeout), 1_000), undefined);
     });
@@ -205,12 +209,12 @@ describe("two that are left of three", () => {
     cluster.member(3).crash();
     cluster.lose(({ to }) => to === memberId(1));
     while (cluster.node(1).role === "leader") cluster.pass(1);
-    assert.equal(cluster.node(2).leader, memberId(1), "the other one has not noticed");
+    assert.equal(cluster.node(2).leader, memberId(1), "the follower has not noticed the step-down");
     cluster.heal();
     return ticksToLeader(cluster, 1_000);
   }
 
-  it("elect the leader again that had given up", () => {
+  it("re-elect a leader that stepped down", () => {
     assert.ok(leaderGivesUp()! <= 20);
     assert.equal(leaderGivesUp(bugs.HearsLeaderInPreVote), undefined);
   });

@@ -54,7 +54,7 @@ function setUp(keepEntries = 1000, maxInflightMessages = 512) {
   return { cluster, seen, write, serve, lagBy, assertCaughtUp };
 }
 
-describe("a follower whose next entry has left the leader's memory", () => {
+describe("a follower whose next entry was evicted from the leader's memory", () => {
   it("receives it from the durable log", () => {
     const { seen, serve, lagBy, assertCaughtUp } = setUp();
     lagBy(200);

@@ -96,7 +96,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     maxCatchUpBytes: config.maxCatchUpBytes ?? 8 * maxLogBytes,
     logger: config.logger ?? silent,
   };
-  assert(resolved.id !== noMember, "raft: a member's id cannot be 0");
+  assert(resolved.id !== noMember, "raft: member ID must not be 0");
   assert(resolved.heartbeatTicks > 0, "raft: heartbeatTicks must be positive");
   assert(resolved.electionTicks > resolved.heartbeatTicks, "raft: electionTicks must exceed heartbeatTicks");
   assert(resolved.maxInflightMessages > 0, "raft: maxInflightMessages must be positive");

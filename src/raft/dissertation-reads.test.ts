@@ -9,7 +9,7 @@ const memberId = (id: number) => BigInt(id) as MemberId;
 const mark = (text: string) => new TextEncoder().encode(text);
 
 describe("6.4 linearizable reads", () => {
-  it("a leader answers when a quorum has answered a heartbeat sent after the read came", () => {
+  it("the leader completes a read once a quorum responds to a later heartbeat", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.member(1).propose("x");
@@ -27,7 +27,7 @@ describe("6.4 linearizable reads", () => {
     ]);
   });
 
-  it("answers to earlier heartbeats confirm nothing", () => {
+  it("responses to earlier heartbeats do not confirm a read", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.node(1).readIndex(mark("a"));
@@ -42,7 +42,7 @@ describe("6.4 linearizable reads", () => {
     assert.deepEqual(cluster.member(1).reads, [{ index: 1, context: mark("a") }]);
   });
 
-  it("a leader that lost its quorum answers no reads", () => {
+  it("a leader without a quorum completes no reads", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(1);
@@ -51,7 +51,7 @@ describe("6.4 linearizable reads", () => {
     assert.deepEqual(cluster.member(1).reads, []);
   });
 
-  it("a new leader answers only when it has committed an entry of its term", () => {
+  it("a new leader completes reads only after committing an entry from its term", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.core(2).leader = memberId(0);
@@ -79,7 +79,7 @@ describe("6.4 linearizable reads", () => {
     }
   });
 
-  it("the number of reads that wait is limited", () => {
+  it("the number of pending reads is limited", () => {
     const cluster = new Cluster({ size: 3, config: { maxPendingReads: 2 } });
     cluster.elect(1);
     cluster.isolate(1);

@@ -13,7 +13,7 @@ const memberId = (id: number) => BigInt(id) as MemberId;
 const mark = (text: string) => new TextEncoder().encode(text);
 
 describe("3.10 leadership transfer", () => {
-  it("goes at once to a member whose log is complete", () => {
+  it("completes immediately if the target is up to date", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.node(1).transferLeader(memberId(2));
@@ -22,7 +22,7 @@ describe("3.10 leadership transfer", () => {
     assert.equal(cluster.node(1).leader, 2n);
   });
 
-  it("can be asked of a follower, which passes it on", () => {
+  it("is forwarded to the leader by a follower", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.node(3).transferLeader(memberId(2));
@@ -45,7 +45,7 @@ describe("3.10 leadership transfer", () => {
     assert.deepEqual(cluster.member(2).machine.texts, ["x"]);
   });
 
-  it("keeps what others propose meanwhile, and passes it on to the next leader", () => {
+  it("holds forwarded proposals and passes them to the next leader", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(2);
@@ -61,7 +61,7 @@ describe("3.10 leadership transfer", () => {
     for (const id of [1, 2, 3]) assert.deepEqual(cluster.member(id).machine.texts, ["before", "held"]);
   });
 
-  it("takes them itself when the transfer has failed", () => {
+  it("appends held proposals if the transfer fails", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(2);
@@ -75,7 +75,7 @@ describe("3.10 leadership transfer", () => {
     assert.deepEqual(cluster.member(3).machine.texts, ["held"]);
   });
 
-  it("takes no proposals meanwhile, and takes them again when it has lasted an election timeout", () => {
+  it("rejects local proposals until the transfer times out", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(2);
@@ -88,7 +88,7 @@ describe("3.10 leadership transfer", () => {
     assert.equal(cluster.node(1).status().leadTransferee, 0n);
   });
 
-  it("is not done to a learner, a stranger or oneself; another target replaces the first", () => {
+  it("ignores a learner, a non-member or the leader as target; a new target replaces the previous one", () => {
     const cluster = new Cluster({ size: 4, learners: 1 });
     cluster.elect(1);
     for (const target of [4, 9, 1]) {
@@ -102,7 +102,7 @@ describe("3.10 leadership transfer", () => {
     assert.equal(cluster.node(3).role, "leader");
   });
 
-  it("gets the votes of those that still hear the leader", () => {
+  it("wins votes from members that still have an active leader", () => {
     const cluster = new Cluster({ size: 3, config: { checkQuorum: true, preVote: true } });
     cluster.elect(1);
     cluster.pass(1);
@@ -111,7 +111,7 @@ describe("3.10 leadership transfer", () => {
     assert.equal(cluster.node(3).role, "leader");
   });
 
-  it("ends when the target is removed", () => {
+  it("is aborted when the target is removed", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(3);
@@ -128,8 +128,8 @@ describe("3.10 leadership transfer", () => {
   });
 });
 
-describe("4.1 and 4.2 changes of one member at a time", () => {
-  it("the leader counts a removed member no more from when it applies that", () => {
+describe("4.1 and 4.2 single-member changes", () => {
+  it("the leader excludes a member from the quorum once its removal is applied", () => {
     const cluster = new Cluster({ size: 4 });
     cluster.elect(1);
     cluster.node(1).proposeConfChange({
@@ -145,7 +145,7 @@ describe("4.1 and 4.2 changes of one member at a time", () => {
     assert.deepEqual(cluster.member(1).machine.texts, ["x"]);
   });
 
-  it("4.2.3: a vote is refused while a leader was heard from within an election timeout", () => {
+  it("4.2.3: vote requests are ignored within an election timeout of leader contact", () => {
     const cluster = new Cluster({ size: 3, config: { preVote: false, checkQuorum: true } });
     cluster.elect(1);
     const ask = () => {
@@ -161,14 +161,14 @@ describe("4.1 and 4.2 changes of one member at a time", () => {
     assert.equal(ask(), 1);
   });
 
-  it("who is not a voter does not campaign", () => {
+  it("a non-voter does not campaign", () => {
     const cluster = new Cluster({ size: 2, outsiders: 1 });
     cluster.pass(50);
     assert.equal(cluster.node(3).role, "follower");
     assert.equal(cluster.node(3).term, 0);
   });
 
-  it("of two changes in a log the first is committed, whatever the commit index on disk", () => {
+  it("the first of two changes in a log is committed, regardless of the persisted commit index", () => {
     const cluster = new Cluster({ size: 3, outsiders: 2 });
     cluster.elect(1);
     for (const nodeId of [4, 5].map(memberId)) {
@@ -187,7 +187,7 @@ describe("4.1 and 4.2 changes of one member at a time", () => {
     assert.deepEqual(member.node.confState.voters, [1n, 2n, 3n, 4n]);
   });
 
-  it("no election while a committed change is not applied", () => {
+  it("a member does not campaign while a committed change is unapplied", () => {
     const cluster = new Cluster({ size: 3, config: { maxApplyingBytes: 1 } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange({
@@ -225,7 +225,7 @@ describe("6.2 a leader without a quorum", () => {
     assert.notEqual(cluster.node(1).role, "leader");
   });
 
-  it("does not when checkQuorum is off", () => {
+  it("remains leader if checkQuorum is off", () => {
     const cluster = new Cluster({ size: 3, config: { checkQuorum: false } });
     cluster.elect(1);
     cluster.isolate(1);
@@ -233,7 +233,7 @@ describe("6.2 a leader without a quorum", () => {
     assert.equal(cluster.node(1).role, "leader");
   });
 
-  it("learners do not count", () => {
+  it("does not count learners", () => {
     const cluster = new Cluster({ size: 4, learners: 2 });
     cluster.elect(1);
     cluster.isolate(2);
@@ -243,7 +243,7 @@ describe("6.2 a leader without a quorum", () => {
 });
 
 describe("9.6 pre-vote", () => {
-  it("asks first: neither term nor vote changes until a majority would agree", () => {
+  it("changes neither term nor vote until a majority grants the pre-vote", () => {
     const cluster = new Cluster({ size: 3, config: { checkQuorum: false } });
     cluster.node(1).campaign();
     assert.equal(cluster.node(1).role, "preCandidate");
@@ -263,7 +263,7 @@ describe("9.6 pre-vote", () => {
     assert.equal(cluster.node(1).term, 1);
   });
 
-  it("a member that was cut off does not disturb when it comes back", () => {
+  it("a partitioned member does not disrupt the cluster when it rejoins", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     const { term } = cluster.node(1);
@@ -278,7 +278,7 @@ describe("9.6 pre-vote", () => {
     assert.equal(cluster.node(3).leader, 1n);
   });
 
-  it("without it, one that comes back with a higher term forces an election, and is not stuck", () => {
+  it("without pre-vote, a member that rejoins with a higher term forces an election and recovers", () => {
     const cluster = new Cluster({ size: 3, config: { preVote: false, checkQuorum: true } });
     cluster.elect(1);
     cluster.isolate(3);
@@ -292,7 +292,7 @@ describe("9.6 pre-vote", () => {
     assert.ok(cluster.node(1).term >= term);
   });
 
-  it("is refused while a leader is heard, and to those with older logs", () => {
+  it("is rejected for a candidate with a stale log", () => {
     const cluster = new Cluster({
       size: 3,
       logs: { 1: [1], 2: [1, 1], 3: [1, 1] },
@@ -308,7 +308,7 @@ describe("9.6 pre-vote", () => {
     assert.equal(cluster.node(2).role, "leader");
   });
 
-  it("a candidate with an older term is told the newer one", () => {
+  it("a candidate with an older term learns the current term", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.core(2).term = 9 as Term;
     cluster.core(3).term = 9 as Term;
@@ -317,7 +317,7 @@ describe("9.6 pre-vote", () => {
     assert.equal(cluster.node(1).term, 9);
   });
 
-  it("handing leadership over skips it", () => {
+  it("is skipped in a leadership transfer", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     let preVotes = 0;
@@ -333,7 +333,7 @@ describe("9.6 pre-vote", () => {
 });
 
 describe("10.2.1 writing to the leader's disk in parallel", () => {
-  it("followers get the entries before the leader's disk has them", () => {
+  it("followers receive entries before the leader has persisted them", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.member(1).propose("x");
@@ -342,7 +342,7 @@ describe("10.2.1 writing to the leader's disk in parallel", () => {
     assert.equal(ready.messages.filter(({ type }) => type === MessageType.app).length, 2);
   });
 
-  it("a majority of followers commits without the leader's disk; it applies the entry when it has it", () => {
+  it("a majority of followers commits an entry, and the leader applies it after persisting it", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.member(1).propose("x");
@@ -359,7 +359,7 @@ describe("10.2.1 writing to the leader's disk in parallel", () => {
     assert.deepEqual(cluster.member(1).machine.texts, ["x"]);
   });
 
-  it("the leader's own copy counts when it is on its disk, not before", () => {
+  it("the leader's own copy counts only once it is durable", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(3);
@@ -374,7 +374,7 @@ describe("10.2.1 writing to the leader's disk in parallel", () => {
     assert.equal(cluster.node(1).commitIndex, 2);
   });
 
-  it("a write that was overtaken by another leader's entries does not make those durable", () => {
+  it("completing a superseded write does not make the overwriting entries durable", () => {
     // Three writes are in flight: entries of term 1, then of term 2, then the term 1 entries again from a new
     // leader. Only the last write makes the in-memory log durable.
     const cluster = new Cluster({ size: 3, config: { preVote: false, checkQuorum: false } });

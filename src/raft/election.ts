@@ -103,7 +103,7 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
     raft.castVote(message.from);
   }
   raft.config.logger.debug(
-    `${raft.name} ${granted ? "grants" : "refuses"} ${pre ? "pre-vote" : "vote"} for ` +
+    `${raft.name} ${granted ? "granted" : "rejected"} ${pre ? "pre-vote" : "vote"} for ` +
       `${message.from.toString(16)} at term ${message.term}`,
   );
   if (!granted) {

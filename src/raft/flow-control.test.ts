@@ -24,7 +24,7 @@ function appends(cluster: Cluster): Message[] {
 }
 
 describe("appends", () => {
-  it("of one turn go together, whatever the number of proposals", () => {
+  it("batch all proposals of one Ready", () => {
     const cluster = leading();
     for (let i = 0; i < 100; i++) cluster.member(1).propose(`${i}`);
     const sent = appends(cluster);
@@ -32,7 +32,7 @@ describe("appends", () => {
     assert.equal(sent[0]!.entries.length, 100);
   });
 
-  it("are cut by bytes, and an entry that is larger goes alone", () => {
+  it("are split by size, with an oversized entry in its own message", () => {
     const cluster = leading({ maxMessageBytes: 200 });
     for (const size of [68, 68, 68, 1000, 68]) cluster.member(1).propose("x".repeat(size));
     assert.deepEqual(
@@ -41,7 +41,7 @@ describe("appends", () => {
     );
   });
 
-  it("are streamed without waiting, until the window is full by number", () => {
+  it("are streamed until the window's message limit is reached", () => {
     const cluster = leading({ maxInflightMessages: 3 });
     for (let i = 0; i < 5; i++) {
       cluster.member(1).propose("x");
@@ -51,14 +51,14 @@ describe("appends", () => {
     assert.equal(progress(cluster).next, cluster.node(1).lastIndex - 1);
   });
 
-  it("or by bytes", () => {
+  it("are streamed until the window's byte limit is reached", () => {
     const cluster = leading({ maxMessageBytes: 100, maxInflightBytes: 250 });
     for (let i = 0; i < 5; i++) cluster.member(1).propose("x".repeat(68));
     assert.equal(appends(cluster).length, 3);
     assert.equal(progress(cluster).inflightBytes, 300);
   });
 
-  it("go on as they are acknowledged", () => {
+  it("resume as they are acknowledged", () => {
     const cluster = leading({ maxMessageBytes: 1, maxInflightMessages: 3 });
     for (let i = 0; i < 6; i++) cluster.member(1).propose("x");
     const first = appends(cluster);
@@ -80,7 +80,7 @@ describe("appends", () => {
     );
   });
 
-  it("to a full window: one empty one for each answered heartbeat, so that a total loss is noticed", () => {
+  it("are sent empty, once per heartbeat response, to detect the loss of a full window", () => {
     const cluster = leading({ maxMessageBytes: 1, maxInflightMessages: 2 });
     for (let i = 0; i < 4; i++) cluster.member(1).propose("x");
     assert.equal(appends(cluster).length, 2);
@@ -101,7 +101,7 @@ describe("appends", () => {
     assert.equal(progress(cluster).match, cluster.node(1).lastIndex);
   });
 
-  it("tell a new commit index even when there are no entries, but only once", () => {
+  it("carry a new commit index exactly once, even without entries", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.member(1).propose("x");
@@ -123,7 +123,7 @@ describe("appends", () => {
     assert.equal(appends(cluster).length, 0);
   });
 
-  it("to one that does not answer do not hold up the others", () => {
+  it("to an unresponsive follower do not block other followers", () => {
     const cluster = new Cluster({ size: 3, config: { maxInflightMessages: 2, checkQuorum: false } });
     cluster.elect(1);
     cluster.isolate(3);
@@ -136,7 +136,7 @@ describe("appends", () => {
 });
 
 describe("a probe", () => {
-  it("is one message, and the next one after an answer", () => {
+  it("sends one message per response", () => {
     const cluster = leading();
     cluster.node(1).reportUnreachable(id(2));
     assert.equal(progress(cluster).state, "probe");
@@ -150,7 +150,7 @@ describe("a probe", () => {
     assert.equal(progress(cluster).match, cluster.node(1).lastIndex);
   });
 
-  it("of a member that has everything ends with the answer to an empty append", () => {
+  it("of an up-to-date member ends with the response to an empty append", () => {
     const cluster = leading();
     cluster.node(1).reportUnreachable(id(2));
     cluster.pass(1);
@@ -158,8 +158,8 @@ describe("a probe", () => {
   });
 });
 
-describe("memory", () => {
-  it("keeps what an active follower needs, until the limit in bytes", () => {
+describe("log retention", () => {
+  it("retains entries for an active follower, up to the byte limit", () => {
     const cluster = new Cluster({
       size: 3,
       config: { keepEntries: 0, maxLogBytes: 5_000, checkQuorum: false, electionTicks: 1000 },
@@ -182,7 +182,7 @@ describe("memory", () => {
     assert.deepEqual(cluster.member(3).machine.texts, cluster.member(1).machine.texts);
   });
 
-  it("keeps what is written while a member gets a snapshot, until it has caught up", () => {
+  it("retains entries written during a snapshot transfer until the member catches up", () => {
     const cluster = new Cluster({ size: 3, config: { keepEntries: 0, maxLogBytes: 5_000 } });
     cluster.elect(1);
     const { node, machine } = cluster.member(1);
@@ -210,7 +210,10 @@ describe("memory", () => {
       cluster.pass(10);
     }
     assert.ok(node.status().logBytes > 10_000);
-    assert.ok(node.status().firstIndex <= index + 1, `${node.status().firstIndex}, and ${index} was sent`);
+    assert.ok(
+      node.status().firstIndex <= index + 1,
+      `first index ${node.status().firstIndex}, snapshot index ${index}`,
+    );
     cluster.deliverOne(sent!);
     cluster.settle();
     cluster.pass(4);
@@ -219,7 +222,7 @@ describe("memory", () => {
     assert.ok(node.status().logBytes <= 5_000);
   });
 
-  it("does not keep entries for a member that is away", () => {
+  it("does not retain entries for an inactive member", () => {
     const cluster = new Cluster({ size: 3, config: { keepEntries: 0 } });
     cluster.elect(1);
     cluster.isolate(3);
@@ -230,7 +233,7 @@ describe("memory", () => {
     assert.equal(node.status().firstIndex, node.lastIndex + 1);
   });
 
-  it("a leader that makes no progress refuses more than maxUncommittedBytes", () => {
+  it("rejects proposals above maxUncommittedBytes while nothing commits", () => {
     const cluster = leading({ maxUncommittedBytes: 100 });
     cluster.isolate(2);
     assert.equal(cluster.member(1).propose("x".repeat(90)), undefined);

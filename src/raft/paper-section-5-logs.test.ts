@@ -8,7 +8,7 @@ import { makeEntry } from "./testing/member.ts";
 import { message, plain, sent } from "./testing/paper.ts";
 
 describe("5.3 log replication", () => {
-  it("a leader appends a command and sends it to all; when a majority has it, it is committed and applied, and the followers learn that", () => {
+  it("the leader replicates an entry, commits and applies it with a majority, and notifies followers", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.member(1).propose("x");
@@ -31,7 +31,7 @@ describe("5.3 log replication", () => {
     for (const id of [2, 3]) assert.deepEqual(cluster.member(id).machine.texts, ["x"]);
   });
 
-  it("the leader tries again until all followers have all entries", () => {
+  it("the leader retries until all followers have all entries", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(3);
@@ -59,7 +59,7 @@ describe("5.3 log replication", () => {
     assert.equal(cluster.node(1).commitIndex, commitIndex + 1);
   });
 
-  it("a follower refuses entries whose predecessor it does not have, and says where it stands", () => {
+  it("a follower rejects entries without a matching predecessor and returns a hint", () => {
     const cluster = new Cluster({ size: 3, logs: { 1: [1, 2] }, config: plain });
     const cases: [index: number, logTerm: number, reject: boolean, hint: number, hintTerm: number][] = [
       [0, 0, false, 0, 0],
@@ -92,7 +92,7 @@ describe("5.3 log replication", () => {
     f: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
   };
   for (const [name, log] of Object.entries(figure7)) {
-    it(`figure 7 (${name}): the leader makes the follower's log its own`, () => {
+    it(`figure 7 (${name}): the follower's log converges to the leader's`, () => {
       const cluster = new Cluster({ size: 3, logs: { 1: leaderLog, 2: log }, config: plain });
       cluster.core(1).term = 7 as Term;
       cluster.elect(1);
@@ -104,7 +104,7 @@ describe("5.3 log replication", () => {
     });
   }
 
-  it("skips a whole term for each refusal instead of a single entry", () => {
+  it("skips a term per rejection instead of a single entry", () => {
     const own = [1, ...Array<number>(100).fill(3), ...Array<number>(100).fill(5)];
     const other = [1, ...Array<number>(150).fill(2), ...Array<number>(150).fill(4)];
     const cluster = new Cluster({ size: 3, logs: { 1: own, 2: other, 3: own }, config: plain });
@@ -128,7 +128,7 @@ describe("5.3 log replication", () => {
     assert.deepEqual(cluster.terms(1).slice(0, before.length), before);
   });
 
-  it("an acknowledgement leaves only when the entries are on disk", () => {
+  it("an acknowledgment is sent only after the entries are durable", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.member(1).propose("x");
@@ -142,7 +142,7 @@ describe("5.3 log replication", () => {
     assert.equal(cluster.takeType(MessageType.appResp).length, 1);
   });
 
-  it("repeated and reordered appends do no harm", () => {
+  it("duplicated and reordered appends are harmless", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     const kept: Message[] = [];
@@ -162,7 +162,7 @@ describe("5.3 log replication", () => {
     assert.deepEqual(cluster.member(2).machine.texts, ["a", "b", "c", "d"]);
   });
 
-  it("an older append that says less does not cut the log", () => {
+  it("a stale, shorter append does not truncate the log", () => {
     const cluster = new Cluster({ size: 3, logs: { 1: [1, 1, 1] }, config: plain });
     const entry = (index: number) => ({
       ...makeEntry(`1/${index}`),
@@ -175,7 +175,7 @@ describe("5.3 log replication", () => {
     assert.deepEqual(cluster.terms(1), [1, 1, 1]);
   });
 
-  it("commit follows the leader's, but only as far as the logs are known to match", () => {
+  it("a follower commits only as far as its log is known to match the leader's", () => {
     const cluster = new Cluster({ size: 3, logs: { 1: [1, 1, 1] }, config: plain });
     // The leader has committed index 3, but this append proves a match only at index 1.
     cluster
@@ -223,7 +223,7 @@ describe("5.4.1 election restriction", () => {
 });
 
 describe("5.4.2 entries from earlier terms", () => {
-  it("are not committed by counting, only with an entry of the leader's own term", () => {
+  it("are committed only together with an entry from the leader's term", () => {
     const cluster = new Cluster({ size: 3, logs: { 1: [1, 2], 2: [1, 2], 3: [1] }, config: plain });
     cluster.core(1).term = 2 as Term;
     cluster.node(1).campaign();
@@ -245,7 +245,7 @@ describe("5.4.2 entries from earlier terms", () => {
 });
 
 describe("5.4.3 safety", () => {
-  it("a vote for one who lacks a committed entry cannot be had from a majority", () => {
+  it("a candidate that lacks a committed entry cannot win a majority", () => {
     // Three of five members have the committed entry 2/2. The other two never win, in any vote order.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1, 2], 4: [1], 5: [1] };
     const cluster = new Cluster({ size: 5, logs, config: plain });
@@ -260,8 +260,8 @@ describe("5.4.3 safety", () => {
   });
 });
 
-describe("5.5 and 5.6: crashes and time", () => {
-  it("a crashed follower catches up when it is back", () => {
+describe("5.5 and 5.6 crashes and timing", () => {
+  it("a crashed follower catches up after restarting", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.member(2).crash();
@@ -273,7 +273,7 @@ describe("5.5 and 5.6: crashes and time", () => {
     assert.deepEqual(cluster.member(2).machine.texts, ["a", "b"]);
   });
 
-  it("entries that were on their way to the disk are lost with a crash, and nobody counted them", () => {
+  it("entries lost in a crash before they were durable do not count toward commit", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(3);
@@ -287,7 +287,7 @@ describe("5.5 and 5.6: crashes and time", () => {
     assert.equal(cluster.node(1).commitIndex, 1);
   });
 
-  it("a deposed leader's uncommitted entries give way", () => {
+  it("a deposed leader's uncommitted entries are overwritten", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(1);

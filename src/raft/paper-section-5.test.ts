@@ -15,7 +15,7 @@ describe("5.1 basics: terms", () => {
     leader: (cluster: Cluster) => cluster.elect(1),
   };
   for (const [role, prepare] of Object.entries(roles)) {
-    it(`a ${role} that sees a larger term takes it over and follows`, () => {
+    it(`a ${role} that sees a higher term adopts it and becomes a follower`, () => {
       const cluster = new Cluster({ size: 3, config: plain });
       prepare(cluster);
       assert.equal(cluster.node(1).role, role);
@@ -27,7 +27,7 @@ describe("5.1 basics: terms", () => {
     });
   }
 
-  it("requests with an old term change nothing", () => {
+  it("requests with a stale term are ignored", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.elect(1);
     cluster.elect(2);
@@ -47,7 +47,7 @@ describe("5.1 basics: terms", () => {
     assert.equal(cluster.node(1).term, term);
   });
 
-  it("a term never goes back, whatever the disk said last", () => {
+  it("term and vote survive a restart", () => {
     const cluster = new Cluster({ size: 1 });
     cluster.elect(1);
     const { term } = cluster.node(1);
@@ -64,7 +64,7 @@ describe("5.2 leader election", () => {
     for (const member of cluster.members.values()) assert.equal(member.node.role, "follower");
   });
 
-  it("a follower that hears nothing for the election timeout becomes candidate: term up, vote for itself, requests to all others", () => {
+  it("after an election timeout, a follower increments its term, votes for itself and requests votes", () => {
     const cluster = new Cluster({ size: 5, config: { ...plain, randomBelow: () => 0 } });
     cluster.tick(1, 9);
     assert.equal(cluster.node(1).role, "follower");
@@ -78,7 +78,7 @@ describe("5.2 leader election", () => {
     );
   });
 
-  it("timeouts are spread by chance over one to two election timeouts", () => {
+  it("election timeouts are randomized between one and two times electionTicks", () => {
     const seen = new Set<number>();
     for (let random = 0; random < 10; random++) {
       const cluster = new Cluster({ size: 3, config: { ...plain, randomBelow: () => random } });
@@ -113,7 +113,7 @@ describe("5.2 leader election", () => {
     [[true, false, false, false], "follower"],
   ];
   for (const [votes, role] of outcomes) {
-    it(`votes [${votes}] of five make it ${role}`, () => {
+    it(`votes [${votes}] in a cluster of five result in role ${role}`, () => {
       const cluster = new Cluster({ size: 5, config: plain });
       cluster.node(1).campaign();
       cluster.work(1);
@@ -127,13 +127,13 @@ describe("5.2 leader election", () => {
     });
   }
 
-  it("a sole member elects itself", () => {
+  it("a single member elects itself", () => {
     const cluster = new Cluster({ size: 1 });
     cluster.pass(20);
     assert.equal(cluster.node(1).role, "leader");
   });
 
-  it("each member votes at most once in a term, first come first served, and says the same again when asked again", () => {
+  it("a member votes for only the first candidate of a term, and repeats that vote on request", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     const ask = (from: number) => {
       cluster.node(1).step(message({ type: MessageType.vote, from, to: 1, term: 5 }));
@@ -145,7 +145,7 @@ describe("5.2 leader election", () => {
     assert.deepEqual(ask(2), [[2n, false]]);
   });
 
-  it("a vote is not forgotten in a crash", () => {
+  it("a vote survives a crash", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.node(1).step(message({ type: MessageType.vote, from: 2, to: 1, term: 5 }));
     cluster.work(1);
@@ -157,7 +157,7 @@ describe("5.2 leader election", () => {
     assert.equal(cluster.takeType(MessageType.voteResp)[0]?.reject, true);
   });
 
-  it("a vote leaves only when it is on disk", () => {
+  it("a vote is sent only after it is durable", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.node(1).step(message({ type: MessageType.vote, from: 2, to: 1, term: 5 }));
     cluster.member(1).process();
@@ -168,7 +168,7 @@ describe("5.2 leader election", () => {
     assert.equal(cluster.takeType(MessageType.voteResp).length, 1);
   });
 
-  it("a candidate counts its own vote only when it is on disk", () => {
+  it("a candidate counts its own vote only after it is durable", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.node(1).campaign();
     cluster.member(1).process();
@@ -188,7 +188,7 @@ describe("5.2 leader election", () => {
     }
   });
 
-  it("a split vote ends with the next timeout, in a new term", () => {
+  it("a split vote is resolved in a new term after the next timeout", () => {
     const cluster = new Cluster({ size: 4, config: plain });
     cluster.node(1).campaign();
     cluster.node(2).campaign();

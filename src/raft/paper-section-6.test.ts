@@ -31,7 +31,7 @@ function change(text: string, transition: ConfChangeTransition = ConfChangeTrans
 const { jointExplicit, jointImplicit } = ConfChangeTransition;
 
 describe("6 cluster membership changes", () => {
-  it("a change counts from when it is applied, on every member", () => {
+  it("a change takes effect on each member when it is applied", () => {
     const cluster = new Cluster({ size: 3, outsiders: 1 });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("v4"));
@@ -42,7 +42,7 @@ describe("6 cluster membership changes", () => {
     }
   });
 
-  it("a second change is refused until the first is applied", () => {
+  it("a second change is rejected until the first is applied", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     assert.equal(cluster.node(1).proposeConfChange(change("v4")), undefined);
@@ -51,7 +51,7 @@ describe("6 cluster membership changes", () => {
     assert.equal(cluster.node(1).proposeConfChange(change("v5")), undefined);
   });
 
-  it("a forwarded change waits on the leader until the one before is applied", () => {
+  it("the leader holds a forwarded change until the previous one is applied", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     for (const [id, what] of [
@@ -67,7 +67,7 @@ describe("6 cluster membership changes", () => {
     }
   });
 
-  it("but not longer than an election timeout", () => {
+  it("a held change is dropped after an election timeout", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.elect(1);
     cluster.lose(({ type }) => type === MessageType.appResp);
@@ -80,7 +80,7 @@ describe("6 cluster membership changes", () => {
     assert.deepEqual(cluster.node(1).confState.voters, [1n, 2n, 3n, 4n]);
   });
 
-  it("a forwarded change that is not possible becomes an empty entry when others came with it", () => {
+  it("a blocked forwarded change becomes an empty entry if it is batched with other entries", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("v4"));
@@ -92,7 +92,7 @@ describe("6 cluster membership changes", () => {
     assert.deepEqual(cluster.member(1).machine.texts, ["after"]);
   });
 
-  it("a new leader takes no change before it has applied what it found in its log", () => {
+  it("a new leader rejects changes until it has applied its existing log", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.node(2).campaign();
@@ -115,7 +115,7 @@ describe("6 cluster membership changes", () => {
     assert.equal(fresh.node(1).proposeConfChange(change("v4")), undefined);
   });
 
-  it("in a joint configuration an entry needs a majority of both", () => {
+  it("in a joint configuration, an entry needs a majority of both voter sets", () => {
     // Change the voters from 1 2 3 to 1 4 5.
     const cluster = new Cluster({ size: 3, outsiders: 2, config: { checkQuorum: false } });
     cluster.elect(1);
@@ -142,7 +142,7 @@ describe("6 cluster membership changes", () => {
     assert.equal(cluster.member(1).machine.texts.at(-1), "with 2 and 4");
   });
 
-  it("in a joint configuration a candidate needs a majority of both", () => {
+  it("in a joint configuration, a candidate needs a majority of both voter sets", () => {
     const cluster = new Cluster({ size: 3, outsiders: 2, config: { checkQuorum: false, preVote: false } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r2 r3 v4 v5", jointExplicit));
@@ -163,7 +163,7 @@ describe("6 cluster membership changes", () => {
     cluster.elect(1);
   });
 
-  it("an explicit joint configuration stays until it is told to go; an implicit one goes by itself", () => {
+  it("an explicit joint configuration is left on request, and an implicit one automatically", () => {
     for (const transition of [jointExplicit, jointImplicit]) {
       const cluster = new Cluster({ size: 3 });
       cluster.elect(1);
@@ -181,7 +181,7 @@ describe("6 cluster membership changes", () => {
     }
   });
 
-  it("several changes at once go through a joint configuration and leave it by themselves", () => {
+  it("a batch of changes enters a joint configuration and leaves it automatically", () => {
     const seen: number[] = [];
     const cluster = new Cluster({
       size: 3,
@@ -203,7 +203,7 @@ describe("6 cluster membership changes", () => {
     });
   });
 
-  it("the next leader leaves a joint configuration that it was left with", () => {
+  it("a new leader leaves an inherited joint configuration", () => {
     const cluster = new Cluster({ size: 3, outsiders: 1 });
     cluster.elect(1);
     // All members receive the change, but member 1 is isolated before it can leave the joint configuration.
@@ -219,7 +219,7 @@ describe("6 cluster membership changes", () => {
     assert.deepEqual(cluster.node(2).confState.voters, [1n, 2n, 3n, 4n]);
   });
 
-  it("new members get the log as non-voting members first: a learner's acknowledgement does not count", () => {
+  it("a learner receives the log, but neither counts toward the quorum nor campaigns", () => {
     const cluster = new Cluster({ size: 3, learners: 1, config: { checkQuorum: false } });
     cluster.elect(1);
     const { commitIndex } = cluster.node(1);
@@ -234,7 +234,7 @@ describe("6 cluster membership changes", () => {
     assert.equal(cluster.node(3).role, "follower");
   });
 
-  it("a promoted learner votes and counts", () => {
+  it("a promoted learner votes and counts toward the quorum", () => {
     const cluster = new Cluster({ size: 3, learners: 1, config: { checkQuorum: false } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("v3"));
@@ -246,7 +246,7 @@ describe("6 cluster membership changes", () => {
     cluster.elect(3);
   });
 
-  it("a learner that does not know yet that it was promoted votes when it is asked", () => {
+  it("a learner that is unaware of its promotion still grants votes", () => {
     const cluster = new Cluster({ size: 3, learners: 1 });
     cluster
       .node(3)
@@ -255,7 +255,7 @@ describe("6 cluster membership changes", () => {
     assert.equal(cluster.takeType(MessageType.voteResp)[0]?.reject, false);
   });
 
-  it("a leader that is removed hands over to one that has the whole log", () => {
+  it("a removed leader transfers leadership to an up-to-date member", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r1"));
@@ -270,7 +270,7 @@ describe("6 cluster membership changes", () => {
     assert.deepEqual(cluster.leader()!.machine.texts, ["after"]);
   });
 
-  it("and gives up after an election timeout if nobody takes over", () => {
+  it("a removed leader steps down after an election timeout if no member takes over", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r1"));
@@ -284,7 +284,7 @@ describe("6 cluster membership changes", () => {
     assert.ok([2n, 3n].includes(cluster.leader()!.id));
   });
 
-  it("who lost the leader that removed itself learns from refused votes that it is gone", () => {
+  it("a candidate learns from vote rejections that the leader's removal is committed", () => {
     // Member 1 removes itself and member 2 through a joint configuration, then crashes. Member 2 has a longer
     // log than 3 and knows that it was removed. Member 3 does not know this, so it needs two votes from 1, 2
     // and 3.
@@ -310,7 +310,7 @@ describe("6 cluster membership changes", () => {
     assert.deepEqual(cluster.node(3).confState.voters, [3n]);
   });
 
-  it("with stepDownOnRemoval off a removed leader leads on without counting itself", () => {
+  it("with stepDownOnRemoval off, a removed leader remains leader but rejects proposals", () => {
     const cluster = new Cluster({ size: 3, config: { stepDownOnRemoval: false, checkQuorum: false } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r1"));
@@ -319,7 +319,7 @@ describe("6 cluster membership changes", () => {
     assert.equal(cluster.member(1).propose("x"), "removed");
   });
 
-  it("removing a member may commit what waited for it", () => {
+  it("removing a member can commit entries that were waiting for it", () => {
     const cluster = new Cluster({ size: 2, config: { checkQuorum: false } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r2"));
@@ -334,7 +334,7 @@ describe("6 cluster membership changes", () => {
     assert.deepEqual(cluster.member(1).machine.texts, ["x"]);
   });
 
-  it("removed members cannot disturb those that hear from a leader", () => {
+  it("a removed member cannot disrupt members that have an active leader", () => {
     const cluster = new Cluster({ size: 4, config: { preVote: false } });
     cluster.elect(1);
     cluster.isolate(4);

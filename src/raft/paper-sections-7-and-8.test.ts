@@ -21,7 +21,7 @@ describe("7 log compaction", () => {
     return cluster;
   }
 
-  it("who lags behind the log gets a snapshot, and goes on from it", () => {
+  it("a follower behind the compacted log receives a snapshot and continues from it", () => {
     const cluster = lagging();
     assert.equal(cluster.node(1).status().firstIndex, 12);
     cluster.heal();
@@ -34,7 +34,7 @@ describe("7 log compaction", () => {
     assert.equal(cluster.node(3).status().firstIndex, 12);
   });
 
-  it("nothing is sent while a snapshot is on its way, and its failure leads to another", () => {
+  it("appends are paused while a snapshot is in flight, and a failed snapshot is retried", () => {
     const cluster = lagging();
     cluster.heal();
     cluster.lose(({ type }) => type === MessageType.snap);
@@ -53,7 +53,7 @@ describe("7 log compaction", () => {
     assert.deepEqual(cluster.member(3).machine.texts, cluster.member(1).machine.texts);
   });
 
-  it("after a delivered snapshot the member is probed behind it", () => {
+  it("probing resumes after the index of a delivered snapshot", () => {
     const cluster = lagging();
     cluster.heal();
     // The follower installs the snapshot, but its acknowledgments are lost.
@@ -68,7 +68,7 @@ describe("7 log compaction", () => {
     assert.equal(progress().match, 11);
   });
 
-  it("no snapshot goes to a member that was not heard from", () => {
+  it("no snapshot is sent to an inactive member", () => {
     const cluster = lagging();
     cluster.pass(25);
     cluster.node(1).reportUnreachable(memberId(3));
@@ -77,7 +77,7 @@ describe("7 log compaction", () => {
     assert.equal(cluster.node(1).status().progress.get(memberId(3))?.state, "probe");
   });
 
-  it("a follower acknowledges a snapshot when it is installed, applies nothing before, and does not stand for election", () => {
+  it("a follower does not acknowledge, apply or campaign until its snapshot is installed", () => {
     const cluster = lagging();
     cluster.heal();
     cluster.tick(1);
@@ -99,7 +99,7 @@ describe("7 log compaction", () => {
     assert.equal(cluster.takeType(MessageType.appResp)[0]?.index, 11);
   });
 
-  it("a snapshot of what the log holds only moves the commit index", () => {
+  it("a snapshot that matches the log only advances the commit index", () => {
     const cluster = new Cluster({ size: 3, logs: { 2: [1, 1, 1] }, config: { preVote: false } });
     const metadata = { index: 2 as RaftIndex, term: 1 as Term, confState: cluster.confState };
     cluster.node(2).step(
@@ -116,7 +116,7 @@ describe("7 log compaction", () => {
     assert.equal(cluster.node(2).ready().snapshot, undefined);
   });
 
-  it("an old snapshot, or one without this member, changes nothing", () => {
+  it("a stale snapshot, or one that excludes this member, is ignored", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.member(1).propose("x");
@@ -143,7 +143,7 @@ describe("7 log compaction", () => {
     assert.deepEqual(cluster.terms(2), [1, 1]);
   });
 
-  it("a log begins where the last snapshot ended, after a restart too", () => {
+  it("the log starts after the latest snapshot, also after a restart", () => {
     const cluster = lagging();
     cluster.member(1).propose("later");
     cluster.settle();
@@ -159,7 +159,7 @@ describe("7 log compaction", () => {
 });
 
 describe("8 client interaction", () => {
-  it("a follower passes proposals on to the leader", () => {
+  it("a follower forwards proposals to the leader", () => {
     const cluster = new Cluster({ size: 3 });
     assert.equal(cluster.member(2).propose("x"), "no leader");
     cluster.elect(1);

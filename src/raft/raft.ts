@@ -135,7 +135,7 @@ export class Raft {
     const message = createMessage({ from: this.id, term: this.term, ...fields });
     if (isPromise(message.type)) this.#promise(message);
     else {
-      assert(message.to !== this.id, "raft: a message to oneself");
+      assert(message.to !== this.id, "raft: message addressed to self");
       this.messages.push(message);
     }
   }
@@ -147,7 +147,7 @@ export class Raft {
 
   /** Like `forward`, but to a given member, such as the expected next leader. */
   forwardTo(to: MemberId, message: Message): void {
-    assert(to !== this.id, "raft: a message to oneself");
+    assert(to !== this.id, "raft: message addressed to self");
     const from = message.from === noMember ? this.id : message.from;
     this.messages.push({ ...message, to, from, term: 0 as Term });
   }
@@ -162,7 +162,7 @@ export class Raft {
 
   /** Resets the state that does not survive a role change. A new term also clears the vote. */
   reset(term: Term): void {
-    assert(term >= this.term, "raft: the term goes back");
+    assert(term >= this.term, "raft: term must not decrease");
     if (this.term !== term) {
       this.term = term;
       this.vote = noMember;

@@ -49,8 +49,8 @@ function settle(node: RawNode): Entry[] {
   return committed;
 }
 
-describe("a sole voter", () => {
-  it("wins in the call that makes it campaign, and writes term, vote and first entry together", () => {
+describe("a single voter", () => {
+  it("wins synchronously, and writes its term, vote and first entry together", () => {
     const node = new RawNode(config(), founded);
     settle(node);
     node.campaign();
@@ -66,7 +66,7 @@ describe("a sole voter", () => {
     assert.deepEqual(ready.committedEntries, []);
   });
 
-  it("commits an entry when it is on disk and not before", () => {
+  it("commits an entry only once it is durable", () => {
     const node = leading();
     const entries = [entry("a"), entry("b")];
     assert.equal(node.propose(entries), undefined);
@@ -91,7 +91,7 @@ describe("a sole voter", () => {
     assert.equal(second.committedEntries[1], entries[1]);
   });
 
-  it("lets several writes be under way, and takes a late report for the earlier ones too", () => {
+  it("allows several writes in flight, and treats a token as covering earlier ones", () => {
     const node = leading();
     node.propose([entry("a")]);
     const first = node.ready();
@@ -104,10 +104,10 @@ describe("a sole voter", () => {
     assert.equal(node.commitIndex, 4);
     node.persisted(third.token);
     assert.equal(node.commitIndex, 5);
-    assert.throws(() => node.persisted(third.token + 1), /never given out/);
+    assert.throws(() => node.persisted(third.token + 1), /never issued/);
   });
 
-  it("hands out committed entries within the byte limit, and waits for them to be applied", () => {
+  it("limits the bytes of committed entries that are being applied", () => {
     const node = leading({ maxApplyingBytes: 250 });
     const entries = Array.from({ length: 10 }, () => entry("x".repeat(68)));
     node.propose(entries);
@@ -126,7 +126,7 @@ describe("a sole voter", () => {
     assert.deepEqual(slices, [2, 1, 2, 1, 2, 1, 1, 0]);
   });
 
-  it("answers reads at once, but only after it committed an entry of its term", () => {
+  it("completes reads immediately, once it has committed an entry from its term", () => {
     const node = new RawNode(config(), founded);
     settle(node);
     node.campaign();
@@ -141,7 +141,7 @@ describe("a sole voter", () => {
     assert.deepEqual(node.ready().readStates, [{ index: 2, context }]);
   });
 
-  it("refuses what would leave too many bytes uncommitted", () => {
+  it("rejects proposals that exceed maxUncommittedBytes", () => {
     const node = leading({ maxUncommittedBytes: 10 });
     // The first proposal is accepted regardless of its size.
     assert.equal(node.propose([entry("x".repeat(20))]), undefined);
@@ -151,7 +151,7 @@ describe("a sole voter", () => {
     assert.equal(node.propose([entry("y")]), undefined);
   });
 
-  it("goes on where its disk left it", () => {
+  it("resumes from its persisted state", () => {
     const node = leading();
     node.propose([entry("a"), entry("b")]);
     const ready = node.ready();
@@ -176,7 +176,7 @@ describe("a sole voter", () => {
     );
   });
 
-  it("refuses proposals while it does not lead", () => {
+  it("rejects proposals and reads while it is not the leader", () => {
     const node = new RawNode(config(), founded);
     assert.equal(node.propose([entry("a")]), "no leader");
     assert.equal(node.readIndex(Uint8Array.of(1)), "no leader");
@@ -184,7 +184,7 @@ describe("a sole voter", () => {
 });
 
 describe("messages from the network", () => {
-  it("that are local, or answers from strangers, are ignored", () => {
+  it("are ignored if they have a local type or are responses from non-members", () => {
     const node = leading();
     const { term } = node;
     const from = 9n as MemberId;
@@ -198,7 +198,7 @@ describe("messages from the network", () => {
     assert.equal(node.term, term);
   });
 
-  it("puts no change of the configuration into the log that nobody can read or apply", () => {
+  it("cannot append a malformed or invalid configuration change", () => {
     const learner = 2n as MemberId;
     const node = leading({}, [learner]);
     const cutShort = Uint8Array.of(0x08);
@@ -213,7 +213,7 @@ describe("messages from the network", () => {
     }
   });
 
-  it("ignores messages that claim to be its own", () => {
+  it("are ignored if they claim to come from this member", () => {
     const node = leading();
     const { term } = node;
     for (const type of [MessageType.preVote, MessageType.vote, MessageType.heartbeat, MessageType.app]) {
@@ -225,8 +225,8 @@ describe("messages from the network", () => {
   });
 });
 
-describe("the log in memory", () => {
-  it("is trimmed behind the snapshot mark, keeping some entries, and bounded in bytes", () => {
+describe("the in-memory log", () => {
+  it("is trimmed up to the snapshot, subject to keepEntries and maxLogBytes", () => {
     const node = leading({ keepEntries: 10, maxLogBytes: 10_000 }, [2n as MemberId]);
     // The learner never responds, so no entries are retained for its progress.
     for (let i = 0; i < 10; i++) node.tick();
@@ -244,7 +244,7 @@ describe("the log in memory", () => {
     assert.ok(node.status().logBytes >= 8_000);
   });
 
-  it("keeps no entries for others where there are none, and takes no older mark for a newer one", () => {
+  it("ignores keepEntries without other members, and never replaces a snapshot with an older one", () => {
     const node = leading({ keepEntries: 10 });
     for (let i = 0; i < 20; i++) node.propose([entry("x")]);
     settle(node);
@@ -255,7 +255,7 @@ describe("the log in memory", () => {
     assert.equal(settle(node).length, 1);
   });
 
-  it("refuses to begin with a commit index beyond its end", () => {
+  it("fails to start with a commit index past its end", () => {
     assert.throws(
       () =>
         new RawNode(config(), {

@@ -201,10 +201,10 @@ export class RawNode {
    */
   createSnapshot(index: RaftIndex, confState: ConfState): SnapshotMetadata {
     const { log } = this.raft;
-    assert(index <= log.applied, `raft: snapshot at ${index} is ahead of what is applied (${log.applied})`);
+    assert(index <= log.applied, `raft: snapshot at ${index} is ahead of the applied index (${log.applied})`);
     if (log.mark === undefined || index > log.mark.index) {
       const term = log.term(index);
-      assert(term !== undefined, `raft: snapshot at ${index} is behind the log`);
+      assert(term !== undefined, `raft: snapshot at ${index} precedes the log`);
       log.mark = { index, term, confState };
     }
     trimLog(this.raft);

@@ -12,11 +12,11 @@ type World = Omit<SimulationOptions, "seed" | "seconds"> & { readonly seconds?: 
 const worlds: Record<string, World> = {
   "three members": { size: 3 },
   "five members without pre-vote": { size: 5, config: { preVote: false } },
-  "members that come and go": { size: 3, outsiders: 3 },
-  "two members and a third": { size: 2, outsiders: 1 },
-  "one member that is joined by others": { size: 1, outsiders: 3 },
-  "no check of the quorum": { size: 3, outsiders: 2, config: { preVote: false, checkQuorum: false } },
-  "leaders that stay when they are removed": { size: 3, outsiders: 2, config: { stepDownOnRemoval: false } },
+  "members joining and leaving": { size: 3, outsiders: 3 },
+  "two members and one joiner": { size: 2, outsiders: 1 },
+  "one member and three joiners": { size: 1, outsiders: 3 },
+  "without checkQuorum": { size: 3, outsiders: 2, config: { preVote: false, checkQuorum: false } },
+  "without stepDownOnRemoval": { size: 3, outsiders: 2, config: { stepDownOnRemoval: false } },
 };
 
 /** Returns seeds 1 to `count`, or the range in `RAFT_SIM_SEEDS` (for example, `100-200`). */
@@ -25,9 +25,9 @@ function seeds(count: number): number[] {
   return Array.from({ length: to! - from! + 1 }, (_, i) => from! + i);
 }
 
-describe("a cluster in an unkind world", () => {
+describe("a cluster under fault injection", () => {
   for (const [name, world] of Object.entries(worlds)) {
-    it(`keeps Raft's promises: ${name}`, { timeout: 120_000 }, () => {
+    it(`preserves Raft's guarantees: ${name}`, { timeout: 120_000 }, () => {
       for (const seed of seeds(2)) {
         const report = new Simulation({ seed, seconds: 60, ...world }).run();
         assert.ok(report.commits > 50 && report.reads > 10, JSON.stringify(report));
@@ -36,7 +36,7 @@ describe("a cluster in an unkind world", () => {
     });
   }
 
-  it("is the same world again for the same seed", () => {
+  it("is deterministic for a given seed", () => {
     const run = () => new Simulation({ seed: 7, size: 3, outsiders: 2, seconds: 20 }).run();
     assert.deepEqual(run(), run());
   });
@@ -61,18 +61,18 @@ function firstFailure({ from, ...world }: BuggyWorld): string | undefined {
 
 const hasty = { preVote: false, checkQuorum: false, electionTicks: 3 };
 const small = { maxMessageBytes: 1, maxInflightMessages: 2 };
-const lost = { promises: false, durability: false };
+const lost = { persistBeforeSend: false, durability: false };
 
 const buggyWorlds: Record<string, { world: BuggyWorld; property: RegExp }> = {
-  "second votes in a term": {
+  "double voting": {
     world: { from: 53, size: 3, nodeClass: bugs.VotesTwice, config: hasty },
-    property: /election safety|my vote/,
+    property: /election safety|"vote in term/,
   },
-  "votes for old logs": {
+  "votes for stale logs": {
     world: { from: 5, size: 3, nodeClass: bugs.IgnoresOldLogs },
     property: /leader completeness|commit/,
   },
-  "commits of old terms": {
+  "commits of earlier terms by counting replicas": {
     world: {
       from: 102,
       size: 5,
@@ -87,11 +87,11 @@ const buggyWorlds: Record<string, { world: BuggyWorld; property: RegExp }> = {
     world: { from: 59, size: 3, nodeClass: bugs.SkipsLogMatching },
     property: /log matching|commit/,
   },
-  "heartbeats that commit too much": {
+  "heartbeats with a commit index past the match index": {
     world: { from: 1, size: 3, nodeClass: bugs.HeartbeatsWithoutMatch },
     property: /commit .* is out of range/,
   },
-  "half of a joint quorum": {
+  "commits that ignore outgoing voters": {
     world: { from: 6, size: 3, outsiders: 3, nodeClass: bugs.ForgetsOutgoingVoters },
     property: /durability|leader completeness/,
   },
@@ -103,19 +103,19 @@ const buggyWorlds: Record<string, { world: BuggyWorld; property: RegExp }> = {
     world: { from: 33, size: 3, nodeClass: bugs.ReadsTooEarly },
     property: /linearizable reads/,
   },
-  "old answers taken for new ones": {
+  "stale heartbeat responses that confirm reads": {
     world: { from: 54, size: 3, nodeClass: bugs.CountsOldAnswers, config: hasty },
     property: /linearizable reads/,
   },
-  "entries that are not applied": {
+  "skipped entries": {
     world: { from: 1, size: 3, nodeClass: bugs.SkipsEntries },
     property: /applies/,
   },
-  "acknowledgements before the disk": {
+  "acknowledgments sent before persisting": {
     world: { from: 1, size: 3, disk: "acknowledges early" },
-    property: /promises/,
+    property: /persist before send/,
   },
-  "acknowledgements before the disk, by what is lost": {
+  "data loss caused by acknowledgments sent before persisting": {
     world: { from: 30, size: 3, disk: "acknowledges early", checker: lost },
     property: /commit|leader completeness|log matching/,
   },
@@ -131,16 +131,16 @@ const buggyWorlds: Record<string, { world: BuggyWorld; property: RegExp }> = {
   },
 };
 
-describe("the checkers find", () => {
+describe("the checker detects", () => {
   for (const [name, { world, property }] of Object.entries(buggyWorlds)) {
     it(name, { timeout: 120_000 }, () => {
       const found = firstFailure(world);
-      assert.ok(found !== undefined, "nothing was found");
+      assert.ok(found !== undefined, "no violation was detected");
       assert.match(found, property);
     });
   }
 
-  it("two configuration changes at once (too rare for chance, so told step by step)", () => {
+  it("two concurrent configuration changes (scripted, because random runs rarely hit it)", () => {
     const cluster = new Cluster({
       size: 3,
       outsiders: 2,

@@ -100,7 +100,7 @@ export class LiveReader {
       for (let isDone = false; !isDone; ) {
         const { position, chain } = this.#next;
         const frame = await readFrame(window, { position, salt: start.header.salt, chain }, clock);
-        if ("reason" in frame) return frame.what;
+        if ("reason" in frame) return frame.reason;
         this.#readRecords(path, position, frame.payload);
         isDone = onFrame();
         if (this.#runs.retainsViews) window.pin();

@@ -83,7 +83,7 @@ export async function readSegment(options: ReadSegmentOptions): Promise<ReadSegm
   while (next === undefined || position < next.header.previousEnd) {
     const frame = await readFrame(window, { position, salt: start.header.salt, chain }, clock);
     if ("reason" in frame) {
-      if (next !== undefined || frames === 0) throw new WalCorruptError(path, position, frame.what);
+      if (next !== undefined || frames === 0) throw new WalCorruptError(path, position, frame.reason);
       torn = await classifyTail(window, frame, clock);
       break;
     }

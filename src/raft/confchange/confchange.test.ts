@@ -54,14 +54,14 @@ describe("simple changes", () => {
     ["v1 v2 v3", "r2 v4", /more than one voter changed/],
   ];
   for (const [from, change, to] of cases) {
-    it(`[${from}] and then [${change}]`, () => {
+    it(`[${from}] followed by [${change}]`, () => {
       const act = () => show(simple(config(from), changes(change)));
       if (typeof to === "string") assert.equal(act(), to);
       else assert.throws(act, (error) => error instanceof ConfChangeError && to.test(error.message));
     });
   }
 
-  it("are not made to a joint configuration", () => {
+  it("are rejected in a joint configuration", () => {
     const joint = enterJoint(config("v1"), false, changes("v2"));
     assert.throws(() => simple(joint, changes("v3")), /joint/);
   });
@@ -84,14 +84,14 @@ describe("joint changes", () => {
     ["v1", "", "voters=(1)&&(1) autoleave", "voters=(1)"],
   ];
   for (const [from, change, joint, left] of cases) {
-    it(`[${from}] and then [${change}]`, () => {
+    it(`[${from}] followed by [${change}]`, () => {
       const entered = enterJoint(config(from), true, changes(change));
       assert.equal(show(entered), joint);
       assert.equal(show(leaveJoint(entered)), left);
     });
   }
 
-  it("neither begin twice, nor end without having begun, nor begin from nothing", () => {
+  it("reject entering twice, leaving without entering, and an empty voter set", () => {
     const joint = enterJoint(config("v1"), true, changes("v2"));
     assert.throws(() => enterJoint(joint, true, changes("v3")), /already joint/);
     assert.throws(() => leaveJoint(config("v1")), /non-joint/);
@@ -100,7 +100,7 @@ describe("joint changes", () => {
   });
 });
 
-describe("which way a change goes", () => {
+describe("applyChange", () => {
   const context = new Uint8Array(0);
   const { auto, jointImplicit, jointExplicit } = ConfChangeTransition;
   const cases: [change: string, transition: ConfChangeTransition, to: string][] = [
@@ -116,20 +116,20 @@ describe("which way a change goes", () => {
     });
   }
 
-  it("an empty change with transition 0 leaves", () => {
+  it("leaves a joint configuration on an empty change with transition 0", () => {
     const joint = applyChange(config("v1"), { transition: jointExplicit, changes: changes("v2"), context });
     assert.equal(show(applyChange(joint, { transition: auto, changes: [], context })), "voters=(1 2)");
   });
 
-  it("the older form is one simple change", () => {
+  it("treats a v1 change as one simple change", () => {
     const change = { id: 5n, type: 0, nodeId: 2n as MemberId, context } as const;
     assert.equal(show(applyChange(config("v1"), change)), "voters=(1 2)");
     assert.equal(describeConfChange(change), "v2");
   });
 });
 
-describe("any changes", () => {
-  it("keep the invariants, and lead through a joint configuration to where simple steps lead", () => {
+describe("random changes", () => {
+  it("preserve the invariants and give the same result jointly as in simple steps", () => {
     for (let seed = 1; seed <= 500; seed++) {
       const prng = new Prng(seed);
       const some = (count: number): ConfChangeSingle[] =>
@@ -168,8 +168,8 @@ function trySteps(state: ConfState, batch: readonly ConfChangeSingle[]): ConfSta
   return attempt(() => batch.reduce((config, change) => simple(config, [change]), state));
 }
 
-describe("the bytes", () => {
-  it("are protobuf's, both ways", () => {
+describe("conf change encoding", () => {
+  it("round-trips through the generated protobuf code", () => {
     const context = Uint8Array.of(1, 2, 3);
     for (const nodeId of [0n, 1n, 127n, 128n, 0x8211f1d0f64f3269n, 0xffffffffffffffffn] as MemberId[]) {
       const v1 = { id: nodeId ^ 5n, type: 3, nodeId, context } as const;
@@ -204,7 +204,7 @@ describe("the bytes", () => {
     });
   });
 
-  it("are refused when they are cut short or make no sense", () => {
+  it("rejects truncated or malformed input", () => {
     const bytes = encodeConfChange({
       id: 300n,
       type: 0,
@@ -218,7 +218,7 @@ describe("the bytes", () => {
     assert.throws(() => decodeConfChange(Uint8Array.of(8, ...Array<number>(11).fill(255))), /overlong/);
   });
 
-  it("may hold fields that are not known", () => {
+  it("skips unknown fields", () => {
     const bytes = encodeConfChange({ id: 1n, type: 1, nodeId: 2n as MemberId, context: new Uint8Array(0) });
     const more = Uint8Array.of(...bytes, 0x52, 1, 9, 0x59, 1, 2, 3, 4, 5, 6, 7, 8, 0x65, 1, 2, 3, 4, 0x68, 1);
     assert.equal(decodeConfChange(more).nodeId, 2n);

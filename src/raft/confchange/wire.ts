@@ -121,15 +121,15 @@ function readFields(bytes: Uint8Array, visit: (field: number, value: bigint | Ui
     let value = 0n;
     for (let shift = 0n; shift < 70n; shift += 7n) {
       const byte = bytes[at++];
-      if (byte === undefined) throw new RangeError("raft: conf change is cut short");
+      if (byte === undefined) throw new RangeError("raft: conf change is truncated");
       value |= BigInt(byte & 0x7f) << shift;
       if (byte < 0x80) return value & 0xffffffffffffffffn;
     }
-    throw new RangeError("raft: conf change has an overlong number");
+    throw new RangeError("raft: conf change has an overlong varint");
   };
   const skip = (count: number): number => {
     const from = at;
-    if (count > bytes.length - at) throw new RangeError("raft: conf change is cut short");
+    if (count > bytes.length - at) throw new RangeError("raft: conf change is truncated");
     at += count;
     return from;
   };

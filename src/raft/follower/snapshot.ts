@@ -20,7 +20,7 @@ function restore(raft: Raft, snapshot: Snapshot): boolean {
   if (index <= log.committed) return false;
   const { voters, votersOutgoing, learners } = confState;
   if (!voters.includes(raft.id) && !votersOutgoing.includes(raft.id) && !learners.includes(raft.id)) {
-    config.logger.warn(`${raft.name} got a snapshot at ${index} of a configuration without it; ignored`);
+    config.logger.warn(`${raft.name} ignored snapshot at ${index}: not in its configuration`);
     return false;
   }
   if (log.matches(index, term)) {

@@ -26,8 +26,8 @@ function logOf(
   );
 }
 
-describe("the window of entries", () => {
-  it("behaves as an array does", () => {
+describe("EntryWindow", () => {
+  it("matches an array model", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const prng = new Prng(seed);
       let first = 1 + prng.below(5);
@@ -65,7 +65,7 @@ describe("the window of entries", () => {
     }
   });
 
-  it("gives slices by bytes, one entry at least", () => {
+  it("limits slices by size but returns at least one entry", () => {
     const window = new EntryWindow(1 as RaftIndex);
     for (let index = 1; index <= 4; index++) window.push(entry(index, 1, "x".repeat(68)));
     assert.equal(window.sliceBytes(1, 5, 250).entries.length, 2);
@@ -77,8 +77,8 @@ describe("the window of entries", () => {
   });
 });
 
-describe("a log", () => {
-  it("finds where another one may match, a term at a time", () => {
+describe("RaftLog", () => {
+  it("skips conflicting entries by term", () => {
     const log = logOf([2, 2, 5, 5, 5]);
     const cases: [index: number, term: number, at: number, atTerm: number][] = [
       [5, 5, 5, 5],
@@ -92,7 +92,7 @@ describe("a log", () => {
     }
   });
 
-  it("replaces what conflicts and keeps what does not", () => {
+  it("overwrites conflicting entries and keeps matching ones", () => {
     const log = logOf([1, 1, 2, 2]);
     assert.equal(log.appendFromLeader(1, [entry(2, 1), entry(3, 2)]), 3);
     assert.equal(log.last, 4);
@@ -105,7 +105,7 @@ describe("a log", () => {
     assert.equal(log.stable, 2);
   });
 
-  it("never replaces what is committed, and never lowers the commit index", () => {
+  it("never overwrites committed entries or lowers the commit index", () => {
     const log = logOf([1, 1, 1], { commit: 2 });
     assert.throws(() => log.appendFromLeader(1, [entry(2, 2)]), /conflicts with a committed entry/);
     log.commitTo(1);
@@ -113,13 +113,13 @@ describe("a log", () => {
     assert.throws(() => log.commitTo(4), /out of range/);
   });
 
-  it("refuses entries with holes or with terms that go back", () => {
+  it("rejects entries with gaps or decreasing terms", () => {
     const log = logOf([1, 2]);
-    assert.throws(() => log.appendFromLeader(2, [entry(4, 2)]), /in the place of 3/);
-    assert.throws(() => log.appendFromLeader(2, [entry(3, 1)]), /goes back/);
+    assert.throws(() => log.appendFromLeader(2, [entry(4, 2)]), /expected 3/);
+    assert.throws(() => log.appendFromLeader(2, [entry(3, 1)]), /term decreases/);
   });
 
-  it("applies in order, what is committed and durable only", () => {
+  it("applies only committed and durable entries, in order", () => {
     const log = logOf([1, 1, 1], { commit: 2 });
     log.append(entry(4));
     log.commitTo(4);
@@ -140,7 +140,7 @@ describe("a log", () => {
     assert.throws(() => log.stableTo(5), /never written/);
   });
 
-  it("begins with what the disk has after a snapshot, or right after its first entry", () => {
+  it("starts after the snapshot, or after the first entry if its predecessor is unknown", () => {
     const mark = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
     const after = new RaftLog(
       { snapshot: mark, entries: [entry(6, 3)], commit: 6 as RaftIndex, applied: 5 as RaftIndex },
@@ -163,7 +163,7 @@ describe("a log", () => {
           { snapshot: mark, entries: [entry(8, 3)], commit: 8 as RaftIndex, applied: 5 as RaftIndex },
           1,
         ),
-      /not known/,
+      /is unknown/,
     );
     assert.throws(
       () =>
@@ -176,7 +176,7 @@ describe("a log", () => {
           },
           1,
         ),
-      /hole/,
+      /gap/,
     );
   });
 });

@@ -26,7 +26,7 @@ export class PersistQueue {
   }
 
   /** Registers a write that is about to start and returns its token. */
-  add(record: { lastIndex: number; snapshotIndex: number; promises: Message[] }): number {
+  add(record: { lastIndex: number; snapshotIndex: number; deferredMessages: Message[] }): number {
     this.#lastToken++;
     this.#records.push({ token: this.#lastToken, ...record });
     return this.#lastToken;
@@ -53,7 +53,7 @@ export class PersistQueue {
 
   /** Removes and returns the oldest write if `token` covers it. */
   shift(token: number): PersistRecord | undefined {
-    assert(token <= this.#lastToken, "raft: persisted a token that was never given out");
+    assert(token <= this.#lastToken, "raft: persisted token was never issued");
     const record = this.#records[this.#head];
     if (record === undefined || record.token > token) return undefined;
     this.#head++;

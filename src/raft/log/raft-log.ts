@@ -47,7 +47,7 @@ export class RaftLog {
     this.#window = new EntryWindow((before + 1) as RaftIndex);
     this.#termBeforeFirst = term;
     for (const entry of entries) {
-      assert(entry.index === this.last + 1, `raft: hole in the log before entry ${entry.index}`);
+      assert(entry.index === this.last + 1, `raft: gap in the log before entry ${entry.index}`);
       this.#window.push(entry);
     }
     const committed = Math.max(
@@ -130,10 +130,10 @@ export class RaftLog {
   appendFromLeader(prevIndex: number, entries: readonly Entry[]): RaftIndex {
     let index = prevIndex + 1;
     for (const entry of entries) {
-      assert(entry.index === index, `raft: entry ${entry.index} sent in the place of ${index}`);
+      assert(entry.index === index, `raft: received entry ${entry.index}, expected ${index}`);
       if (index <= this.last && this.term(index) !== entry.term) this.#truncateFrom(index);
       if (index > this.last) {
-        if (entry.term < this.lastTerm) fail(`raft: term goes back to ${entry.term} at entry ${index}`);
+        if (entry.term < this.lastTerm) fail(`raft: term decreases to ${entry.term} at entry ${index}`);
         this.#window.push(entry);
       }
       index++;
@@ -208,7 +208,7 @@ export class RaftLog {
 
   /** Marks the entries up to `index` as durable. */
   stableTo(index: number): void {
-    assert(index <= this.#handed, "raft: an entry is durable that was never written");
+    assert(index <= this.#handed, "raft: entry reported durable was never written");
     if (index > this.#stable) this.#stable = index as RaftIndex;
   }
 
@@ -254,7 +254,7 @@ export class RaftLog {
   compact(index: number): void {
     if (index < this.first) return;
     const limit = Math.min(this.#applied, this.#stable, this.mark?.index ?? 0);
-    if (index > limit) fail(`raft: compaction to ${index} goes beyond what may be forgotten (${limit})`);
+    if (index > limit) fail(`raft: compaction to ${index} is beyond the compactable limit (${limit})`);
     this.#termBeforeFirst = this.term(index)!;
     this.#window.dropTo(index);
   }
@@ -324,7 +324,7 @@ function logOrigin(start: LogStart): { before: number; term: Term; entries: read
   if (snapshot?.index === before) return { before, term: snapshot.term, entries };
   // The preceding term is unknown, so use the first entry as the origin and start the log after it.
   if (first === undefined || first.index > start.applied) {
-    fail(`raft: the term of entry ${before}, before the log, is not known`);
+    fail(`raft: term of entry ${before}, which precedes the log, is unknown`);
   }
   return { before: first.index, term: first.term, entries: entries.slice(1) };
 }

@@ -31,8 +31,8 @@ function slowVote(voters: readonly MemberId[], votes: ReadonlyMap<MemberId, bool
   return outcomes.has(true) ? "won" : "lost";
 }
 
-describe("a majority", () => {
-  it("of nobody is bound by nothing", () => {
+describe("a majority quorum", () => {
+  it("with no voters imposes no constraint", () => {
     assert.equal(
       majorityIndex([], () => 0),
       Number.POSITIVE_INFINITY,
@@ -43,7 +43,7 @@ describe("a majority", () => {
     );
   });
 
-  it("reaches what the definition says, for all small cases", () => {
+  it("matches the reference index for all small inputs", () => {
     for (let size = 1; size <= 5; size++) {
       const voters = ids(size);
       for (let code = 0; code < 4 ** size; code++) {
@@ -53,7 +53,7 @@ describe("a majority", () => {
     }
   });
 
-  it("decides votes as all possible answers would", () => {
+  it("matches the reference vote result for all small inputs", () => {
     for (let size = 0; size <= 6; size++) {
       const voters = ids(size);
       for (let code = 0; code < 3 ** size; code++) {
@@ -73,7 +73,7 @@ describe("a majority", () => {
 });
 
 describe("a joint quorum", () => {
-  it("is what both majorities agree on", () => {
+  it("requires both majorities", () => {
     const seed = 20260101;
     const prng = new Prng(seed);
     for (let round = 0; round < 3000; round++) {
@@ -98,7 +98,7 @@ describe("a joint quorum", () => {
     }
   });
 
-  it("with an empty outgoing half is the plain majority", () => {
+  it("with an empty outgoing set is a simple majority", () => {
     const config = { voters: ids(3), votersOutgoing: [] };
     assert.equal(
       jointIndex(config, (id) => Number(id)),
@@ -110,7 +110,7 @@ describe("a joint quorum", () => {
     );
   });
 
-  it("and the next configuration share a member in every pair of quorums", () => {
+  it("intersects every quorum of the previous configuration", () => {
     // This property makes changes safe (dissertation 4.1 and 4.3). Checked for all configurations of up to
     // four of five members.
     const all = ids(5);

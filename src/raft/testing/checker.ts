@@ -115,7 +115,7 @@ export class Checker {
     if (read.index < least) {
       throw new Violation(
         "linearizable reads",
-        `${member.id} may read at ${read.index}, but ${least} was applied before the read was asked for`,
+        `${member.id} may read at ${read.index}, but ${least} was applied before the read was requested`,
       );
     }
   }
@@ -126,7 +126,7 @@ export class Checker {
     const known = this.#leaders.get(term);
     if (known === id) return;
     if (known !== undefined)
-      throw new Violation("election safety", `${known} and ${id} both lead term ${term}`);
+      throw new Violation("election safety", `${known} and ${id} are both leaders of term ${term}`);
     this.#leaders.set(term, id);
     for (let index = 1; index < this.#committed.length; index++) this.#holds(member, index);
   }
@@ -139,7 +139,7 @@ export class Checker {
     if (known !== undefined && log.term(index) !== known.term) {
       throw new Violation(
         "leader completeness",
-        `${leader.id} leads term ${leader.node.term} without the committed entry ${known.term}/${index}`,
+        `leader ${leader.id} of term ${leader.node.term} lacks committed entry ${known.term}/${index}`,
       );
     }
   }
@@ -148,7 +148,7 @@ export class Checker {
     const seen = this.#commitSeen.get(member.id) ?? 0;
     const { commitIndex } = member.node;
     if (commitIndex < seen)
-      throw new Violation("commit", `${member.id} goes back from ${seen} to ${commitIndex}`);
+      throw new Violation("commit", `commit index of ${member.id} decreased from ${seen} to ${commitIndex}`);
     this.#commitSeen.set(member.id, commitIndex);
     const { log } = member.core;
     for (let index = Math.max(seen + 1, log.first); index <= commitIndex; index++) {
@@ -210,26 +210,26 @@ export class Checker {
     const { disk } = member;
     const term = disk.hardState?.term ?? 0;
     const wrong = (what: string) =>
-      new Violation("promises", `${member.id} says "${what}" before it is on disk`);
+      new Violation("persist before send", `${member.id} sent "${what}" before it was durable`);
     switch (message.type) {
       case MessageType.voteResp:
         if (message.reject || term > message.term) break;
         if (term < message.term || disk.hardState?.vote !== message.to) {
-          throw wrong(`my vote in ${message.term}`);
+          throw wrong(`vote in term ${message.term}`);
         }
         break;
       case MessageType.vote:
         if (term === message.term ? disk.hardState?.vote !== member.id : term < message.term) {
-          throw wrong(`I stand for ${message.term}`);
+          throw wrong(`vote request for term ${message.term}`);
         }
         break;
       case MessageType.appResp:
         if (message.reject || term > message.term) break;
-        if (disk.lastIndex < message.index) throw wrong(`entries to ${message.index}`);
+        if (disk.lastIndex < message.index) throw wrong(`acknowledgment of index ${message.index}`);
         break;
       case MessageType.app:
       case MessageType.heartbeat:
-        if (term < message.term) throw wrong(`I lead ${message.term}`);
+        if (term < message.term) throw wrong(`leader message for term ${message.term}`);
         break;
     }
   }

@@ -125,7 +125,7 @@ export class Cluster {
       if (this.wire.length === 0) return;
       this.deliver();
     }
-    throw new Error("the cluster does not come to rest");
+    throw new Error("the cluster did not become quiescent");
   }
 
   tick(id: number, count = 1): void {
@@ -151,7 +151,7 @@ export class Cluster {
       this.node(id).campaign();
       this.settle();
     }
-    if (this.node(id).role !== "leader") throw new Error(`member ${id} does not get elected`);
+    if (this.node(id).role !== "leader") throw new Error(`failed to elect member ${id}`);
   }
 
   leader(): TestMember | undefined {

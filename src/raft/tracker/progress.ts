@@ -83,7 +83,7 @@ export class Progress {
     } else if (this.state === "probe") {
       this.paused = true;
     } else {
-      fail("raft: append sent to a member that waits for a snapshot");
+      fail("raft: append sent to a member in the snapshot state");
     }
   }
 

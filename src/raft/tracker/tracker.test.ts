@@ -9,8 +9,8 @@ import { Tracker } from "./tracker.ts";
 
 const limits = { maxMessages: 3, maxBytes: Number.POSITIVE_INFINITY };
 
-describe("the in-flight window", () => {
-  it("is full at its number of messages, and frees what is acknowledged", () => {
+describe("Inflights", () => {
+  it("is full at the message limit, and frees acknowledged messages", () => {
     const window = new Inflights(limits);
     for (const index of [5, 7, 9]) window.add(index, 10);
     assert.equal(window.full, true);
@@ -23,7 +23,7 @@ describe("the in-flight window", () => {
     assert.deepEqual([window.count, window.bytes], [0, 0]);
   });
 
-  it("is full at its bytes, counting the message that crosses the limit", () => {
+  it("is full at the byte limit, including the message that crosses it", () => {
     const window = new Inflights({ maxMessages: 100, maxBytes: 100 });
     window.add(1, 99);
     assert.equal(window.full, false);
@@ -35,7 +35,7 @@ describe("the in-flight window", () => {
     assert.equal(window.full, false);
   });
 
-  it("behaves as a plain list does", () => {
+  it("matches a list model", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const prng = new Prng(seed);
       const maxMessages = 1 + prng.below(20);
@@ -61,7 +61,7 @@ describe("the in-flight window", () => {
   });
 });
 
-describe("a member's progress", () => {
+describe("Progress", () => {
   const progress = (match: number, next: number) => new Progress({ match, next, isLearner: false, limits });
 
   it("probes one message at a time", () => {
@@ -72,7 +72,7 @@ describe("a member's progress", () => {
     assert.equal(member.next, 5);
   });
 
-  it("streams while it replicates, until the window is full", () => {
+  it("streams in the replicate state until the window is full", () => {
     const member = progress(4, 5);
     member.becomeReplicate();
     for (let i = 0; i < 3; i++) {
@@ -87,7 +87,7 @@ describe("a member's progress", () => {
     assert.deepEqual([member.match, member.next], [6, 11]);
   });
 
-  it("takes an acknowledgement only forwards", () => {
+  it("ignores stale acknowledgments", () => {
     const member = progress(4, 9);
     assert.equal(member.acknowledge(4), false);
     assert.equal(member.acknowledge(3), false);
@@ -115,7 +115,7 @@ describe("a member's progress", () => {
     ["probe", 0, 10, 9, 50, 9],
   ];
   for (const [state, match, next, rejected, hint, to] of refusals) {
-    it(`${state} ${match}/${next}: refused at ${rejected} with hint ${hint}, goes on at ${to}`, () => {
+    it(`${state} ${match}/${next}: rejection at ${rejected} with hint ${hint} resumes at ${to}`, () => {
       const member = progress(match, next);
       if (state === "replicate") member.becomeReplicate();
       member.next = next;
@@ -125,7 +125,7 @@ describe("a member's progress", () => {
     });
   }
 
-  it("goes on behind a snapshot that was delivered, and where it was after one that was not", () => {
+  it("resumes after a delivered snapshot, or after the match index if the snapshot failed", () => {
     const delivered = progress(1, 5);
     delivered.becomeSnapshot(20);
     assert.equal(delivered.isPaused, true);
@@ -139,7 +139,7 @@ describe("a member's progress", () => {
     assert.throws(() => delivered.becomeSnapshot(30) ?? delivered.sentEntries(1, 1), /snapshot/);
   });
 
-  it("is told a commit index only if it can use it", () => {
+  it("bumps the commit index only if the member can use it", () => {
     const member = progress(5, 6);
     member.becomeReplicate();
     assert.equal(member.canBumpCommit(3), true);
@@ -151,10 +151,10 @@ describe("a member's progress", () => {
   });
 });
 
-describe("the tracker", () => {
+describe("Tracker", () => {
   const id = (n: number) => BigInt(n) as MemberId;
 
-  it("keeps the progress of who stays, forgets who goes, and begins anew with who comes", () => {
+  it("keeps existing members' progress, drops removed members, and resets re-added ones", () => {
     const tracker = new Tracker(limits);
     tracker.reconfigure({ ...emptyConfState, voters: [id(1), id(2)], learners: [id(3)] }, 10);
     tracker.progress.get(id(2))!.acknowledge(7);
@@ -169,7 +169,7 @@ describe("the tracker", () => {
     assert.equal(tracker.progress.get(id(2))!.match, 0);
   });
 
-  it("orders members by id, whatever order they come in", () => {
+  it("orders members by ID, regardless of input order", () => {
     const tracker = new Tracker(limits);
     const large = 0xffffffffffffffffn as MemberId;
     tracker.reconfigure(
