@@ -82,7 +82,7 @@ describe("a follower whose next entry was evicted from the leader's memory", () 
   it("is sent a bounded window, and recovers when all of it is lost", () => {
     const { cluster, seen, serve, lagBy, assertCaughtUp } = setUp();
     lagBy(500);
-    cluster.lose(({ type, index }) => type === MessageType.app && index > 20);
+    cluster.drop(({ type, index }) => type === MessageType.app && index > 20);
     for (let i = 0; i < 5; i++) serve();
     assert.ok(seen.reads < 20, `${seen.reads} reads`);
     cluster.heal();

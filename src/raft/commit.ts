@@ -13,7 +13,7 @@ export function maybeCommit(raft: Raft): boolean {
   if (index <= raft.log.committed || !raft.log.matches(index, raft.term)) return false;
   raft.log.commitTo(index);
   // Followers learn the new commit index from the next append, which may be empty.
-  raft.appendsOwed = true;
+  raft.appendsPending = true;
   releaseEarlyReads(raft);
   return true;
 }

@@ -6,7 +6,7 @@ import { MessageType } from "../lib/raft-message.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 const memberId = (id: number) => BigInt(id) as MemberId;
-const mark = (text: string) => new TextEncoder().encode(text);
+const encode = (text: string) => new TextEncoder().encode(text);
 
 describe("6.4 linearizable reads", () => {
   it("the leader completes a read once a quorum responds to a later heartbeat", () => {
@@ -14,40 +14,40 @@ describe("6.4 linearizable reads", () => {
     cluster.elect(1);
     cluster.member(1).propose("x");
     cluster.settle();
-    cluster.node(1).readIndex(mark("a"));
-    cluster.node(1).readIndex(mark("b"));
+    cluster.node(1).readIndex(encode("a"));
+    cluster.node(1).readIndex(encode("b"));
     cluster.work(1);
     assert.deepEqual(cluster.member(1).reads, []);
     // One heartbeat round confirms both reads.
     assert.equal(cluster.wire.filter(({ type }) => type === MessageType.heartbeat).length, 2);
     cluster.settle();
     assert.deepEqual(cluster.member(1).reads, [
-      { index: 2, context: mark("a") },
-      { index: 2, context: mark("b") },
+      { index: 2, context: encode("a") },
+      { index: 2, context: encode("b") },
     ]);
   });
 
   it("responses to earlier heartbeats do not confirm a read", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
-    cluster.node(1).readIndex(mark("a"));
+    cluster.node(1).readIndex(encode("a"));
     cluster.work(1);
     cluster.deliver();
     cluster.work(2);
     cluster.work(3);
-    const answers = cluster.takeType(MessageType.heartbeatResp);
-    cluster.node(1).readIndex(mark("b"));
-    for (const answer of answers) cluster.deliverOne(answer);
+    const responses = cluster.takeType(MessageType.heartbeatResp);
+    cluster.node(1).readIndex(encode("b"));
+    for (const response of responses) cluster.deliverOne(response);
     cluster.member(1).process();
-    assert.deepEqual(cluster.member(1).reads, [{ index: 1, context: mark("a") }]);
+    assert.deepEqual(cluster.member(1).reads, [{ index: 1, context: encode("a") }]);
   });
 
   it("a leader without a quorum completes no reads", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     cluster.isolate(1);
-    cluster.node(1).readIndex(mark("a"));
-    cluster.pass(30);
+    cluster.node(1).readIndex(encode("a"));
+    cluster.advance(30);
     assert.deepEqual(cluster.member(1).reads, []);
   });
 
@@ -58,24 +58,24 @@ describe("6.4 linearizable reads", () => {
     cluster.core(3).leader = memberId(0);
     cluster.node(2).campaign();
     // Drop the new leader's appends at first.
-    cluster.lose(({ type, from }) => type === MessageType.app && from === 2n);
+    cluster.drop(({ type, from }) => type === MessageType.app && from === 2n);
     cluster.settle();
     assert.equal(cluster.node(2).role, "leader");
-    cluster.node(2).readIndex(mark("a"));
-    cluster.pass(2);
+    cluster.node(2).readIndex(encode("a"));
+    cluster.advance(2);
     assert.deepEqual(cluster.member(2).reads, []);
     cluster.heal();
-    cluster.pass(2);
-    assert.deepEqual(cluster.member(2).reads, [{ index: 2, context: mark("a") }]);
+    cluster.advance(2);
+    assert.deepEqual(cluster.member(2).reads, [{ index: 2, context: encode("a") }]);
   });
 
   it("followers and learners get the leader's index", () => {
     const cluster = new Cluster({ size: 3, learners: 1 });
     cluster.elect(1);
     for (const id of [2, 3]) {
-      assert.equal(cluster.node(id).readIndex(mark(`${id}`)), undefined);
+      assert.equal(cluster.node(id).readIndex(encode(`${id}`)), undefined);
       cluster.settle();
-      assert.deepEqual(cluster.member(id).reads, [{ index: 1, context: mark(`${id}`) }]);
+      assert.deepEqual(cluster.member(id).reads, [{ index: 1, context: encode(`${id}`) }]);
     }
   });
 
@@ -83,8 +83,8 @@ describe("6.4 linearizable reads", () => {
     const cluster = new Cluster({ size: 3, config: { maxPendingReads: 2 } });
     cluster.elect(1);
     cluster.isolate(1);
-    assert.equal(cluster.node(1).readIndex(mark("a")), undefined);
-    assert.equal(cluster.node(1).readIndex(mark("b")), undefined);
-    assert.equal(cluster.node(1).readIndex(mark("c")), "too many pending reads");
+    assert.equal(cluster.node(1).readIndex(encode("a")), undefined);
+    assert.equal(cluster.node(1).readIndex(encode("b")), undefined);
+    assert.equal(cluster.node(1).readIndex(encode("c")), "too many pending reads");
   });
 });

@@ -10,7 +10,7 @@ import { ConfChangeTransition, ConfChangeType } from "./confchange/types.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 const memberId = (id: number) => BigInt(id) as MemberId;
-const mark = (text: string) => new TextEncoder().encode(text);
+const encode = (text: string) => new TextEncoder().encode(text);
 
 describe("3.10 leadership transfer", () => {
   it("completes immediately if the target is up to date", () => {
@@ -40,7 +40,7 @@ describe("3.10 leadership transfer", () => {
     cluster.settle();
     assert.equal(cluster.node(1).role, "leader");
     cluster.heal();
-    cluster.pass(1);
+    cluster.advance(1);
     assert.equal(cluster.node(2).role, "leader");
     assert.deepEqual(cluster.member(2).machine.texts, ["x"]);
   });
@@ -56,7 +56,7 @@ describe("3.10 leadership transfer", () => {
     cluster.settle();
     assert.deepEqual(cluster.member(3).machine.texts, ["before"]);
     cluster.heal();
-    cluster.pass(2);
+    cluster.advance(2);
     assert.equal(cluster.node(2).role, "leader");
     for (const id of [1, 2, 3]) assert.deepEqual(cluster.member(id).machine.texts, ["before", "held"]);
   });
@@ -66,11 +66,11 @@ describe("3.10 leadership transfer", () => {
     cluster.elect(1);
     cluster.isolate(2);
     cluster.node(1).transferLeader(memberId(2));
-    cluster.pass(3);
+    cluster.advance(3);
     cluster.member(3).propose("held");
     cluster.settle();
     assert.deepEqual(cluster.member(3).machine.texts, []);
-    cluster.pass(8);
+    cluster.advance(8);
     assert.equal(cluster.node(1).role, "leader");
     assert.deepEqual(cluster.member(3).machine.texts, ["held"]);
   });
@@ -81,9 +81,9 @@ describe("3.10 leadership transfer", () => {
     cluster.isolate(2);
     cluster.node(1).transferLeader(memberId(2));
     assert.equal(cluster.member(1).propose("x"), "transferring");
-    cluster.pass(9);
+    cluster.advance(9);
     assert.equal(cluster.member(1).propose("x"), "transferring");
-    cluster.pass(1);
+    cluster.advance(1);
     assert.equal(cluster.member(1).propose("x"), undefined);
     assert.equal(cluster.node(1).status().leadTransferee, 0n);
   });
@@ -105,7 +105,7 @@ describe("3.10 leadership transfer", () => {
   it("wins votes from members that still have an active leader", () => {
     const cluster = new Cluster({ size: 3, config: { checkQuorum: true, preVote: true } });
     cluster.elect(1);
-    cluster.pass(1);
+    cluster.advance(1);
     cluster.node(1).transferLeader(memberId(3));
     cluster.settle();
     assert.equal(cluster.node(3).role, "leader");
@@ -148,7 +148,7 @@ describe("4.1 and 4.2 single-member changes", () => {
   it("4.2.3: vote requests are ignored within an election timeout of leader contact", () => {
     const cluster = new Cluster({ size: 3, config: { preVote: false, checkQuorum: true } });
     cluster.elect(1);
-    const ask = () => {
+    const requestVote = () => {
       const term = (cluster.node(2).term + 1) as Term;
       const request = { type: MessageType.vote, from: memberId(3), to: memberId(2), term };
       cluster.node(2).step(createMessage({ ...request, index: cluster.node(2).lastIndex, logTerm: term }));
@@ -156,14 +156,14 @@ describe("4.1 and 4.2 single-member changes", () => {
       return cluster.takeType(MessageType.voteResp).length;
     };
     cluster.tick(2, 9);
-    assert.equal(ask(), 0);
+    assert.equal(requestVote(), 0);
     cluster.tick(2);
-    assert.equal(ask(), 1);
+    assert.equal(requestVote(), 1);
   });
 
   it("a non-voter does not campaign", () => {
     const cluster = new Cluster({ size: 2, outsiders: 1 });
-    cluster.pass(50);
+    cluster.advance(50);
     assert.equal(cluster.node(3).role, "follower");
     assert.equal(cluster.node(3).term, 0);
   });
@@ -219,9 +219,9 @@ describe("6.2 a leader without a quorum", () => {
     const cluster = new Cluster({ size: 5, config: { checkQuorum: true } });
     cluster.elect(1);
     cluster.isolate(3, 4, 5);
-    cluster.pass(9);
+    cluster.advance(9);
     assert.equal(cluster.node(1).role, "leader");
-    cluster.pass(11);
+    cluster.advance(11);
     assert.notEqual(cluster.node(1).role, "leader");
   });
 
@@ -229,7 +229,7 @@ describe("6.2 a leader without a quorum", () => {
     const cluster = new Cluster({ size: 3, config: { checkQuorum: false } });
     cluster.elect(1);
     cluster.isolate(1);
-    cluster.pass(50);
+    cluster.advance(50);
     assert.equal(cluster.node(1).role, "leader");
   });
 
@@ -237,7 +237,7 @@ describe("6.2 a leader without a quorum", () => {
     const cluster = new Cluster({ size: 4, learners: 2 });
     cluster.elect(1);
     cluster.isolate(2);
-    cluster.pass(20);
+    cluster.advance(20);
     assert.notEqual(cluster.node(1).role, "leader");
   });
 });
@@ -268,11 +268,11 @@ describe("9.6 pre-vote", () => {
     cluster.elect(1);
     const { term } = cluster.node(1);
     cluster.isolate(3);
-    cluster.pass(200);
+    cluster.advance(200);
     assert.equal(cluster.node(3).role, "preCandidate");
     assert.equal(cluster.node(3).term, term);
     cluster.heal();
-    cluster.pass(3);
+    cluster.advance(3);
     assert.equal(cluster.node(1).role, "leader");
     assert.equal(cluster.node(1).term, term);
     assert.equal(cluster.node(3).leader, 1n);
@@ -282,11 +282,11 @@ describe("9.6 pre-vote", () => {
     const cluster = new Cluster({ size: 3, config: { preVote: false, checkQuorum: true } });
     cluster.elect(1);
     cluster.isolate(3);
-    cluster.pass(100);
+    cluster.advance(100);
     const { term } = cluster.node(3);
     assert.ok(term > cluster.node(1).term);
     cluster.heal();
-    cluster.pass(60);
+    cluster.advance(60);
     assert.ok(cluster.leader() !== undefined);
     for (const id of [1, 2, 3]) assert.equal(cluster.node(id).leader, cluster.leader()!.id);
     assert.ok(cluster.node(1).term >= term);
@@ -321,7 +321,7 @@ describe("9.6 pre-vote", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     let preVotes = 0;
-    cluster.lose(({ type }) => {
+    cluster.drop(({ type }) => {
       if (type === MessageType.preVote) preVotes++;
       return false;
     });
@@ -384,7 +384,7 @@ describe("10.2.1 writing to the leader's disk in parallel", () => {
         type: 0 as const,
         term: logTerm as Term,
         index: (i + 1) as never,
-        data: mark(`${logTerm}/${i + 1}`),
+        data: encode(`${logTerm}/${i + 1}`),
       }));
       const from = memberId(term % 2 === 0 ? 2 : 3);
       node.step(createMessage({ type: MessageType.app, from, to: memberId(1), term: term as Term, entries }));

@@ -83,7 +83,7 @@ export function countVote(raft: Raft, from: Message["from"], granted: boolean): 
  * Whether this member has had leader contact within the minimum election timeout. Vote requests are then
  * ignored, which prevents removed members from disrupting the cluster (dissertation 4.2.3).
  */
-export function hasHeardLeader(raft: Raft): boolean {
+export function hasActiveLeader(raft: Raft): boolean {
   const { checkQuorum, electionTicks } = raft.config;
   return checkQuorum && raft.leader !== noMember && raft.electionElapsed < electionTicks;
 }
@@ -91,13 +91,13 @@ export function hasHeardLeader(raft: Raft): boolean {
 /** Handles a vote or pre-vote request whose term is at least this member's. */
 export function handleVoteRequest(raft: Raft, message: Message): void {
   const pre = message.type === MessageType.preVote;
-  const free =
+  const canVote =
     raft.vote === message.from ||
     (raft.vote === noMember && raft.leader === noMember) ||
     (pre && message.term > raft.term);
   // Learners also vote. A learner may not know yet that it was promoted, and its vote may be needed to elect
   // the only leader that can inform it.
-  const granted = free && raft.log.isUpToDate(message.logTerm, message.index);
+  const granted = canVote && raft.log.isUpToDate(message.logTerm, message.index);
   if (granted && !pre) {
     raft.electionElapsed = 0;
     raft.castVote(message.from);

@@ -8,7 +8,7 @@ import { Cluster, type ClusterOptions } from "./testing/cluster.ts";
 const id = (n: number) => BigInt(n) as MemberId;
 
 /** Creates a two-member cluster whose follower is in the replicate state. */
-function leading(config: ClusterOptions["config"] = {}): Cluster {
+function createReplicatingCluster(config: ClusterOptions["config"] = {}): Cluster {
   const cluster = new Cluster({ size: 2, config: { checkQuorum: false, ...config } });
   cluster.elect(1);
   assert.equal(progress(cluster).state, "replicate");
@@ -25,7 +25,7 @@ function appends(cluster: Cluster): Message[] {
 
 describe("appends", () => {
   it("batch all proposals of one Ready", () => {
-    const cluster = leading();
+    const cluster = createReplicatingCluster();
     for (let i = 0; i < 100; i++) cluster.member(1).propose(`${i}`);
     const sent = appends(cluster);
     assert.equal(sent.length, 1);
@@ -33,7 +33,7 @@ describe("appends", () => {
   });
 
   it("are split by size, with an oversized entry in its own message", () => {
-    const cluster = leading({ maxMessageBytes: 200 });
+    const cluster = createReplicatingCluster({ maxMessageBytes: 200 });
     for (const size of [68, 68, 68, 1000, 68]) cluster.member(1).propose("x".repeat(size));
     assert.deepEqual(
       appends(cluster).map(({ entries }) => entries.length),
@@ -42,7 +42,7 @@ describe("appends", () => {
   });
 
   it("are streamed until the window's message limit is reached", () => {
-    const cluster = leading({ maxInflightMessages: 3 });
+    const cluster = createReplicatingCluster({ maxInflightMessages: 3 });
     for (let i = 0; i < 5; i++) {
       cluster.member(1).propose("x");
       assert.equal(appends(cluster).length, i < 3 ? 1 : 0);
@@ -52,14 +52,14 @@ describe("appends", () => {
   });
 
   it("are streamed until the window's byte limit is reached", () => {
-    const cluster = leading({ maxMessageBytes: 100, maxInflightBytes: 250 });
+    const cluster = createReplicatingCluster({ maxMessageBytes: 100, maxInflightBytes: 250 });
     for (let i = 0; i < 5; i++) cluster.member(1).propose("x".repeat(68));
     assert.equal(appends(cluster).length, 3);
     assert.equal(progress(cluster).inflightBytes, 300);
   });
 
   it("resume as they are acknowledged", () => {
-    const cluster = leading({ maxMessageBytes: 1, maxInflightMessages: 3 });
+    const cluster = createReplicatingCluster({ maxMessageBytes: 1, maxInflightMessages: 3 });
     for (let i = 0; i < 6; i++) cluster.member(1).propose("x");
     const first = appends(cluster);
     assert.equal(first.length, 3);
@@ -81,7 +81,7 @@ describe("appends", () => {
   });
 
   it("are sent empty, once per heartbeat response, to detect the loss of a full window", () => {
-    const cluster = leading({ maxMessageBytes: 1, maxInflightMessages: 2 });
+    const cluster = createReplicatingCluster({ maxMessageBytes: 1, maxInflightMessages: 2 });
     for (let i = 0; i < 4; i++) cluster.member(1).propose("x");
     assert.equal(appends(cluster).length, 2);
     for (let round = 0; round < 3; round++) {
@@ -97,7 +97,7 @@ describe("appends", () => {
       );
     }
     // The empty appends are rejected, which triggers retransmission.
-    cluster.pass(3);
+    cluster.advance(3);
     assert.equal(progress(cluster).match, cluster.node(1).lastIndex);
   });
 
@@ -109,8 +109,8 @@ describe("appends", () => {
     cluster.deliver();
     cluster.work(2);
     cluster.work(3);
-    const answers = cluster.takeType(MessageType.appResp);
-    cluster.deliverOne(answers[0]!);
+    const responses = cluster.takeType(MessageType.appResp);
+    cluster.deliverOne(responses[0]!);
     const commits = appends(cluster);
     assert.deepEqual(
       commits.map(({ to, commit, entries }) => [to, commit, entries.length]),
@@ -119,7 +119,7 @@ describe("appends", () => {
         [3n, 2, 0],
       ],
     );
-    cluster.deliverOne(answers[1]!);
+    cluster.deliverOne(responses[1]!);
     assert.equal(appends(cluster).length, 0);
   });
 
@@ -137,7 +137,7 @@ describe("appends", () => {
 
 describe("a probe", () => {
   it("sends one message per response", () => {
-    const cluster = leading();
+    const cluster = createReplicatingCluster();
     cluster.node(1).reportUnreachable(id(2));
     assert.equal(progress(cluster).state, "probe");
     for (let i = 0; i < 3; i++) {
@@ -145,15 +145,15 @@ describe("a probe", () => {
       assert.equal(appends(cluster).length, i === 0 ? 1 : 0);
     }
     // A heartbeat response triggers retransmission.
-    cluster.pass(2);
+    cluster.advance(2);
     assert.equal(progress(cluster).state, "replicate");
     assert.equal(progress(cluster).match, cluster.node(1).lastIndex);
   });
 
   it("of an up-to-date member ends with the response to an empty append", () => {
-    const cluster = leading();
+    const cluster = createReplicatingCluster();
     cluster.node(1).reportUnreachable(id(2));
-    cluster.pass(1);
+    cluster.advance(1);
     assert.equal(progress(cluster).state, "replicate");
   });
 });
@@ -178,7 +178,7 @@ describe("log retention", () => {
     const { firstIndex, logBytes } = cluster.node(1).status();
     assert.ok(firstIndex > 40 && logBytes <= 5_000, `${firstIndex} ${logBytes}`);
     cluster.heal();
-    cluster.pass(4);
+    cluster.advance(4);
     assert.deepEqual(cluster.member(3).machine.texts, cluster.member(1).machine.texts);
   });
 
@@ -207,7 +207,7 @@ describe("log retention", () => {
     // The transfer is slow: it spans quorum checks, and far more than `maxLogBytes` is written.
     for (let i = 0; i < 4; i++) {
       propose(40);
-      cluster.pass(10);
+      cluster.advance(10);
     }
     assert.ok(node.status().logBytes > 10_000);
     assert.ok(
@@ -216,7 +216,7 @@ describe("log retention", () => {
     );
     cluster.deliverOne(sent!);
     cluster.settle();
-    cluster.pass(4);
+    cluster.advance(4);
     assert.deepEqual(cluster.member(3).machine.texts, machine.texts);
     propose(1);
     assert.ok(node.status().logBytes <= 5_000);
@@ -227,20 +227,20 @@ describe("log retention", () => {
     cluster.elect(1);
     cluster.isolate(3);
     cluster.member(1).propose("x");
-    cluster.pass(25);
+    cluster.advance(25);
     const { node, machine } = cluster.member(1);
     node.createSnapshot(node.appliedIndex, machine.confState);
     assert.equal(node.status().firstIndex, node.lastIndex + 1);
   });
 
   it("rejects proposals above maxUncommittedBytes while nothing commits", () => {
-    const cluster = leading({ maxUncommittedBytes: 100 });
+    const cluster = createReplicatingCluster({ maxUncommittedBytes: 100 });
     cluster.isolate(2);
     assert.equal(cluster.member(1).propose("x".repeat(90)), undefined);
     assert.equal(cluster.member(1).propose("x".repeat(20)), "too many uncommitted bytes");
     assert.equal(cluster.node(1).status().uncommittedBytes, 90);
     cluster.heal();
-    cluster.pass(2);
+    cluster.advance(2);
     assert.equal(cluster.node(1).status().uncommittedBytes, 0);
     assert.equal(cluster.member(1).propose("x".repeat(20)), undefined);
   });

@@ -11,7 +11,7 @@ import type { Raft } from "./raft.ts";
 const messagesMax = 4096;
 const bytesMax = 72 * 1024 * 1024;
 
-interface Held {
+interface HeldProposal {
   readonly message: Message;
   readonly bytes: number;
   /** The tick after which the proposal expires. */
@@ -19,7 +19,7 @@ interface Held {
 }
 
 export class HeldProposals {
-  #held: Held[] = [];
+  #held: HeldProposal[] = [];
   #bytes = 0;
 
   get isEmpty(): boolean {
@@ -41,14 +41,14 @@ export class HeldProposals {
    * Offers the unexpired proposals to `accept` in arrival order. Those for which it returns false remain
    * buffered.
    */
-  offer(tick: number, take: (message: Message) => boolean): void {
+  offer(tick: number, accept: (message: Message) => boolean): void {
     const held = this.#held;
     this.#held = [];
     this.#bytes = 0;
-    for (const one of held) {
-      if (tick > one.untilTick || take(one.message)) continue;
-      this.#held.push(one);
-      this.#bytes += one.bytes;
+    for (const proposal of held) {
+      if (tick > proposal.untilTick || accept(proposal.message)) continue;
+      this.#held.push(proposal);
+      this.#bytes += proposal.bytes;
     }
   }
 }

@@ -26,15 +26,15 @@ const response: ReadonlySet<MessageType> = new Set([
 ]);
 
 /** Client requests keep their original sender when forwarded, so they can return to that sender. */
-const passedOn: ReadonlySet<MessageType> = new Set([
+const forwardable: ReadonlySet<MessageType> = new Set([
   MessageType.prop,
   MessageType.readIndex,
   MessageType.transferLeader,
 ]);
 
 /** Whether a message of this type can legitimately arrive with this member as its sender. */
-export function mayComeBack(type: MessageType): boolean {
-  return passedOn.has(type);
+export function isForwardable(type: MessageType): boolean {
+  return forwardable.has(type);
 }
 
 /** Whether the type is internal to a member and never sent over the network. */

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { type Message, MessageType } from "../lib/raft-message.ts";
 import { Cluster } from "./testing/cluster.ts";
-import { makeEntry } from "./testing/member.ts";
+import { createEntry } from "./testing/member.ts";
 import { message, plain, sent } from "./testing/paper.ts";
 
 describe("5.3 log replication", () => {
@@ -42,7 +42,7 @@ describe("5.3 log replication", () => {
     assert.deepEqual(cluster.member(1).machine.texts, ["a", "b", "c"]);
     assert.deepEqual(cluster.member(3).machine.texts, []);
     cluster.heal();
-    cluster.pass(3);
+    cluster.advance(3);
     assert.deepEqual(cluster.member(3).machine.texts, ["a", "b", "c"]);
   });
 
@@ -52,10 +52,10 @@ describe("5.3 log replication", () => {
     const { commitIndex } = cluster.node(1);
     cluster.isolate(3, 4, 5);
     cluster.member(1).propose("x");
-    cluster.pass(5);
+    cluster.advance(5);
     assert.equal(cluster.node(1).commitIndex, commitIndex);
     cluster.heal();
-    cluster.pass(2);
+    cluster.advance(2);
     assert.equal(cluster.node(1).commitIndex, commitIndex + 1);
   });
 
@@ -74,10 +74,10 @@ describe("5.3 log replication", () => {
     for (const [index, logTerm, reject, hint, hintTerm] of cases) {
       cluster.node(1).step(message({ type: MessageType.app, from: 2, to: 1, term: 3, index, logTerm }));
       cluster.work(1);
-      const answer = cluster.takeType(MessageType.appResp)[0]!;
-      assert.equal(answer.reject, reject, `${index}/${logTerm}`);
-      assert.equal(answer.index, index);
-      if (reject) assert.deepEqual([answer.rejectHint, answer.logTerm], [hint, hintTerm]);
+      const response = cluster.takeType(MessageType.appResp)[0]!;
+      assert.equal(response.reject, reject, `${index}/${logTerm}`);
+      assert.equal(response.index, index);
+      if (reject) assert.deepEqual([response.rejectHint, response.logTerm], [hint, hintTerm]);
     }
   });
 
@@ -97,7 +97,7 @@ describe("5.3 log replication", () => {
       cluster.core(1).term = 7 as Term;
       cluster.elect(1);
       assert.equal(cluster.node(1).term, 8);
-      cluster.pass(2);
+      cluster.advance(2);
       assert.deepEqual(cluster.terms(2), [...leaderLog, 8]);
       assert.deepEqual(cluster.terms(3), [...leaderLog, 8]);
       assert.equal(cluster.node(2).commitIndex, leaderLog.length + 1);
@@ -108,15 +108,15 @@ describe("5.3 log replication", () => {
     const own = [1, ...Array<number>(100).fill(3), ...Array<number>(100).fill(5)];
     const other = [1, ...Array<number>(150).fill(2), ...Array<number>(150).fill(4)];
     const cluster = new Cluster({ size: 3, logs: { 1: own, 2: other, 3: own }, config: plain });
-    let refusals = 0;
-    cluster.lose(({ type, reject }) => {
-      if (type === MessageType.appResp && reject) refusals++;
+    let rejections = 0;
+    cluster.drop(({ type, reject }) => {
+      if (type === MessageType.appResp && reject) rejections++;
       return false;
     });
     cluster.elect(1);
-    cluster.pass(2);
+    cluster.advance(2);
     assert.deepEqual(cluster.terms(2), cluster.terms(1));
-    assert.ok(refusals <= 4, `${refusals} refusals`);
+    assert.ok(rejections <= 4, `${rejections} refusals`);
   });
 
   it("a leader never removes or changes an entry of its own log", () => {
@@ -146,7 +146,7 @@ describe("5.3 log replication", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
     const kept: Message[] = [];
-    cluster.lose((m) => {
+    cluster.drop((m) => {
       if (m.type === MessageType.app && m.to === 2n) kept.push(m);
       return false;
     });
@@ -165,7 +165,7 @@ describe("5.3 log replication", () => {
   it("a stale, shorter append does not truncate the log", () => {
     const cluster = new Cluster({ size: 3, logs: { 1: [1, 1, 1] }, config: plain });
     const entry = (index: number) => ({
-      ...makeEntry(`1/${index}`),
+      ...createEntry(`1/${index}`),
       term: 1 as Term,
       index: index as RaftIndex,
     });
@@ -215,7 +215,7 @@ describe("5.4.1 election restriction", () => {
     assert.deepEqual(cluster.member(1).machine.texts, ["kept"]);
     cluster.heal();
     cluster.partition([1], [2, 3, 4, 5]);
-    cluster.pass(100);
+    cluster.advance(100);
     const leader = [2, 3, 4, 5].map((id) => cluster.member(id)).find(({ node }) => node.role === "leader");
     assert.ok(leader !== undefined && (leader.id === 2n || leader.id === 3n));
     for (const id of [2, 3, 4, 5]) assert.deepEqual(cluster.member(id).machine.texts, ["kept"]);
@@ -269,7 +269,7 @@ describe("5.5 and 5.6 crashes and timing", () => {
     cluster.settle();
     assert.deepEqual(cluster.member(1).machine.texts, ["a", "b"]);
     cluster.member(2).restart();
-    cluster.pass(3);
+    cluster.advance(3);
     assert.deepEqual(cluster.member(2).machine.texts, ["a", "b"]);
   });
 
@@ -297,7 +297,7 @@ describe("5.5 and 5.6 crashes and timing", () => {
     cluster.member(2).propose("kept");
     cluster.settle();
     cluster.heal();
-    cluster.pass(3);
+    cluster.advance(3);
     assert.equal(cluster.node(1).role, "follower");
     for (const id of [1, 2, 3]) assert.deepEqual(cluster.member(id).machine.texts, ["kept"]);
     assert.deepEqual(cluster.terms(1), cluster.terms(2));

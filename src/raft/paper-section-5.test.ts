@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MessageType } from "../lib/raft-message.ts";
 import { Cluster } from "./testing/cluster.ts";
-import { makeEntry } from "./testing/member.ts";
+import { createEntry } from "./testing/member.ts";
 import { message, plain, sent } from "./testing/paper.ts";
 
 describe("5.1 basics: terms", () => {
@@ -40,7 +40,7 @@ describe("5.1 basics: terms", () => {
         to: 1,
         term: term - 1,
         index: 0,
-        entries: [{ ...makeEntry("old"), term: term - 1, index: 1 }],
+        entries: [{ ...createEntry("old"), term: term - 1, index: 1 }],
       }),
     );
     assert.deepEqual(cluster.terms(1), before);
@@ -96,7 +96,7 @@ describe("5.2 leader election", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.elect(1);
     const { term } = cluster.node(1);
-    cluster.pass(200);
+    cluster.advance(200);
     assert.equal(cluster.node(1).role, "leader");
     assert.equal(cluster.node(1).term, term);
   });
@@ -129,20 +129,20 @@ describe("5.2 leader election", () => {
 
   it("a single member elects itself", () => {
     const cluster = new Cluster({ size: 1 });
-    cluster.pass(20);
+    cluster.advance(20);
     assert.equal(cluster.node(1).role, "leader");
   });
 
   it("a member votes for only the first candidate of a term, and repeats that vote on request", () => {
     const cluster = new Cluster({ size: 3, config: plain });
-    const ask = (from: number) => {
+    const requestVote = (from: number) => {
       cluster.node(1).step(message({ type: MessageType.vote, from, to: 1, term: 5 }));
       cluster.work(1);
       return cluster.takeType(MessageType.voteResp).map(({ to, reject }) => [to, reject]);
     };
-    assert.deepEqual(ask(2), [[2n, false]]);
-    assert.deepEqual(ask(3), [[3n, true]]);
-    assert.deepEqual(ask(2), [[2n, false]]);
+    assert.deepEqual(requestVote(2), [[2n, false]]);
+    assert.deepEqual(requestVote(3), [[3n, true]]);
+    assert.deepEqual(requestVote(2), [[2n, false]]);
   });
 
   it("a vote survives a crash", () => {
@@ -198,7 +198,7 @@ describe("5.2 leader election", () => {
     cluster.take(({ from, to }) => (from === 1n && to === 4n) || (from === 2n && to === 3n));
     cluster.settle();
     assert.equal(cluster.leader(), undefined);
-    cluster.pass(60);
+    cluster.advance(60);
     assert.ok(cluster.leader() !== undefined);
     assert.ok(cluster.leader()!.node.term > 1);
   });

@@ -7,7 +7,7 @@ import { createMessage, MessageType } from "../lib/raft-message.ts";
 import { ConfChangeTransition, ConfChangeType, type ConfChangeV2 } from "./confchange/types.ts";
 import { encodeConfChangeV2 } from "./confchange/wire.ts";
 import { Cluster } from "./testing/cluster.ts";
-import { makeEntry } from "./testing/member.ts";
+import { createEntry } from "./testing/member.ts";
 import { memberId, plain } from "./testing/paper.ts";
 
 /** Parses a change in log notation, such as `v4 l5 r1`. */
@@ -36,7 +36,7 @@ describe("6 cluster membership changes", () => {
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("v4"));
     assert.deepEqual(cluster.node(1).confState.voters, [1n, 2n, 3n]);
-    cluster.pass(2);
+    cluster.advance(2);
     for (const id of [1, 2, 3, 4]) {
       assert.deepEqual(cluster.node(id).confState.voters, [1n, 2n, 3n, 4n], `member ${id}`);
     }
@@ -70,13 +70,13 @@ describe("6 cluster membership changes", () => {
   it("a held change is dropped after an election timeout", () => {
     const cluster = new Cluster({ size: 3, config: plain });
     cluster.elect(1);
-    cluster.lose(({ type }) => type === MessageType.appResp);
+    cluster.drop(({ type }) => type === MessageType.appResp);
     cluster.node(1).proposeConfChange(change("v4"));
     cluster.node(2).proposeConfChange(change("v5"));
     cluster.settle();
-    cluster.pass(11);
+    cluster.advance(11);
     cluster.heal();
-    cluster.pass(2);
+    cluster.advance(2);
     assert.deepEqual(cluster.node(1).confState.voters, [1n, 2n, 3n, 4n]);
   });
 
@@ -85,8 +85,8 @@ describe("6 cluster membership changes", () => {
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("v4"));
     const data = encodeConfChangeV2(change("v5"));
-    const entry = { ...makeEntry(""), type: EntryType.confChangeV2, data };
-    cluster.node(2).propose([entry, makeEntry("after")]);
+    const entry = { ...createEntry(""), type: EntryType.confChangeV2, data };
+    cluster.node(2).propose([entry, createEntry("after")]);
     cluster.settle();
     assert.deepEqual(cluster.node(1).confState.voters, [1n, 2n, 3n, 4n]);
     assert.deepEqual(cluster.member(1).machine.texts, ["after"]);
@@ -120,7 +120,7 @@ describe("6 cluster membership changes", () => {
     const cluster = new Cluster({ size: 3, outsiders: 2, config: { checkQuorum: false } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r2 r3 v4 v5", jointExplicit));
-    cluster.pass(3);
+    cluster.advance(3);
     assert.deepEqual(cluster.node(1).confState.votersOutgoing, [1n, 2n, 3n]);
     for (const cut of [
       [2, 3],
@@ -129,16 +129,16 @@ describe("6 cluster membership changes", () => {
       const { commitIndex } = cluster.node(1);
       cluster.isolate(...cut);
       cluster.member(1).propose(`without ${cut}`);
-      cluster.pass(2);
+      cluster.advance(2);
       assert.equal(cluster.node(1).commitIndex, commitIndex, `without ${cut}`);
       cluster.heal();
-      cluster.pass(2);
+      cluster.advance(2);
       assert.equal(cluster.node(1).commitIndex, commitIndex + 1);
     }
     // One follower from each set is enough.
     cluster.isolate(3, 5);
     cluster.member(1).propose("with 2 and 4");
-    cluster.pass(2);
+    cluster.advance(2);
     assert.equal(cluster.member(1).machine.texts.at(-1), "with 2 and 4");
   });
 
@@ -146,7 +146,7 @@ describe("6 cluster membership changes", () => {
     const cluster = new Cluster({ size: 3, outsiders: 2, config: { checkQuorum: false, preVote: false } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r2 r3 v4 v5", jointExplicit));
-    cluster.pass(3);
+    cluster.advance(3);
     for (const cut of [
       [2, 3],
       [4, 5],
@@ -192,7 +192,7 @@ describe("6 cluster membership changes", () => {
     });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("v4 l5 r3"));
-    cluster.pass(3);
+    cluster.advance(3);
     assert.deepEqual(seen, [EntryType.confChangeV2, EntryType.confChangeV2]);
     assert.deepEqual(cluster.node(1).confState, {
       voters: [1n, 2n, 4n],
@@ -225,7 +225,7 @@ describe("6 cluster membership changes", () => {
     const { commitIndex } = cluster.node(1);
     cluster.isolate(2);
     cluster.member(1).propose("x");
-    cluster.pass(2);
+    cluster.advance(2);
     assert.equal(cluster.node(1).status().progress.get(memberId(3))?.match, commitIndex + 1);
     assert.equal(cluster.node(1).commitIndex, commitIndex);
     cluster.tick(3, 100);
@@ -238,10 +238,10 @@ describe("6 cluster membership changes", () => {
     const cluster = new Cluster({ size: 3, learners: 1, config: { checkQuorum: false } });
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("v3"));
-    cluster.pass(2);
+    cluster.advance(2);
     cluster.isolate(2);
     cluster.member(1).propose("x");
-    cluster.pass(2);
+    cluster.advance(2);
     assert.equal(cluster.member(1).machine.texts.at(-1), "x");
     cluster.elect(3);
   });
@@ -262,7 +262,7 @@ describe("6 cluster membership changes", () => {
     cluster.settle();
     assert.equal(cluster.node(1).role, "leader");
     assert.equal(cluster.member(1).propose("x"), "removed");
-    cluster.pass(1);
+    cluster.advance(1);
     assert.equal(cluster.node(1).role, "follower");
     assert.ok([2n, 3n].includes(cluster.leader()!.id));
     cluster.leader()!.propose("after");
@@ -275,12 +275,12 @@ describe("6 cluster membership changes", () => {
     cluster.elect(1);
     cluster.node(1).proposeConfChange(change("r1"));
     cluster.settle();
-    cluster.lose(({ type }) => type === MessageType.timeoutNow);
-    cluster.pass(9);
+    cluster.drop(({ type }) => type === MessageType.timeoutNow);
+    cluster.advance(9);
     assert.equal(cluster.node(1).role, "leader");
-    cluster.pass(1);
+    cluster.advance(1);
     assert.equal(cluster.node(1).role, "follower");
-    cluster.pass(40);
+    cluster.advance(40);
     assert.ok([2n, 3n].includes(cluster.leader()!.id));
   });
 
@@ -296,7 +296,7 @@ describe("6 cluster membership changes", () => {
     cluster.work(1);
     cluster.deliver();
     for (const id of [2, 3]) cluster.work(id);
-    cluster.lose(({ to }) => to === 3n);
+    cluster.drop(({ to }) => to === 3n);
     cluster.deliver();
     cluster.member(1).propose("only on 2");
     cluster.settle();
@@ -305,7 +305,7 @@ describe("6 cluster membership changes", () => {
     cluster.member(1).crash();
     cluster.heal();
     assert.deepEqual(cluster.node(3).confState.votersOutgoing, [1n, 2n, 3n]);
-    cluster.pass(60);
+    cluster.advance(60);
     assert.equal(cluster.node(3).role, "leader");
     assert.deepEqual(cluster.node(3).confState.voters, [3n]);
   });
@@ -344,7 +344,7 @@ describe("6 cluster membership changes", () => {
     cluster.heal();
     for (let i = 0; i < 10; i++) {
       cluster.node(4).campaign();
-      cluster.pass(3);
+      cluster.advance(3);
     }
     assert.equal(cluster.node(1).role, "leader");
     assert.equal(cluster.node(1).term, term);

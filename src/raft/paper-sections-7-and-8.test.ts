@@ -25,7 +25,7 @@ describe("7 log compaction", () => {
     const cluster = lagging();
     assert.equal(cluster.node(1).status().firstIndex, 12);
     cluster.heal();
-    cluster.pass(3);
+    cluster.advance(3);
     assert.deepEqual(cluster.member(3).machine.texts, cluster.member(1).machine.texts);
     assert.equal(cluster.node(1).status().progress.get(memberId(3))?.state, "replicate");
     cluster.member(1).propose("next");
@@ -37,8 +37,8 @@ describe("7 log compaction", () => {
   it("appends are paused while a snapshot is in flight, and a failed snapshot is retried", () => {
     const cluster = lagging();
     cluster.heal();
-    cluster.lose(({ type }) => type === MessageType.snap);
-    cluster.pass(2);
+    cluster.drop(({ type }) => type === MessageType.snap);
+    cluster.advance(2);
     const progress = () => cluster.node(1).status().progress.get(memberId(3))!;
     assert.equal(progress().state, "snapshot");
     cluster.member(1).propose("meanwhile");
@@ -48,7 +48,7 @@ describe("7 log compaction", () => {
     cluster.node(1).reportSnapshot(memberId(3), false);
     assert.equal(progress().state, "probe");
     cluster.heal();
-    cluster.pass(3);
+    cluster.advance(3);
     assert.equal(progress().state, "replicate");
     assert.deepEqual(cluster.member(3).machine.texts, cluster.member(1).machine.texts);
   });
@@ -57,20 +57,20 @@ describe("7 log compaction", () => {
     const cluster = lagging();
     cluster.heal();
     // The follower installs the snapshot, but its acknowledgments are lost.
-    cluster.lose(({ type, from, reject }) => from === 3n && type === MessageType.appResp && !reject);
-    cluster.pass(2);
+    cluster.drop(({ type, from, reject }) => from === 3n && type === MessageType.appResp && !reject);
+    cluster.advance(2);
     cluster.node(1).reportSnapshot(memberId(3), true);
     const progress = () => cluster.node(1).status().progress.get(memberId(3))!;
     assert.equal(progress().next, 12);
     assert.equal(progress().paused, true);
     cluster.heal();
-    cluster.pass(2);
+    cluster.advance(2);
     assert.equal(progress().match, 11);
   });
 
   it("no snapshot is sent to an inactive member", () => {
     const cluster = lagging();
-    cluster.pass(25);
+    cluster.advance(25);
     cluster.node(1).reportUnreachable(memberId(3));
     cluster.member(1).propose("y");
     cluster.settle();
@@ -152,7 +152,7 @@ describe("7 log compaction", () => {
     assert.equal(cluster.node(1).status().firstIndex, 12);
     assert.equal(cluster.node(1).appliedIndex, 11);
     cluster.heal();
-    cluster.pass(60);
+    cluster.advance(60);
     assert.equal(cluster.member(1).machine.texts.at(-1), "later");
     assert.equal(cluster.member(3).machine.texts.at(-1), "later");
   });

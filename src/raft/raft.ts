@@ -28,7 +28,7 @@ export interface ReadState {
  * vote requests: a candidate that won an election and lost its term in a crash could win the same term again
  * from the same voters, and append different entries.
  */
-function isPromise(type: MessageType): boolean {
+function requiresDurability(type: MessageType): boolean {
   return type === MessageType.appResp || type === MessageType.voteResp || type === MessageType.vote;
 }
 
@@ -82,14 +82,14 @@ export class Raft {
   /** Forwarded proposals that cannot be appended yet. They survive role changes. */
   readonly heldProposals = new HeldProposals();
   /** Whether the next Ready should check for appends to send. */
-  appendsOwed = false;
+  appendsPending = false;
   /** Whether reads have been added since the last heartbeat round. */
-  readRoundOwed = false;
+  readRoundPending = false;
 
   /** Messages that can be sent immediately. */
   messages: Message[] = [];
   /** Messages to send, or to step if addressed to this member, once all pending state is durable. */
-  promises: Message[] = [];
+  deferredMessages: Message[] = [];
   readStates: ReadState[] = [];
   logReads: LogRead[] = [];
 
@@ -109,7 +109,7 @@ export class Raft {
     });
     checkConfig(start.confState);
     this.tracker.reconfigure(start.confState, this.log.last);
-    this.#markStart(start.confState);
+    this.#initSnapshotMeta(start.confState);
     this.confIndex = this.log.applied;
     this.resetElectionTimeout();
   }
@@ -133,7 +133,7 @@ export class Raft {
    */
   send(fields: Partial<Message> & { readonly type: MessageType; readonly to: MemberId }): void {
     const message = createMessage({ from: this.id, term: this.term, ...fields });
-    if (isPromise(message.type)) this.#promise(message);
+    if (requiresDurability(message.type)) this.#defer(message);
     else {
       assert(message.to !== this.id, "raft: message addressed to self");
       this.messages.push(message);
@@ -177,8 +177,8 @@ export class Raft {
     this.uncommittedBytes = 0;
     this.readOnly = new ReadOnly();
     this.earlyReads = [];
-    this.appendsOwed = false;
-    this.readRoundOwed = false;
+    this.appendsPending = false;
+    this.readRoundPending = false;
     this.tracker.resetVotes();
     this.tracker.resetProgress(this.log.last);
   }
@@ -192,18 +192,19 @@ export class Raft {
    * Defers a message until pending writes are durable. A later acknowledgment to the same leader replaces the
    * previous one.
    */
-  #promise(message: Message): void {
-    const last = this.promises.at(-1);
-    if (last !== undefined && supersedes(message, last)) this.promises[this.promises.length - 1] = message;
-    else this.promises.push(message);
+  #defer(message: Message): void {
+    const last = this.deferredMessages.at(-1);
+    if (last !== undefined && supersedes(message, last))
+      this.deferredMessages[this.deferredMessages.length - 1] = message;
+    else this.deferredMessages.push(message);
   }
 
   /** Makes the state at `applied` available as a snapshot from startup. */
-  #markStart(confState: ConfState): void {
+  #initSnapshotMeta(confState: ConfState): void {
     const { applied } = this.log;
     const term = this.log.term(applied);
-    if (applied > 0 && term !== undefined && applied >= (this.log.mark?.index ?? 0)) {
-      this.log.mark = { index: applied, term, confState };
+    if (applied > 0 && term !== undefined && applied >= (this.log.snapshotMeta?.index ?? 0)) {
+      this.log.snapshotMeta = { index: applied, term, confState };
     }
   }
 }

@@ -19,7 +19,7 @@ function entry(text: string): Entry {
 }
 
 /** The state of a bootstrapped single-member cluster: one committed, unapplied entry of term 1. */
-const founded: RaftStart = {
+const bootstrapped: RaftStart = {
   ...freshStart,
   entries: [{ ...entry("founded"), term: 1 as Term, index: 1 as RaftIndex }],
   hardState: { term: 1 as Term, vote: noMember, commit: 1 as RaftIndex },
@@ -27,8 +27,11 @@ const founded: RaftStart = {
 };
 
 /** Creates a single voter that is the leader and has applied its entire log. */
-function leading(extra: Partial<RaftConfig> = {}, learners: readonly MemberId[] = []): RawNode {
-  const node = new RawNode(config(extra), { ...founded, confState: { ...founded.confState, learners } });
+function createLeader(extra: Partial<RaftConfig> = {}, learners: readonly MemberId[] = []): RawNode {
+  const node = new RawNode(config(extra), {
+    ...bootstrapped,
+    confState: { ...bootstrapped.confState, learners },
+  });
   settle(node);
   node.campaign();
   settle(node);
@@ -51,7 +54,7 @@ function settle(node: RawNode): Entry[] {
 
 describe("a single voter", () => {
   it("wins synchronously, and writes its term, vote and first entry together", () => {
-    const node = new RawNode(config(), founded);
+    const node = new RawNode(config(), bootstrapped);
     settle(node);
     node.campaign();
     assert.equal(node.role, "leader");
@@ -67,7 +70,7 @@ describe("a single voter", () => {
   });
 
   it("commits an entry only once it is durable", () => {
-    const node = leading();
+    const node = createLeader();
     const entries = [entry("a"), entry("b")];
     assert.equal(node.propose(entries), undefined);
     assert.deepEqual(
@@ -92,7 +95,7 @@ describe("a single voter", () => {
   });
 
   it("allows several writes in flight, and treats a token as covering earlier ones", () => {
-    const node = leading();
+    const node = createLeader();
     node.propose([entry("a")]);
     const first = node.ready();
     node.propose([entry("b")]);
@@ -108,7 +111,7 @@ describe("a single voter", () => {
   });
 
   it("limits the bytes of committed entries that are being applied", () => {
-    const node = leading({ maxApplyingBytes: 250 });
+    const node = createLeader({ maxApplyingBytes: 250 });
     const entries = Array.from({ length: 10 }, () => entry("x".repeat(68)));
     node.propose(entries);
     node.persisted(node.ready().token);
@@ -127,7 +130,7 @@ describe("a single voter", () => {
   });
 
   it("completes reads immediately, once it has committed an entry from its term", () => {
-    const node = new RawNode(config(), founded);
+    const node = new RawNode(config(), bootstrapped);
     settle(node);
     node.campaign();
     const context = Uint8Array.of(7);
@@ -142,7 +145,7 @@ describe("a single voter", () => {
   });
 
   it("rejects proposals that exceed maxUncommittedBytes", () => {
-    const node = leading({ maxUncommittedBytes: 10 });
+    const node = createLeader({ maxUncommittedBytes: 10 });
     // The first proposal is accepted regardless of its size.
     assert.equal(node.propose([entry("x".repeat(20))]), undefined);
     assert.equal(node.propose([entry("y")]), "too many uncommitted bytes");
@@ -152,7 +155,7 @@ describe("a single voter", () => {
   });
 
   it("resumes from its persisted state", () => {
-    const node = leading();
+    const node = createLeader();
     node.propose([entry("a"), entry("b")]);
     const ready = node.ready();
     const before = [...ready.entries];
@@ -177,7 +180,7 @@ describe("a single voter", () => {
   });
 
   it("rejects proposals and reads while it is not the leader", () => {
-    const node = new RawNode(config(), founded);
+    const node = new RawNode(config(), bootstrapped);
     assert.equal(node.propose([entry("a")]), "no leader");
     assert.equal(node.readIndex(Uint8Array.of(1)), "no leader");
   });
@@ -185,7 +188,7 @@ describe("a single voter", () => {
 
 describe("messages from the network", () => {
   it("are ignored if they have a local type or are responses from non-members", () => {
-    const node = leading();
+    const node = createLeader();
     const { term } = node;
     const from = 9n as MemberId;
     for (const type of [MessageType.hup, MessageType.checkQuorum, MessageType.storageAppendResp]) {
@@ -200,10 +203,10 @@ describe("messages from the network", () => {
 
   it("cannot append a malformed or invalid configuration change", () => {
     const learner = 2n as MemberId;
-    const node = leading({}, [learner]);
-    const cutShort = Uint8Array.of(0x08);
-    const addsNobody = Uint8Array.of(0x10, 9);
-    for (const data of [cutShort, addsNobody]) {
+    const node = createLeader({}, [learner]);
+    const truncated = Uint8Array.of(0x08);
+    const unknownType = Uint8Array.of(0x10, 9);
+    for (const data of [truncated, unknownType]) {
       const entries = [{ ...entry(""), type: EntryType.confChange, data }];
       node.step(createMessage({ type: MessageType.prop, from: learner, to: id, entries }));
       assert.deepEqual(
@@ -214,7 +217,7 @@ describe("messages from the network", () => {
   });
 
   it("are ignored if they claim to come from this member", () => {
-    const node = leading();
+    const node = createLeader();
     const { term } = node;
     for (const type of [MessageType.preVote, MessageType.vote, MessageType.heartbeat, MessageType.app]) {
       for (const other of [term - 1, term, term + 1]) {
@@ -227,7 +230,7 @@ describe("messages from the network", () => {
 
 describe("the in-memory log", () => {
   it("is trimmed up to the snapshot, subject to keepEntries and maxLogBytes", () => {
-    const node = leading({ keepEntries: 10, maxLogBytes: 10_000 }, [2n as MemberId]);
+    const node = createLeader({ keepEntries: 10, maxLogBytes: 10_000 }, [2n as MemberId]);
     // The learner never responds, so no entries are retained for its progress.
     for (let i = 0; i < 10; i++) node.tick();
     for (let i = 0; i < 100; i++) node.propose([entry("x".repeat(8))]);
@@ -245,12 +248,12 @@ describe("the in-memory log", () => {
   });
 
   it("ignores keepEntries without other members, and never replaces a snapshot with an older one", () => {
-    const node = leading({ keepEntries: 10 });
+    const node = createLeader({ keepEntries: 10 });
     for (let i = 0; i < 20; i++) node.propose([entry("x")]);
     settle(node);
-    const mark = node.createSnapshot(node.appliedIndex, node.confState);
+    const snapshot = node.createSnapshot(node.appliedIndex, node.confState);
     assert.equal(node.status().firstIndex, node.lastIndex + 1);
-    assert.equal(node.createSnapshot(3 as RaftIndex, node.confState), mark);
+    assert.equal(node.createSnapshot(3 as RaftIndex, node.confState), snapshot);
     assert.equal(node.propose([entry("y")]), undefined);
     assert.equal(settle(node).length, 1);
   });

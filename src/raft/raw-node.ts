@@ -12,14 +12,14 @@ import { encodeConfChange, encodeConfChangeV2 } from "./confchange/wire.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
 import { hup } from "./election.ts";
 import { finishLogRead, type LogRead, type LogReadResult } from "./leader/catch-up.ts";
-import { appendProposals, type ProposeRefusal, refusesConfChange } from "./leader/propose.ts";
+import { appendProposals, checkConfChange, type ProposalRejection } from "./leader/propose.ts";
 import { requestRead } from "./leader/read-index.ts";
 import { reportSnapshot, reportUnreachable } from "./leader/report.ts";
 import type { RaftStart } from "./log/start.ts";
 import { oldestNeededIndex, trimLog } from "./log/trim.ts";
-import { isLocal, isResponse, mayComeBack } from "./message.ts";
+import { isForwardable, isLocal, isResponse } from "./message.ts";
 import { Raft, type Role } from "./raft.ts";
-import { type Ready, ReadyMaker } from "./ready.ts";
+import { type Ready, ReadyBuilder } from "./ready.ts";
 import { applyConfChange, maybeLeaveJoint } from "./reconfigure.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
@@ -27,16 +27,16 @@ import { step } from "./step.ts";
 import { tick } from "./tick.ts";
 
 /** The reason why a ReadIndex request was rejected. */
-export type ReadRefusal = "no leader" | "too many pending reads";
+export type ReadRejection = "no leader" | "too many pending reads";
 
 export class RawNode {
   /** Exposed to subclasses for tests and checkers. Modifying it can break invariants. */
   protected readonly raft: Raft;
-  readonly #readys: ReadyMaker;
+  readonly #readyBuilder: ReadyBuilder;
 
   constructor(config: RaftConfig, start: RaftStart) {
     this.raft = new Raft(resolveConfig(config), start);
-    this.#readys = new ReadyMaker(this.raft);
+    this.#readyBuilder = new ReadyBuilder(this.raft);
   }
 
   get id(): MemberId {
@@ -50,7 +50,7 @@ export class RawNode {
     return this.raft.leader;
   }
   /** Whether this member is the leader, or at most one tick has passed since its last leader contact. */
-  get hearsLeader(): boolean {
+  get hasLeaderContact(): boolean {
     const { role, leader, electionElapsed } = this.raft;
     return role === "leader" || (leader !== noMember && electionElapsed <= 1);
   }
@@ -94,7 +94,7 @@ export class RawNode {
    * and index immediately, and the same objects appear in `committedEntries` if they commit. A follower
    * forwards the entries, which may then be lost without notice. The caller must not reuse the entries.
    */
-  propose(entries: readonly Entry[]): ProposeRefusal | undefined {
+  propose(entries: readonly Entry[]): ProposalRejection | undefined {
     const { raft } = this;
     if (entries.length === 0) return undefined;
     if (raft.role === "leader") return appendProposals(raft, entries);
@@ -104,7 +104,7 @@ export class RawNode {
   }
 
   /** Proposes a configuration change. The leader rejects a change that cannot be made now. */
-  proposeConfChange(change: ConfChange | ConfChangeV2): ProposeRefusal | undefined {
+  proposeConfChange(change: ConfChange | ConfChangeV2): ProposalRejection | undefined {
     const v2 = "changes" in change;
     const entry: Entry = {
       type: v2 ? EntryType.confChangeV2 : EntryType.confChange,
@@ -113,7 +113,7 @@ export class RawNode {
       data: v2 ? encodeConfChangeV2(change) : encodeConfChange(change),
     };
     if (this.raft.role === "leader") {
-      const problem = refusesConfChange(this.raft, entry);
+      const problem = checkConfChange(this.raft, entry);
       if (problem !== undefined) {
         this.raft.config.logger.info(`${this.raft.name} refuses conf change: ${problem}`);
         return "conf change not possible now";
@@ -137,7 +137,7 @@ export class RawNode {
   step(message: Message): void {
     const { raft } = this;
     if (isLocal(message.type)) return;
-    if (message.from === raft.id && !mayComeBack(message.type)) return;
+    if (message.from === raft.id && !isForwardable(message.type)) return;
     if (isResponse(message.type) && !raft.tracker.progress.has(message.from)) return;
     step(raft, message);
   }
@@ -147,7 +147,7 @@ export class RawNode {
    * arrives as a ReadState with the same `context`. Requests can be lost, so the caller must retry after a
    * timeout and on leader changes.
    */
-  readIndex(context: Uint8Array): ReadRefusal | undefined {
+  readIndex(context: Uint8Array): ReadRejection | undefined {
     const { raft } = this;
     const zero = 0 as RaftIndex;
     const entry: Entry = { type: EntryType.normal, term: 0 as Term, index: zero, data: context };
@@ -159,12 +159,12 @@ export class RawNode {
   }
 
   hasReady(): boolean {
-    return this.#readys.pending;
+    return this.#readyBuilder.pending;
   }
 
   /** Returns the pending work. The caller must process every Ready that it takes. */
   ready(): Ready {
-    return this.#readys.make();
+    return this.#readyBuilder.build();
   }
 
   /**
@@ -179,7 +179,7 @@ export class RawNode {
       if (record === undefined) break;
       if (record.snapshotIndex > 0) log.snapshotInstalled(record.snapshotIndex);
       log.stableTo(record.lastIndex);
-      for (const message of record.promises) {
+      for (const message of record.deferredMessages) {
         if (message.to === raft.id) step(raft, message);
         else raft.messages.push(message);
       }
@@ -202,13 +202,13 @@ export class RawNode {
   createSnapshot(index: RaftIndex, confState: ConfState): SnapshotMetadata {
     const { log } = this.raft;
     assert(index <= log.applied, `raft: snapshot at ${index} is ahead of the applied index (${log.applied})`);
-    if (log.mark === undefined || index > log.mark.index) {
+    if (log.snapshotMeta === undefined || index > log.snapshotMeta.index) {
       const term = log.term(index);
       assert(term !== undefined, `raft: snapshot at ${index} precedes the log`);
-      log.mark = { index, term, confState };
+      log.snapshotMeta = { index, term, confState };
     }
     trimLog(this.raft);
-    return log.mark;
+    return log.snapshotMeta;
   }
 
   /** Reports the result of one of `Ready.logReads`; undefined if the entries could not be read. */

@@ -23,7 +23,7 @@ export class ReadOnly {
   }
 
   /** The sequence number of the latest pending read, or 0 if none is pending. */
-  get newest(): number {
+  get latest(): number {
     return this.#unconfirmed.length === 0 ? 0 : this.#confirmedCount + this.#unconfirmed.length;
   }
 
@@ -32,8 +32,8 @@ export class ReadOnly {
   }
 
   /** Records that `id` responded to a heartbeat carrying `latest`. */
-  acknowledge(id: MemberId, newest: number): void {
-    if (newest > (this.#acks.get(id) ?? 0)) this.#acks.set(id, newest);
+  acknowledge(id: MemberId, latest: number): void {
+    if (latest > (this.#acks.get(id) ?? 0)) this.#acks.set(id, latest);
   }
 
   ackOf(id: MemberId): number {

@@ -52,7 +52,7 @@ const noLogReads: readonly LogRead[] = [];
 const noReadStates: readonly ReadState[] = [];
 
 /** Builds Readys, and tracks the last reported soft and hard state. */
-export class ReadyMaker {
+export class ReadyBuilder {
   readonly #raft: Raft;
   #softState: SoftState;
   #hardState: HardState;
@@ -66,10 +66,10 @@ export class ReadyMaker {
   get pending(): boolean {
     const raft = this.#raft;
     return (
-      raft.appendsOwed ||
-      raft.readRoundOwed ||
+      raft.appendsPending ||
+      raft.readRoundPending ||
       raft.messages.length > 0 ||
-      raft.promises.length > 0 ||
+      raft.deferredMessages.length > 0 ||
       raft.readStates.length > 0 ||
       raft.log.hasUnwritten ||
       raft.log.hasUnapplied ||
@@ -78,7 +78,7 @@ export class ReadyMaker {
     );
   }
 
-  make(): Ready {
+  build(): Ready {
     const raft = this.#raft;
     const { log } = raft;
     if (raft.role === "leader") replicate(raft);
@@ -90,7 +90,7 @@ export class ReadyMaker {
     const snapshot = log.takeIncomingSnapshot();
     const entries = log.hasUnwritten ? log.takeUnwritten() : noEntries;
     const mustSync = termOrVote || snapshot !== undefined || entries.length > 0;
-    const token = this.#handOut(mustSync, entries, snapshot);
+    const token = this.#registerWrite(mustSync, entries, snapshot);
     const committedEntries = log.hasUnapplied ? this.#takeCommitted() : noEntries;
     const { messages, readStates, logReads } = raft;
     if (logReads.length > 0) raft.logReads = [];
@@ -114,22 +114,22 @@ export class ReadyMaker {
    * Attaches the deferred messages to this Ready's write or else to the latest in-flight write. With neither,
    * they are sent immediately. Returns the Ready's token.
    */
-  #handOut(mustSync: boolean, entries: readonly Entry[], snapshot: Snapshot | undefined): number {
+  #registerWrite(mustSync: boolean, entries: readonly Entry[], snapshot: Snapshot | undefined): number {
     const raft = this.#raft;
     const { inFlight } = raft.log;
-    const { promises } = raft;
+    const { deferredMessages } = raft;
     // Always replace the array: the in-flight write owns the old one and may append to it.
-    if (mustSync || promises.length > 0) raft.promises = [];
+    if (mustSync || deferredMessages.length > 0) raft.deferredMessages = [];
     if (mustSync) {
       return inFlight.add({
         lastIndex: entries.length > 0 ? raft.log.last : 0,
         snapshotIndex: snapshot?.metadata.index ?? 0,
-        promises,
+        promises: deferredMessages,
       });
     }
-    if (promises.length === 0) return 0;
-    if (inFlight.empty) raft.messages.push(...promises);
-    else inFlight.addPromises(promises);
+    if (deferredMessages.length === 0) return 0;
+    if (inFlight.empty) raft.messages.push(...deferredMessages);
+    else inFlight.addDeferredMessages(deferredMessages);
     return 0;
   }
 

@@ -30,7 +30,7 @@ export function applyConfChange(raft: Raft, change: ConfChange | ConfChangeV2): 
   raft.leavingTicks = leaves ? raft.config.electionTicks : 0;
   // A smaller quorum may commit more entries. New members are probed without waiting for a heartbeat.
   maybeCommit(raft);
-  raft.appendsOwed = true;
+  raft.appendsPending = true;
   if (raft.leadTransferee !== noMember && !tracker.isVoter(raft.leadTransferee)) {
     raft.leadTransferee = noMember;
   }

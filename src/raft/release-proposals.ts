@@ -1,6 +1,6 @@
 /** Retries held proposals (held-proposals.ts). */
 import { noMember } from "../lib/ids.ts";
-import { takeForwarded } from "./leader/propose.ts";
+import { tryAppendForwarded } from "./leader/propose.ts";
 import type { Raft } from "./raft.ts";
 
 /**
@@ -10,7 +10,7 @@ import type { Raft } from "./raft.ts";
 export function releaseProposals(raft: Raft): void {
   if (raft.heldProposals.isEmpty) return;
   if (raft.role === "leader") {
-    raft.heldProposals.offer(raft.ticks, (message) => takeForwarded(raft, message));
+    raft.heldProposals.offer(raft.ticks, (message) => tryAppendForwarded(raft, message));
   } else if (raft.leader !== noMember) {
     raft.heldProposals.offer(raft.ticks, (message) => {
       raft.forward(message);

@@ -55,7 +55,7 @@ export function becomeLeader(raft: Raft): void {
     index: (log.last + 1) as RaftIndex,
     data: noBytes,
   });
-  for (const [id, progress] of tracker.progress) if (id !== raft.id) progress.appendOwed = true;
-  raft.appendsOwed = true;
+  for (const [id, progress] of tracker.progress) if (id !== raft.id) progress.appendPending = true;
+  raft.appendsPending = true;
   raft.config.logger.info(`${raft.name} became leader at term ${raft.term}`);
 }

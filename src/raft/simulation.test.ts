@@ -7,9 +7,9 @@ import { Checker } from "./testing/checker.ts";
 import { Cluster } from "./testing/cluster.ts";
 import { Simulation, type SimulationOptions } from "./testing/simulation.ts";
 
-type World = Omit<SimulationOptions, "seed" | "seconds"> & { readonly seconds?: number };
+type Scenario = Omit<SimulationOptions, "seed" | "seconds"> & { readonly seconds?: number };
 
-const worlds: Record<string, World> = {
+const scenarios: Record<string, Scenario> = {
   "three members": { size: 3 },
   "five members without pre-vote": { size: 5, config: { preVote: false } },
   "members joining and leaving": { size: 3, outsiders: 3 },
@@ -26,10 +26,10 @@ function seeds(count: number): number[] {
 }
 
 describe("a cluster under fault injection", () => {
-  for (const [name, world] of Object.entries(worlds)) {
+  for (const [name, scenario] of Object.entries(scenarios)) {
     it(`preserves Raft's guarantees: ${name}`, { timeout: 120_000 }, () => {
       for (const seed of seeds(2)) {
-        const report = new Simulation({ seed, seconds: 60, ...world }).run();
+        const report = new Simulation({ seed, seconds: 60, ...scenario }).run();
         assert.ok(report.commits > 50 && report.reads > 10, JSON.stringify(report));
         assert.ok(report.elections > 1 && report.crashes > 5, JSON.stringify(report));
       }
@@ -43,15 +43,15 @@ describe("a cluster under fault injection", () => {
 });
 
 /** A scenario with an injected bug. `from` is the first seed to try, chosen to expose the bug quickly. */
-interface BuggyWorld extends World {
+interface BugScenario extends Scenario {
   readonly from: number;
 }
 
 /** Runs up to 40 seeds and returns the first failure's message. */
-function firstFailure({ from, ...world }: BuggyWorld): string | undefined {
+function firstFailure({ from, ...scenario }: BugScenario): string | undefined {
   for (let seed = from; seed < from + 40; seed++) {
     try {
-      new Simulation({ seed, seconds: 60, ...world }).run();
+      new Simulation({ seed, seconds: 60, ...scenario }).run();
     } catch (error) {
       return (error as Error).message;
     }
@@ -59,68 +59,68 @@ function firstFailure({ from, ...world }: BuggyWorld): string | undefined {
   return undefined;
 }
 
-const hasty = { preVote: false, checkQuorum: false, electionTicks: 3 };
+const fastElections = { preVote: false, checkQuorum: false, electionTicks: 3 };
 const small = { maxMessageBytes: 1, maxInflightMessages: 2 };
-const lost = { persistBeforeSend: false, durability: false };
+const dataLossChecksOnly = { persistBeforeSend: false, durability: false };
 
-const buggyWorlds: Record<string, { world: BuggyWorld; property: RegExp }> = {
+const bugScenarios: Record<string, { scenario: BugScenario; property: RegExp }> = {
   "double voting": {
-    world: { from: 53, size: 3, nodeClass: bugs.VotesTwice, config: hasty },
+    scenario: { from: 53, size: 3, nodeClass: bugs.VotesTwice, config: fastElections },
     property: /election safety|"vote in term/,
   },
   "votes for stale logs": {
-    world: { from: 5, size: 3, nodeClass: bugs.IgnoresOldLogs },
+    scenario: { from: 5, size: 3, nodeClass: bugs.IgnoresOldLogs },
     property: /leader completeness|commit/,
   },
   "commits of earlier terms by counting replicas": {
-    world: {
+    scenario: {
       from: 102,
       size: 5,
       faultMs: 200,
       nodeClass: bugs.CommitsOldTerms,
-      config: { ...hasty, ...small },
+      config: { ...fastElections, ...small },
       checker: { durability: false },
     },
     property: /leader completeness|commit/,
   },
   "appends without log matching": {
-    world: { from: 59, size: 3, nodeClass: bugs.SkipsLogMatching },
+    scenario: { from: 59, size: 3, nodeClass: bugs.SkipsLogMatching },
     property: /log matching|commit/,
   },
   "heartbeats with a commit index past the match index": {
-    world: { from: 1, size: 3, nodeClass: bugs.HeartbeatsWithoutMatch },
+    scenario: { from: 1, size: 3, nodeClass: bugs.HeartbeatsWithoutMatch },
     property: /commit .* is out of range/,
   },
   "commits that ignore outgoing voters": {
-    world: { from: 6, size: 3, outsiders: 3, nodeClass: bugs.ForgetsOutgoingVoters },
+    scenario: { from: 6, size: 3, outsiders: 3, nodeClass: bugs.IgnoresOutgoingVoters },
     property: /durability|leader completeness/,
   },
   "reads without a quorum": {
-    world: { from: 9, size: 3, nodeClass: bugs.ReadsWithoutQuorum },
+    scenario: { from: 9, size: 3, nodeClass: bugs.ReadsWithoutQuorum },
     property: /linearizable reads/,
   },
   "reads before the first commit of a term": {
-    world: { from: 33, size: 3, nodeClass: bugs.ReadsTooEarly },
+    scenario: { from: 33, size: 3, nodeClass: bugs.ReadsTooEarly },
     property: /linearizable reads/,
   },
   "stale heartbeat responses that confirm reads": {
-    world: { from: 54, size: 3, nodeClass: bugs.CountsOldAnswers, config: hasty },
+    scenario: { from: 54, size: 3, nodeClass: bugs.CountsStaleResponses, config: fastElections },
     property: /linearizable reads/,
   },
   "skipped entries": {
-    world: { from: 1, size: 3, nodeClass: bugs.SkipsEntries },
+    scenario: { from: 1, size: 3, nodeClass: bugs.SkipsEntries },
     property: /applies/,
   },
   "acknowledgments sent before persisting": {
-    world: { from: 1, size: 3, disk: "acknowledges early" },
+    scenario: { from: 1, size: 3, disk: "acknowledges early" },
     property: /persist before send/,
   },
   "data loss caused by acknowledgments sent before persisting": {
-    world: { from: 30, size: 3, disk: "acknowledges early", checker: lost },
+    scenario: { from: 30, size: 3, disk: "acknowledges early", checker: dataLossChecksOnly },
     property: /commit|leader completeness|log matching/,
   },
   "votes lost in a crash": {
-    world: {
+    scenario: {
       from: 91,
       size: 3,
       faultMs: 60,
@@ -132,9 +132,9 @@ const buggyWorlds: Record<string, { world: BuggyWorld; property: RegExp }> = {
 };
 
 describe("the checker detects", () => {
-  for (const [name, { world, property }] of Object.entries(buggyWorlds)) {
+  for (const [name, { scenario, property }] of Object.entries(bugScenarios)) {
     it(name, { timeout: 120_000 }, () => {
-      const found = firstFailure(world);
+      const found = firstFailure(scenario);
       assert.ok(found !== undefined, "no violation was detected");
       assert.match(found, property);
     });
@@ -167,7 +167,7 @@ describe("the checker detects", () => {
     cluster.work(1);
     cluster.deliver();
     cluster.work(2);
-    cluster.lose(({ to }) => to === 2n);
+    cluster.drop(({ to }) => to === 2n);
     cluster.deliver();
     observe();
     cluster.settle();

@@ -5,7 +5,7 @@
 import { type MemberId, noMember } from "../lib/ids.ts";
 import { type Message, MessageType, noBytes } from "../lib/raft-message.ts";
 import { stepCandidate } from "./candidate.ts";
-import { handleVoteRequest, hasHeardLeader, learnCommit, rejectVote, transferContext } from "./election.ts";
+import { handleVoteRequest, hasActiveLeader, learnCommit, rejectVote, transferContext } from "./election.ts";
 import { stepFollower } from "./follower/follower.ts";
 import { stepLeader } from "./leader/leader.ts";
 import type { Raft } from "./raft.ts";
@@ -15,17 +15,17 @@ import { becomeFollower } from "./roles.ts";
 /** Handles a message from another member (or this member's own vote). */
 export function step(raft: Raft, message: Message): void {
   if (message.term > raft.term) {
-    if (!meetHigherTerm(raft, message)) return;
+    if (!handleHigherTerm(raft, message)) return;
   } else if (message.term !== 0 && message.term < raft.term) {
-    meetLowerTerm(raft, message);
+    handleLowerTerm(raft, message);
     return;
   }
   if (message.type === MessageType.vote || message.type === MessageType.preVote) {
     handleVoteRequest(raft, message);
     return;
   }
-  const answersVote = message.type === MessageType.voteResp || message.type === MessageType.preVoteResp;
-  if (answersVote && message.reject && raft.role !== "leader") learnCommit(raft, message);
+  const isVoteResponse = message.type === MessageType.voteResp || message.type === MessageType.preVoteResp;
+  if (isVoteResponse && message.reject && raft.role !== "leader") learnCommit(raft, message);
   switch (raft.role) {
     case "leader":
       stepLeader(raft, message);
@@ -45,10 +45,10 @@ export function isFromLeader(type: MessageType): boolean {
 }
 
 /** Adopts the message's higher term if required. Returns false if the message must be ignored. */
-function meetHigherTerm(raft: Raft, message: Message): boolean {
+function handleHigherTerm(raft: Raft, message: Message): boolean {
   const { type } = message;
-  const asksForVote = type === MessageType.vote || type === MessageType.preVote;
-  if (asksForVote && hasHeardLeader(raft) && !sameBytes(message.context, transferContext)) return false;
+  const isVoteRequest = type === MessageType.vote || type === MessageType.preVote;
+  if (isVoteRequest && hasActiveLeader(raft) && !sameBytes(message.context, transferContext)) return false;
   if (type === MessageType.preVote) return true;
   // A granted pre-vote carries the term of the future election. This member enters that term only after
   // winning the pre-vote.
@@ -59,7 +59,7 @@ function meetHigherTerm(raft: Raft, message: Message): boolean {
 }
 
 /** Drops a message from an older term. In some cases, the sender is notified of the current term. */
-function meetLowerTerm(raft: Raft, message: Message): void {
+function handleLowerTerm(raft: Raft, message: Message): void {
   const { checkQuorum, preVote } = raft.config;
   const { type, from } = message;
   if ((checkQuorum || preVote) && (type === MessageType.heartbeat || type === MessageType.app)) {

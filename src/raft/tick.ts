@@ -2,7 +2,7 @@
 import { noMember } from "../lib/ids.ts";
 import { hup } from "./election.ts";
 import { broadcastHeartbeat } from "./leader/replicate.ts";
-import { bestSuccessor, tellToTakeOver } from "./leader/transfer.ts";
+import { bestSuccessor, sendTimeoutNow } from "./leader/transfer.ts";
 import type { Raft } from "./raft.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { becomeFollower } from "./roles.ts";
@@ -32,7 +32,7 @@ function tickLeader(raft: Raft): void {
     // Abort a transfer that has lasted this long, and accept proposals again (dissertation 3.10).
     raft.leadTransferee = noMember;
   }
-  if (raft.leavingTicks > 0 && !leave(raft)) return;
+  if (raft.leavingTicks > 0 && !tickRemovedLeader(raft)) return;
   if (raft.heartbeatElapsed >= raft.config.heartbeatTicks) {
     raft.heartbeatElapsed = 0;
     broadcastHeartbeat(raft);
@@ -60,7 +60,7 @@ function checkQuorum(raft: Raft): boolean {
  * is committed, they may need more votes than they can get. The leader therefore keeps sending its commit
  * index and asks each eligible successor in turn to take over. Returns false once it has stepped down.
  */
-function leave(raft: Raft): boolean {
+function tickRemovedLeader(raft: Raft): boolean {
   raft.leavingTicks--;
   if (raft.leavingTicks === 0) {
     becomeFollower(raft, raft.term, noMember);
@@ -68,7 +68,7 @@ function leave(raft: Raft): boolean {
   }
   const successor = bestSuccessor(raft);
   if (successor === undefined) return true;
-  tellToTakeOver(raft, successor);
+  sendTimeoutNow(raft, successor);
   // This member will not learn who the next leader is, so forward held proposals to the likely successor.
   raft.heldProposals.offer(raft.ticks, (message) => {
     raft.forwardTo(successor, message);

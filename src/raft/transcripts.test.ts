@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { runCommand, Stage } from "./testing/transcript/commands.ts";
+import { runCommand, TranscriptEnv } from "./testing/transcript/commands.ts";
 import { parseCommand, parseTranscript, printTranscript } from "./testing/transcript/parse.ts";
 
 const dir = new URL("./testdata/", import.meta.url);
@@ -18,9 +18,9 @@ describe("transcripts", () => {
     it(file.replace(".txt", "").replaceAll("-", " "), () => {
       const path = new URL(file, dir);
       const steps = parseTranscript(readFileSync(path, "utf8"));
-      const stage = new Stage();
+      const env = new TranscriptEnv();
       const outputs = steps.map((step) => {
-        const output = runCommand(stage, parseCommand(step.command));
+        const output = runCommand(env, parseCommand(step.command));
         if (!rewrite) assert.deepEqual(output, step.expected, `${file}:${step.line}: ${step.command}`);
         return output;
       });

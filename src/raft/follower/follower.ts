@@ -14,15 +14,15 @@ import { handleSnapshot } from "./snapshot.ts";
 export function stepFollower(raft: Raft, message: Message): void {
   switch (message.type) {
     case MessageType.app:
-      hearLeader(raft, message);
+      recordLeaderContact(raft, message);
       handleAppend(raft, message);
       break;
     case MessageType.heartbeat:
-      hearLeader(raft, message);
+      recordLeaderContact(raft, message);
       handleHeartbeat(raft, message);
       break;
     case MessageType.snap:
-      hearLeader(raft, message);
+      recordLeaderContact(raft, message);
       handleSnapshot(raft, message);
       break;
     case MessageType.prop:
@@ -46,7 +46,7 @@ export function stepFollower(raft: Raft, message: Message): void {
 }
 
 /** Records the current term's leader and resets the election timer. */
-export function hearLeader(raft: Raft, message: Message): void {
+export function recordLeaderContact(raft: Raft, message: Message): void {
   raft.electionElapsed = 0;
   raft.leader = message.from;
 }

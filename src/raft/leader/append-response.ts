@@ -26,8 +26,8 @@ function handleRejection(raft: Raft, message: Message, progress: Progress): void
   if (isConflictOnDisk && progress.next === next + 1) next = probeBelow(raft, progress, next);
   if (!progress.retreat(message.index, next)) return;
   if (progress.state === "replicate") progress.becomeProbe();
-  progress.appendOwed = true;
-  raft.appendsOwed = true;
+  progress.appendPending = true;
+  raft.appendsPending = true;
 }
 
 function handleSuccess(raft: Raft, message: Message, progress: Progress): void {
@@ -48,6 +48,6 @@ function handleSuccess(raft: Raft, message: Message, progress: Progress): void {
     progress.becomeReplicate();
   }
   maybeCommit(raft);
-  raft.appendsOwed = true;
+  raft.appendsPending = true;
   finishTransfer(raft, message.from, progress);
 }

@@ -43,7 +43,7 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
   if (!config.readsDurableLog || after === progress.unreadableAfter) return false;
   if (progress.state !== "replicate" && after < catchUpFloor(raft)) return false;
   if (isWindowFull(raft, progress)) {
-    if (!progress.appendOwed) return true;
+    if (!progress.appendPending) return true;
     // If the whole window was lost, only the response to an empty append frees it. That append needs the term at `after`.
     if (progress.lastRead?.index === after) {
       send(raft, to, progress, progress.lastRead.term, noEntries);
@@ -73,7 +73,7 @@ export function finishLogRead(raft: Raft, { to, after }: LogRead, result: LogRea
   const progress = raft.tracker.progress.get(to);
   if (raft.role !== "leader" || progress === undefined) return;
   progress.isReading = false;
-  raft.appendsOwed = true;
+  raft.appendsPending = true;
   if (result === undefined) {
     progress.unreadableAfter = after;
   } else if (progress.next !== after + 1 || progress.isPaused || isWindowFull(raft, progress)) {
@@ -108,7 +108,7 @@ function send(raft: Raft, to: MemberId, progress: Progress, logTerm: Term, entri
     entries,
     commit: committed,
   });
-  progress.appendOwed = false;
+  progress.appendPending = false;
   progress.sentEntries(
     entries.length,
     entries.reduce((sum, entry) => sum + entryBytes(entry), 0),

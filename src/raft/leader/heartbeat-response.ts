@@ -5,7 +5,7 @@
 import type { Message } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
-import { confirmReads, newestReadOf } from "./read-index.ts";
+import { confirmReads, parseHeartbeatContext } from "./read-index.ts";
 
 export function handleHeartbeatResponse(raft: Raft, message: Message, progress: Progress): void {
   progress.recentActive = true;
@@ -13,9 +13,9 @@ export function handleHeartbeatResponse(raft: Raft, message: Message, progress: 
   // Send one empty append even if the window is full. If every message in the window was lost, only the
   // response to that append can free it.
   if (progress.match < raft.log.last || progress.state === "probe") {
-    progress.appendOwed = true;
-    raft.appendsOwed = true;
+    progress.appendPending = true;
+    raft.appendsPending = true;
   }
-  const newestRead = newestReadOf(message.context);
-  if (newestRead !== undefined) confirmReads(raft, message.from, newestRead);
+  const latestRead = parseHeartbeatContext(message.context);
+  if (latestRead !== undefined) confirmReads(raft, message.from, latestRead);
 }

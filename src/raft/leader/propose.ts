@@ -8,7 +8,7 @@ import { holdProposal } from "../held-proposals.ts";
 import type { Raft } from "../raft.ts";
 
 /** The reason why a batch of proposals was rejected. No entry of a rejected batch is appended. */
-export type ProposeRefusal =
+export type ProposalRejection =
   /** No leader is known. */
   | "no leader"
   /** The leader was removed from the cluster. */
@@ -26,9 +26,9 @@ const knownTypes = Object.values(ConfChangeType);
  * Atomically appends a batch to the leader's log and sets each entry's term and index. Returns the reason if
  * the batch is rejected.
  */
-export function appendProposals(raft: Raft, entries: readonly Entry[]): ProposeRefusal | undefined {
-  const refusal = refuses(raft);
-  if (refusal !== undefined) return refusal;
+export function appendProposals(raft: Raft, entries: readonly Entry[]): ProposalRejection | undefined {
+  const rejection = checkLeaderAccepts(raft);
+  if (rejection !== undefined) return rejection;
   const { log, term } = raft;
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.length;
@@ -46,18 +46,18 @@ export function appendProposals(raft: Raft, entries: readonly Entry[]): ProposeR
     else appendConfChange(raft, entry);
   }
   raft.uncommittedBytes += bytes;
-  raft.appendsOwed = true;
+  raft.appendsPending = true;
   return undefined;
 }
 
 /** Appends or buffers a forwarded proposal. Failures are not reported; the proposer times out. */
 export function proposeForwarded(raft: Raft, message: Message): void {
-  if (!takeForwarded(raft, message)) holdProposal(raft, message);
+  if (!tryAppendForwarded(raft, message)) holdProposal(raft, message);
 }
 
 /** Appends a forwarded proposal. Returns false if it cannot be appended yet. */
-export function takeForwarded(raft: Raft, { entries }: Message): boolean {
-  if (refuses(raft) !== undefined || waitsForChange(raft, entries)) return false;
+export function tryAppendForwarded(raft: Raft, { entries }: Message): boolean {
+  if (checkLeaderAccepts(raft) !== undefined || waitsForChange(raft, entries)) return false;
   // Copy the entries, because the sender owns the message and it may be delivered twice.
   const copies = entries.map((entry) => ({ ...entry }));
   return appendProposals(raft, copies) === undefined;
@@ -75,7 +75,7 @@ function waitsForChange({ pendingConfIndex, log }: Raft, entries: readonly Entry
  * Returns the reason why a configuration change cannot be appended now, or undefined if it can. Only one
  * change may be pending (dissertation 4.1), and it remains pending until it is applied.
  */
-export function refusesConfChange(raft: Raft, entry: Entry): string | undefined {
+export function checkConfChange(raft: Raft, entry: Entry): string | undefined {
   let change: ConfChangeV2 | undefined;
   try {
     change = confChangeOf(entry);
@@ -96,7 +96,7 @@ export function refusesConfChange(raft: Raft, entry: Entry): string | undefined 
   return undefined;
 }
 
-function refuses(raft: Raft): ProposeRefusal | undefined {
+function checkLeaderAccepts(raft: Raft): ProposalRejection | undefined {
   if (!raft.tracker.progress.has(raft.id)) return "removed";
   if (raft.leadTransferee !== noMember) return "transferring";
   return undefined;
@@ -108,7 +108,7 @@ function refuses(raft: Raft): ProposeRefusal | undefined {
  */
 function appendConfChange(raft: Raft, entry: Entry): void {
   const { log } = raft;
-  const problem = refusesConfChange(raft, entry);
+  const problem = checkConfChange(raft, entry);
   if (problem === undefined) {
     log.append(entry);
     raft.pendingConfIndex = entry.index;

@@ -38,29 +38,29 @@ function startRead(raft: Raft, request: Message): void {
     context: request.entries[0]!.data,
     index: raft.log.committed,
   };
-  const alone = raft.tracker.isSingleton && raft.tracker.config.voters[0] === raft.id;
-  if (alone) {
-    answerRead(raft, read);
+  const isOnlyVoter = raft.tracker.isSingleton && raft.tracker.config.voters[0] === raft.id;
+  if (isOnlyVoter) {
+    completeRead(raft, read);
     return;
   }
   raft.readOnly.add(read);
-  raft.readOnly.acknowledge(raft.id, raft.readOnly.newest);
-  raft.readRoundOwed = true;
+  raft.readOnly.acknowledge(raft.id, raft.readOnly.latest);
+  raft.readRoundPending = true;
 }
 
 /**
  * Records that `from` responded to a heartbeat carrying `latestRead`, and completes the reads that a quorum
  * has now confirmed.
  */
-export function confirmReads(raft: Raft, from: MemberId, newestRead: number): void {
+export function confirmReads(raft: Raft, from: MemberId, latestRead: number): void {
   const { readOnly, tracker } = raft;
   if (readOnly.pending === 0) return;
-  readOnly.acknowledge(from, newestRead);
+  readOnly.acknowledge(from, latestRead);
   const confirmed = tracker.quorumOf((id) => readOnly.ackOf(id));
-  for (const read of readOnly.take(confirmed)) answerRead(raft, read);
+  for (const read of readOnly.take(confirmed)) completeRead(raft, read);
 }
 
-function answerRead(raft: Raft, { from, context, index }: PendingRead): void {
+function completeRead(raft: Raft, { from, context, index }: PendingRead): void {
   if (from === noMember || from === raft.id) {
     raft.readStates.push({ index, context });
     return;
@@ -71,14 +71,14 @@ function answerRead(raft: Raft, { from, context, index }: PendingRead): void {
 }
 
 /** Encodes the sequence number of the latest pending read as a heartbeat context, which followers echo. */
-export function heartbeatContext(newestRead: number): Uint8Array {
+export function heartbeatContext(latestRead: number): Uint8Array {
   const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setFloat64(0, newestRead);
+  new DataView(bytes.buffer).setFloat64(0, latestRead);
   return bytes;
 }
 
 /** Decodes a heartbeat context. Returns undefined if it was not created by `heartbeatContext`. */
-export function newestReadOf(context: Uint8Array): number | undefined {
+export function parseHeartbeatContext(context: Uint8Array): number | undefined {
   if (context.length !== 8) return undefined;
   return new DataView(context.buffer, context.byteOffset, 8).getFloat64(0);
 }

@@ -14,9 +14,9 @@ import { heartbeatContext } from "./read-index.ts";
 
 /** Generates all pending messages. */
 export function replicate(raft: Raft): void {
-  if (raft.readRoundOwed) broadcastHeartbeat(raft);
-  if (!raft.appendsOwed) return;
-  raft.appendsOwed = false;
+  if (raft.readRoundPending) broadcastHeartbeat(raft);
+  if (!raft.appendsPending) return;
+  raft.appendsPending = false;
   for (const [id, progress] of raft.tracker.progress) {
     if (id !== raft.id) appendTo(raft, id, progress);
   }
@@ -24,9 +24,9 @@ export function replicate(raft: Raft): void {
 
 /** Sends a heartbeat to every other member, in ID order. */
 export function broadcastHeartbeat(raft: Raft): void {
-  raft.readRoundOwed = false;
-  const { newest } = raft.readOnly;
-  const context = newest > 0 ? heartbeatContext(newest) : noBytes;
+  raft.readRoundPending = false;
+  const { latest } = raft.readOnly;
+  const context = latest > 0 ? heartbeatContext(latest) : noBytes;
   for (const [id, progress] of raft.tracker.progress) {
     if (id === raft.id) continue;
     // Cap the commit index at the match index, because the follower's log may diverge after it.
@@ -51,14 +51,14 @@ function appendTo(raft: Raft, id: MemberId, progress: Progress): void {
 function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
   const { log, config } = raft;
   const full = progress.state === "replicate" && progress.inflights.full;
-  const nothing = full || progress.next > log.last;
-  const news = progress.appendOwed || progress.canBumpCommit(log.committed);
-  if (nothing && !news) return false;
+  const noEntriesToSend = full || progress.next > log.last;
+  const hasUpdate = progress.appendPending || progress.canBumpCommit(log.committed);
+  if (noEntriesToSend && !hasUpdate) return false;
   if (progress.next < log.first) {
     if (!catchUp(raft, to, progress)) sendSnapshot(raft, to, progress);
     return false;
   }
-  const slice = nothing
+  const slice = noEntriesToSend
     ? { entries: noEntries, bytes: 0 }
     : log.entriesFrom(progress.next, config.maxMessageBytes)!;
   raft.send({
@@ -69,7 +69,7 @@ function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
     entries: slice.entries,
     commit: log.committed,
   });
-  progress.appendOwed = false;
+  progress.appendPending = false;
   progress.sentEntries(slice.entries.length, slice.bytes);
   progress.sentCommit = log.committed;
   return slice.entries.length > 0;
@@ -77,12 +77,14 @@ function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
 
 /** Sends a snapshot to a follower whose next entries are no longer available (Raft paper, section 7). */
 function sendSnapshot(raft: Raft, to: MemberId, progress: Progress): void {
-  const { mark, first } = raft.log;
+  const { snapshotMeta, first } = raft.log;
   // Skip inactive members: the snapshot would be stale by the time they return.
   if (!progress.recentActive) return;
-  if (mark === undefined || mark.index < first - 1) return;
-  raft.config.logger.debug(`${raft.name} sends snapshot [index: ${mark.index}] to ${to.toString(16)}`);
-  progress.becomeSnapshot(mark.index);
-  progress.appendOwed = false;
-  raft.send({ type: MessageType.snap, to, snapshot: { metadata: mark, data: noBytes } });
+  if (snapshotMeta === undefined || snapshotMeta.index < first - 1) return;
+  raft.config.logger.debug(
+    `${raft.name} sends snapshot [index: ${snapshotMeta.index}] to ${to.toString(16)}`,
+  );
+  progress.becomeSnapshot(snapshotMeta.index);
+  progress.appendPending = false;
+  raft.send({ type: MessageType.snap, to, snapshot: { metadata: snapshotMeta, data: noBytes } });
 }

@@ -18,17 +18,17 @@ export function transferLeader(raft: Raft, target: MemberId, progress: Progress)
   // The transfer is aborted after one election timeout (see tick.ts).
   raft.electionElapsed = 0;
   raft.leadTransferee = target;
-  progress.appendOwed = true;
-  raft.appendsOwed = true;
+  progress.appendPending = true;
+  raft.appendsPending = true;
   finishTransfer(raft, target, progress);
 }
 
 /** Sends MsgTimeoutNow if `from` is the transfer target and its log is up to date. */
 export function finishTransfer(raft: Raft, from: MemberId, progress: Progress): void {
-  if (from === raft.leadTransferee && progress.match === raft.log.last) tellToTakeOver(raft, from);
+  if (from === raft.leadTransferee && progress.match === raft.log.last) sendTimeoutNow(raft, from);
 }
 
-export function tellToTakeOver(raft: Raft, id: MemberId): void {
+export function sendTimeoutNow(raft: Raft, id: MemberId): void {
   raft.send({ type: MessageType.timeoutNow, to: id });
 }
 
@@ -38,9 +38,9 @@ export function tellToTakeOver(raft: Raft, id: MemberId): void {
  */
 export function bestSuccessor(raft: Raft): MemberId | undefined {
   const { progress } = raft.tracker;
-  const fit = raft.tracker.config.voters.filter((id) => {
-    const known = progress.get(id);
-    return id !== raft.id && known?.recentActive === true && known.match === raft.log.last;
+  const eligible = raft.tracker.config.voters.filter((id) => {
+    const peer = progress.get(id);
+    return id !== raft.id && peer?.recentActive === true && peer.match === raft.log.last;
   });
-  return fit[raft.ticks % Math.max(1, fit.length)];
+  return eligible[raft.ticks % Math.max(1, eligible.length)];
 }

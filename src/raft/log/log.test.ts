@@ -3,12 +3,12 @@ import { describe, it } from "node:test";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { type Entry, emptyConfState } from "../../lib/raft-entry.ts";
-import { makeEntry } from "../testing/member.ts";
+import { createEntry } from "../testing/member.ts";
 import { RaftLog } from "./raft-log.ts";
 import { EntryWindow, entryBytes } from "./window.ts";
 
 function entry(index: number, term = 1, text = "x"): Entry {
-  return { ...makeEntry(text), term: term as Term, index: index as RaftIndex };
+  return { ...createEntry(text), term: term as Term, index: index as RaftIndex };
 }
 
 function logOf(
@@ -141,15 +141,15 @@ describe("RaftLog", () => {
   });
 
   it("starts after the snapshot, or after the first entry if its predecessor is unknown", () => {
-    const mark = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
+    const snapshot = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
     const after = new RaftLog(
-      { snapshot: mark, entries: [entry(6, 3)], commit: 6 as RaftIndex, applied: 5 as RaftIndex },
+      { snapshot, entries: [entry(6, 3)], commit: 6 as RaftIndex, applied: 5 as RaftIndex },
       1000,
     );
     assert.deepEqual([after.first, after.last, after.term(5), after.term(6)], [6, 6, 2, 3]);
     const before = new RaftLog(
       {
-        snapshot: mark,
+        snapshot,
         entries: [entry(3, 1), entry(4, 2), entry(5, 2)],
         commit: 5 as RaftIndex,
         applied: 5 as RaftIndex,
@@ -159,17 +159,14 @@ describe("RaftLog", () => {
     assert.deepEqual([before.first, before.last, before.term(3), before.term(2)], [4, 5, 1, undefined]);
     assert.throws(
       () =>
-        new RaftLog(
-          { snapshot: mark, entries: [entry(8, 3)], commit: 8 as RaftIndex, applied: 5 as RaftIndex },
-          1,
-        ),
+        new RaftLog({ snapshot, entries: [entry(8, 3)], commit: 8 as RaftIndex, applied: 5 as RaftIndex }, 1),
       /is unknown/,
     );
     assert.throws(
       () =>
         new RaftLog(
           {
-            snapshot: mark,
+            snapshot,
             entries: [entry(6, 3), entry(8, 3)],
             commit: 6 as RaftIndex,
             applied: 5 as RaftIndex,

@@ -13,7 +13,7 @@ export interface PersistRecord {
   /** Index of the snapshot in this write; 0 if none. */
   readonly snapshotIndex: number;
   /** Messages to send once this write is durable. */
-  readonly promises: Message[];
+  readonly deferredMessages: Message[];
 }
 
 export class PersistQueue {
@@ -36,8 +36,8 @@ export class PersistQueue {
    * Attaches messages to the latest write, for a Ready that has nothing to write. The queue must not be
    * empty.
    */
-  addPromises(promises: readonly Message[]): void {
-    this.#records[this.#records.length - 1]!.promises.push(...promises);
+  addDeferredMessages(messages: readonly Message[]): void {
+    this.#records[this.#records.length - 1]!.deferredMessages.push(...messages);
   }
 
   /**

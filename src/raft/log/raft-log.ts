@@ -28,21 +28,21 @@ export class RaftLog {
   #applied: RaftIndex;
   #applying: RaftIndex;
   #stable: RaftIndex;
-  #handed: RaftIndex;
+  #persisting: RaftIndex;
   /** The last index and size of each batch that is being applied. */
   #slices: { last: number; bytes: number }[] = [];
   #applyingBytes = 0;
   readonly #maxApplyingBytes: number;
   /** A leader's snapshot that is not yet durable. No entries are applied while it is set. */
   #incoming: Snapshot | undefined;
-  #incomingHanded = false;
+  #incomingPersisting = false;
   readonly inFlight = new PersistQueue();
   /** The latest state that this member can send as a snapshot. */
-  mark: SnapshotMetadata | undefined;
+  snapshotMeta: SnapshotMetadata | undefined;
 
   constructor(start: LogStart, maxApplyingBytes: number) {
     const { before, term, entries } = logOrigin(start);
-    this.mark = start.snapshot;
+    this.snapshotMeta = start.snapshot;
     this.#maxApplyingBytes = maxApplyingBytes;
     this.#window = new EntryWindow((before + 1) as RaftIndex);
     this.#termBeforeFirst = term;
@@ -68,7 +68,7 @@ export class RaftLog {
     this.#applied = start.applied;
     this.#applying = start.applied;
     this.#stable = this.last;
-    this.#handed = this.last;
+    this.#persisting = this.last;
   }
 
   get first(): RaftIndex {
@@ -113,8 +113,8 @@ export class RaftLog {
    * restriction, Raft paper 5.4.1).
    */
   isUpToDate(lastTerm: Term, lastIndex: RaftIndex): boolean {
-    const ours = this.lastTerm;
-    return lastTerm > ours || (lastTerm === ours && lastIndex >= this.last);
+    const localTerm = this.lastTerm;
+    return lastTerm > localTerm || (lastTerm === localTerm && lastIndex >= this.last);
   }
 
   /** Appends an entry on the leader, which never overwrites its log (Leader Append-Only, Raft paper 5.3). */
@@ -147,7 +147,7 @@ export class RaftLog {
     }
     this.#window.truncateFrom(index);
     this.#stable = Math.min(this.#stable, index - 1) as RaftIndex;
-    this.#handed = Math.min(this.#handed, index - 1) as RaftIndex;
+    this.#persisting = Math.min(this.#persisting, index - 1) as RaftIndex;
     this.inFlight.clip(index);
   }
 
@@ -172,9 +172,9 @@ export class RaftLog {
    */
   findConflict(index: number, term: Term): { index: RaftIndex; term: Term } {
     for (let at = index; at > 0; at--) {
-      const ours = this.term(at);
-      if (ours === undefined) return { index: at as RaftIndex, term: 0 as Term };
-      if (ours <= term) return { index: at as RaftIndex, term: ours };
+      const localTerm = this.term(at);
+      if (localTerm === undefined) return { index: at as RaftIndex, term: 0 as Term };
+      if (localTerm <= term) return { index: at as RaftIndex, term: localTerm };
     }
     return { index: 0 as RaftIndex, term: 0 as Term };
   }
@@ -190,25 +190,25 @@ export class RaftLog {
   // Persistence.
 
   get hasUnwritten(): boolean {
-    return this.#handed < this.last || (this.#incoming !== undefined && !this.#incomingHanded);
+    return this.#persisting < this.last || (this.#incoming !== undefined && !this.#incomingPersisting);
   }
 
   /** Returns the entries not yet passed to the WAL, and marks them as persisting. */
   takeUnwritten(): Entry[] {
-    const entries = this.#window.slice(this.#handed + 1, this.last + 1);
-    this.#handed = this.last;
+    const entries = this.#window.slice(this.#persisting + 1, this.last + 1);
+    this.#persisting = this.last;
     return entries;
   }
 
   takeIncomingSnapshot(): Snapshot | undefined {
-    if (this.#incomingHanded) return undefined;
-    this.#incomingHanded = this.#incoming !== undefined;
+    if (this.#incomingPersisting) return undefined;
+    this.#incomingPersisting = this.#incoming !== undefined;
     return this.#incoming;
   }
 
   /** Marks the entries up to `index` as durable. */
   stableTo(index: number): void {
-    assert(index <= this.#handed, "raft: entry reported durable was never written");
+    assert(index <= this.#persisting, "raft: entry reported durable was never written");
     if (index > this.#stable) this.#stable = index as RaftIndex;
   }
 
@@ -223,17 +223,17 @@ export class RaftLog {
     this.inFlight.clip(0);
     this.#committed = index;
     this.#stable = index;
-    this.#handed = index;
+    this.#persisting = index;
     this.#incoming = snapshot;
-    this.#incomingHanded = false;
+    this.#incomingPersisting = false;
   }
 
   /** Records that the snapshot at `index` is durable and installed in the state machine. */
   snapshotInstalled(index: number): void {
     if (this.#incoming?.metadata.index === index) {
-      this.mark = this.#incoming.metadata;
+      this.snapshotMeta = this.#incoming.metadata;
       this.#incoming = undefined;
-      this.#incomingHanded = false;
+      this.#incomingPersisting = false;
     }
     this.#slices = [];
     this.#applyingBytes = 0;
@@ -253,7 +253,7 @@ export class RaftLog {
   /** Evicts the entries up to `index`, which must be applied, durable and covered by `snapshotMeta`. */
   compact(index: number): void {
     if (index < this.first) return;
-    const limit = Math.min(this.#applied, this.#stable, this.mark?.index ?? 0);
+    const limit = Math.min(this.#applied, this.#stable, this.snapshotMeta?.index ?? 0);
     if (index > limit) fail(`raft: compaction to ${index} is beyond the compactable limit (${limit})`);
     this.#termBeforeFirst = this.term(index)!;
     this.#window.dropTo(index);
@@ -305,14 +305,14 @@ export class RaftLog {
  * it. This keeps all members within one change of each other (dissertation 4.1).
  */
 function impliedCommit(entries: readonly Entry[]): number {
-  let before = 0;
-  let newest = 0;
+  let previous = 0;
+  let latest = 0;
   for (const { type, index } of entries) {
     if (type === EntryType.normal) continue;
-    before = newest;
-    newest = index;
+    previous = latest;
+    latest = index;
   }
-  return before;
+  return previous;
 }
 
 /** Returns the index and term that precede the in-memory log, and the entries that follow. */

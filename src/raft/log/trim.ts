@@ -11,21 +11,21 @@ import type { Progress } from "../tracker/progress.ts";
  */
 export function trimLog(raft: Raft): void {
   const { log, config } = raft;
-  const limit = Math.min(log.applied, log.stable, log.mark?.index ?? 0);
+  const limit = Math.min(log.applied, log.stable, log.snapshotMeta?.index ?? 0);
   const kept = raft.tracker.size > 1 ? config.keepEntries : 0;
   let index = Math.min(limit, log.applied - kept);
   let caughtUp = limit;
   if (raft.role === "leader") {
     for (const progress of raft.tracker.progress.values()) {
-      if (!isThere(progress)) continue;
-      const has = Math.max(progress.match, progress.pendingSnapshot);
-      index = Math.min(index, has);
-      if (stillCatchesUp(raft, progress)) caughtUp = Math.min(caughtUp, has);
+      if (!isActive(progress)) continue;
+      const replicatedIndex = Math.max(progress.match, progress.pendingSnapshot);
+      index = Math.min(index, replicatedIndex);
+      if (updateCatchingUp(raft, progress)) caughtUp = Math.min(caughtUp, replicatedIndex);
     }
   }
   if (index >= log.first) log.compact(index);
-  dropAbove(raft, config.maxLogBytes, caughtUp);
-  dropAbove(raft, config.maxCatchUpBytes, limit);
+  evictAbove(raft, config.maxLogBytes, caughtUp);
+  evictAbove(raft, config.maxCatchUpBytes, limit);
 }
 
 /**
@@ -37,7 +37,7 @@ export function oldestNeededIndex(raft: Raft): number | undefined {
   let index = catchUpFloor(raft);
   if (raft.role !== "leader") return index;
   for (const progress of raft.tracker.progress.values()) {
-    if (progress.state === "replicate" && isThere(progress)) index = Math.min(index, progress.match);
+    if (progress.state === "replicate" && isActive(progress)) index = Math.min(index, progress.match);
   }
   return index;
 }
@@ -46,7 +46,7 @@ export function oldestNeededIndex(raft: Raft): number | undefined {
  * `recentActive` alone is not enough: it is cleared by each quorum check, and a member that is receiving a
  * snapshot may be too busy to respond.
  */
-function isThere({ recentActive, wasActive, state }: Progress): boolean {
+function isActive({ recentActive, wasActive, state }: Progress): boolean {
   return recentActive || wasActive || state === "snapshot";
 }
 
@@ -54,15 +54,15 @@ function isThere({ recentActive, wasActive, state }: Progress): boolean {
  * Whether the member is still catching up after a snapshot. Clears the flag once the entries that it lacks
  * take less than half of `maxLogBytes`.
  */
-function stillCatchesUp({ log, config }: Raft, progress: Progress): boolean {
-  const lacked = (log.last - progress.match) / (log.last - log.first + 1);
-  if (progress.state === "replicate" && lacked * log.bytes < config.maxLogBytes / 2) {
+function updateCatchingUp({ log, config }: Raft, progress: Progress): boolean {
+  const missingFraction = (log.last - progress.match) / (log.last - log.first + 1);
+  if (progress.state === "replicate" && missingFraction * log.bytes < config.maxLogBytes / 2) {
     progress.isCatchingUp = false;
   }
   return progress.isCatchingUp;
 }
 
-function dropAbove({ log }: Raft, bytesMax: number, limit: number): void {
+function evictAbove({ log }: Raft, bytesMax: number, limit: number): void {
   const excess = log.bytes - bytesMax;
   if (excess > 0 && limit >= log.first) log.compact(log.indexAtBytes(excess, limit));
 }

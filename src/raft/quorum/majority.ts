@@ -35,9 +35,9 @@ export function majorityVote(
   let granted = 0;
   let missing = 0;
   for (const id of voters) {
-    const answer = vote(id);
-    if (answer === true) granted++;
-    else if (answer === undefined) missing++;
+    const response = vote(id);
+    if (response === true) granted++;
+    else if (response === undefined) missing++;
   }
   const needed = quorumOf(voters.length);
   if (granted >= needed) return "won";

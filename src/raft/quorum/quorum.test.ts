@@ -9,7 +9,7 @@ const ids = (count: number, from = 1) =>
   Array.from({ length: count }, (_, i) => BigInt(from + i) as MemberId);
 
 /** Reference implementation: the highest index that more than half of the voters have reached. */
-function slowIndex(voters: readonly MemberId[], acked: (id: MemberId) => number): number {
+function referenceIndex(voters: readonly MemberId[], acked: (id: MemberId) => number): number {
   if (voters.length === 0) return Number.POSITIVE_INFINITY;
   let best = 0;
   for (const candidate of voters.map(acked)) {
@@ -20,7 +20,7 @@ function slowIndex(voters: readonly MemberId[], acked: (id: MemberId) => number)
 }
 
 /** Reference implementation: tries every combination of the missing votes. */
-function slowVote(voters: readonly MemberId[], votes: ReadonlyMap<MemberId, boolean>): VoteResult {
+function referenceVote(voters: readonly MemberId[], votes: ReadonlyMap<MemberId, boolean>): VoteResult {
   const missing = voters.filter((id) => !votes.has(id));
   const outcomes = new Set<boolean>();
   for (let bits = 0; bits < 2 ** missing.length; bits++) {
@@ -48,7 +48,11 @@ describe("a majority quorum", () => {
       const voters = ids(size);
       for (let code = 0; code < 4 ** size; code++) {
         const acked = (id: MemberId) => Math.floor(code / 4 ** (Number(id) - 1)) % 4;
-        assert.equal(majorityIndex(voters, acked), slowIndex(voters, acked), `size ${size}, code ${code}`);
+        assert.equal(
+          majorityIndex(voters, acked),
+          referenceIndex(voters, acked),
+          `size ${size}, code ${code}`,
+        );
       }
     }
   });
@@ -59,12 +63,12 @@ describe("a majority quorum", () => {
       for (let code = 0; code < 3 ** size; code++) {
         const votes = new Map<MemberId, boolean>();
         for (const [i, id] of voters.entries()) {
-          const answer = Math.floor(code / 3 ** i) % 3;
-          if (answer < 2) votes.set(id, answer === 1);
+          const response = Math.floor(code / 3 ** i) % 3;
+          if (response < 2) votes.set(id, response === 1);
         }
         assert.equal(
           majorityVote(voters, (id) => votes.get(id)),
-          slowVote(voters, votes),
+          referenceVote(voters, votes),
           `size ${size}, code ${code}`,
         );
       }
@@ -84,11 +88,11 @@ describe("a joint quorum", () => {
       const acked = (id: MemberId) => index.get(id)!;
       const votes = new Map(all.filter(() => prng.chance(0.7)).map((id) => [id, prng.chance(0.5)]));
       const expectedIndex = Math.min(
-        slowIndex(config.voters, acked),
-        slowIndex(config.votersOutgoing, acked),
+        referenceIndex(config.voters, acked),
+        referenceIndex(config.votersOutgoing, acked),
       );
       assert.equal(jointIndex(config, acked), expectedIndex, `seed ${seed}, round ${round}`);
-      const results = [slowVote(config.voters, votes), slowVote(config.votersOutgoing, votes)];
+      const results = [referenceVote(config.voters, votes), referenceVote(config.votersOutgoing, votes)];
       const expected = results.includes("lost") ? "lost" : results.includes("pending") ? "pending" : "won";
       assert.equal(
         jointVote(config, (id) => votes.get(id)),

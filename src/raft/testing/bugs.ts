@@ -22,9 +22,9 @@ export class VotesTwice extends TestNode {
 /** Votes for candidates with stale logs (5.4.1). */
 export class IgnoresOldLogs extends TestNode {
   override step(message: Message): void {
-    const asks = message.type === MessageType.vote || message.type === MessageType.preVote;
+    const isVoteRequest = message.type === MessageType.vote || message.type === MessageType.preVote;
     const term = (2 ** 40) as Term;
-    super.step(asks ? { ...message, logTerm: term, index: term as number as RaftIndex } : message);
+    super.step(isVoteRequest ? { ...message, logTerm: term, index: term as number as RaftIndex } : message);
   }
 }
 
@@ -57,7 +57,7 @@ export class HeartbeatsWithoutMatch extends TestNode {
 }
 
 /** Counts only the incoming voters of a joint configuration (section 6). */
-export class ForgetsOutgoingVoters extends TestNode {
+export class IgnoresOutgoingVoters extends TestNode {
   override step(message: Message): void {
     super.step(message);
     const { raft } = this;
@@ -95,8 +95,8 @@ export class ReadsTooEarly extends TestNode {
         context: message.entries[0]!.data,
         index: raft.log.committed,
       });
-      raft.readRoundOwed = true;
-      raft.readOnly.acknowledge(raft.id, raft.readOnly.newest);
+      raft.readRoundPending = true;
+      raft.readOnly.acknowledge(raft.id, raft.readOnly.latest);
       return;
     }
     super.step(message);
@@ -113,11 +113,11 @@ export class SkipsEntries extends TestNode {
 }
 
 /** Treats any heartbeat response, however stale, as confirmation of leadership. */
-export class CountsOldAnswers extends TestNode {
+export class CountsStaleResponses extends TestNode {
   override step(message: Message): void {
     if (message.type === MessageType.heartbeatResp && this.role === "leader") {
       const { readOnly } = this.raft;
-      readOnly.acknowledge(message.from, readOnly.newest);
+      readOnly.acknowledge(message.from, readOnly.latest);
     }
     super.step(message);
   }
@@ -132,7 +132,7 @@ export class KeepsElectionTimeout extends TestNode {
 }
 
 /** Treats a pre-vote request from its former leader as leader contact (dissertation 9.6). */
-export class HearsLeaderInPreVote extends TestNode {
+export class TreatsPreVoteAsLeaderContact extends TestNode {
   override step(message: Message): void {
     if (message.type === MessageType.preVote && message.from === this.leader) this.raft.electionElapsed = 0;
     super.step(message);

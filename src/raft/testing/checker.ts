@@ -13,8 +13,8 @@ import type { TestMember } from "./member.ts";
 
 /** A violated Raft property. */
 export class Violation extends Error {
-  constructor(property: string, what: string) {
-    super(`${property}: ${what}`);
+  constructor(property: string, detail: string) {
+    super(`${property}: ${detail}`);
     this.name = "Violation";
   }
 }
@@ -23,12 +23,12 @@ export interface CheckerOptions {
   /**
    * Checks that the state asserted by each vote and acknowledgment is durable when it is sent. Default true.
    */
-  readonly promises?: boolean;
+  readonly persistBeforeSend?: boolean;
   /** Checks that each newly committed entry is durable on a quorum. Default true. */
   readonly durability?: boolean;
 }
 
-interface Known {
+interface CommittedEntry {
   readonly term: number;
   readonly text: string;
 }
@@ -39,7 +39,7 @@ export class Checker {
   readonly #leaders = new Map<number, MemberId>();
   /** Each entry's content and its predecessor's term, keyed by index and term. */
   readonly #entries = new Map<string, { text: string; prevTerm: number | undefined }>();
-  readonly #committed: (Known | undefined)[] = [];
+  readonly #committed: (CommittedEntry | undefined)[] = [];
   readonly #appliedTexts: (string | undefined)[] = [];
   readonly #commitSeen = new Map<MemberId, number>();
   readonly #reads = new Map<string, number>();
@@ -48,7 +48,10 @@ export class Checker {
 
   constructor(members: ReadonlyMap<MemberId, TestMember>, options: CheckerOptions = {}) {
     this.#members = members;
-    this.#options = { promises: options.promises ?? true, durability: options.durability ?? true };
+    this.#options = {
+      persistBeforeSend: options.persistBeforeSend ?? true,
+      durability: options.durability ?? true,
+    };
   }
 
   get commits(): number {
@@ -58,8 +61,8 @@ export class Checker {
   /** Checks a member. Must be called after every event on it. */
   observe(member: TestMember): void {
     if (!member.running) return;
-    this.#electionSafety(member);
-    this.#commits(member);
+    this.#checkElectionSafety(member);
+    this.#checkCommits(member);
   }
 
   restarted(member: TestMember): void {
@@ -68,11 +71,11 @@ export class Checker {
 
   onReady(member: TestMember, ready: Ready): void {
     for (const message of ready.messages) {
-      if (this.#options.promises) this.#promise(member, message);
+      if (this.#options.persistBeforeSend) this.#checkPersisted(member, message);
       let prevTerm: number = message.logTerm;
       if (message.type !== MessageType.app) continue;
       for (const entry of message.entries) {
-        this.#logMatching(member, entry, prevTerm);
+        this.#checkLogMatching(member, entry, prevTerm);
         prevTerm = entry.term;
       }
     }
@@ -81,7 +84,7 @@ export class Checker {
   /** Checks persisted entries. An entry can affect other members once it is sent or durable. */
   onPersisted(member: TestMember, ready: Ready): void {
     for (const entry of ready.entries) {
-      this.#logMatching(member, entry, member.disk.term(entry.index - 1));
+      this.#checkLogMatching(member, entry, member.disk.term(entry.index - 1));
     }
   }
 
@@ -103,7 +106,7 @@ export class Checker {
   }
 
   /** Records that a client requested a read index. */
-  readAsked(context: Uint8Array): void {
+  readRequested(context: Uint8Array): void {
     this.#reads.set(toText(context), this.#applied);
   }
 
@@ -111,16 +114,16 @@ export class Checker {
    * Linearizability: a read must observe everything that any member applied before the read was requested.
    */
   onRead(member: TestMember, read: ReadState): void {
-    const least = this.#reads.get(toText(read.context)) ?? 0;
-    if (read.index < least) {
+    const minIndex = this.#reads.get(toText(read.context)) ?? 0;
+    if (read.index < minIndex) {
       throw new Violation(
         "linearizable reads",
-        `${member.id} may read at ${read.index}, but ${least} was applied before the read was requested`,
+        `${member.id} may read at ${read.index}, but ${minIndex} was applied before the read was requested`,
       );
     }
   }
 
-  #electionSafety(member: TestMember): void {
+  #checkElectionSafety(member: TestMember): void {
     if (member.node.role !== "leader") return;
     const { term, id } = member.node;
     const known = this.#leaders.get(term);
@@ -128,11 +131,11 @@ export class Checker {
     if (known !== undefined)
       throw new Violation("election safety", `${known} and ${id} are both leaders of term ${term}`);
     this.#leaders.set(term, id);
-    for (let index = 1; index < this.#committed.length; index++) this.#holds(member, index);
+    for (let index = 1; index < this.#committed.length; index++) this.#checkLeaderCompleteness(member, index);
   }
 
   /** Leader Completeness: a leader has every entry committed in earlier terms. */
-  #holds(leader: TestMember, index: number): void {
+  #checkLeaderCompleteness(leader: TestMember, index: number): void {
     const { log } = leader.core;
     if (index < log.first) return;
     const known = this.#committed[index];
@@ -144,7 +147,7 @@ export class Checker {
     }
   }
 
-  #commits(member: TestMember): void {
+  #checkCommits(member: TestMember): void {
     const seen = this.#commitSeen.get(member.id) ?? 0;
     const { commitIndex } = member.node;
     if (commitIndex < seen)
@@ -152,11 +155,11 @@ export class Checker {
     this.#commitSeen.set(member.id, commitIndex);
     const { log } = member.core;
     for (let index = Math.max(seen + 1, log.first); index <= commitIndex; index++) {
-      this.#commit(member, index, log.term(index)!);
+      this.#checkCommit(member, index, log.term(index)!);
     }
   }
 
-  #commit(member: TestMember, index: number, term: number): void {
+  #checkCommit(member: TestMember, index: number, term: number): void {
     const known = this.#committed[index];
     if (known !== undefined) {
       if (known.term === term) return;
@@ -166,16 +169,16 @@ export class Checker {
       );
     }
     this.#committed[index] = { term, text: this.#entries.get(`${index}/${term}`)?.text ?? "" };
-    if (this.#options.durability) this.#onQuorum(member, index, term);
+    if (this.#options.durability) this.#checkDurability(member, index, term);
     for (const other of this.#members.values()) {
       if (other.running && other.node.role === "leader" && other.node.term > member.node.term) {
-        this.#holds(other, index);
+        this.#checkLeaderCompleteness(other, index);
       }
     }
   }
 
   /** Checks that a committed entry is durable on a quorum. */
-  #onQuorum(member: TestMember, index: number, term: number): void {
+  #checkDurability(member: TestMember, index: number, term: number): void {
     const holds = (id: MemberId): boolean => {
       const { disk } = this.#members.get(id)!;
       return disk.term(index) === term || index < disk.firstIndex;
@@ -189,7 +192,7 @@ export class Checker {
    * Log Matching, by induction: entries with the same index and term are equal, and so are their
    * predecessors' terms.
    */
-  #logMatching(member: TestMember, entry: Entry, prevTerm: number | undefined): void {
+  #checkLogMatching(member: TestMember, entry: Entry, prevTerm: number | undefined): void {
     const key = `${entry.index}/${entry.term}`;
     const text = describe(entry);
     const known = this.#entries.get(key);
@@ -206,30 +209,30 @@ export class Checker {
   }
 
   /** Checks that the state asserted by a message is durable when the message is sent. */
-  #promise(member: TestMember, message: Message): void {
+  #checkPersisted(member: TestMember, message: Message): void {
     const { disk } = member;
     const term = disk.hardState?.term ?? 0;
-    const wrong = (what: string) =>
-      new Violation("persist before send", `${member.id} sent "${what}" before it was durable`);
+    const violation = (detail: string) =>
+      new Violation("persist before send", `${member.id} sent "${detail}" before it was durable`);
     switch (message.type) {
       case MessageType.voteResp:
         if (message.reject || term > message.term) break;
         if (term < message.term || disk.hardState?.vote !== message.to) {
-          throw wrong(`vote in term ${message.term}`);
+          throw violation(`vote in term ${message.term}`);
         }
         break;
       case MessageType.vote:
         if (term === message.term ? disk.hardState?.vote !== member.id : term < message.term) {
-          throw wrong(`vote request for term ${message.term}`);
+          throw violation(`vote request for term ${message.term}`);
         }
         break;
       case MessageType.appResp:
         if (message.reject || term > message.term) break;
-        if (disk.lastIndex < message.index) throw wrong(`acknowledgment of index ${message.index}`);
+        if (disk.lastIndex < message.index) throw violation(`acknowledgment of index ${message.index}`);
         break;
       case MessageType.app:
       case MessageType.heartbeat:
-        if (term < message.term) throw wrong(`leader message for term ${message.term}`);
+        if (term < message.term) throw violation(`leader message for term ${message.term}`);
         break;
     }
   }

@@ -4,7 +4,7 @@ import { Prng } from "../../lib/prng.ts";
 import { type ConfState, type Entry, emptyConfState } from "../../lib/raft-entry.ts";
 import type { Message, MessageType } from "../../lib/raft-message.ts";
 import type { RaftConfig } from "../config.ts";
-import { type MemberHooks, makeEntry, type NodeClass, TestMember } from "./member.ts";
+import { createEntry, type MemberHooks, type NodeClass, TestMember } from "./member.ts";
 
 export interface ClusterOptions {
   /** Number of members, with IDs starting at 1. The last `learners` of them are learners. */
@@ -28,7 +28,7 @@ export class Cluster {
   /** In-flight messages, oldest first. */
   wire: Message[] = [];
   /** Messages that match any of these filters are dropped on delivery. */
-  readonly #lost: MessageFilter[] = [];
+  readonly #dropFilters: MessageFilter[] = [];
   readonly #options: ClusterOptions;
   readonly confState: ConfState;
 
@@ -66,24 +66,24 @@ export class Cluster {
   }
 
   /** Drops all future deliveries that match `filter`. */
-  lose(filter: MessageFilter): void {
-    this.#lost.push(filter);
+  drop(filter: MessageFilter): void {
+    this.#dropFilters.push(filter);
   }
 
   /** Drops all messages to and from these members. */
   isolate(...ids: number[]): void {
-    this.lose(({ from, to }) => ids.includes(Number(from)) || ids.includes(Number(to)));
+    this.drop(({ from, to }) => ids.includes(Number(from)) || ids.includes(Number(to)));
   }
 
   /** Drops all messages between different groups. */
   partition(...groups: number[][]): void {
     const group = (id: bigint) => groups.findIndex((ids) => ids.includes(Number(id)));
-    this.lose(({ from, to }) => group(from) !== group(to));
+    this.drop(({ from, to }) => group(from) !== group(to));
   }
 
   /** Removes all drop filters. */
   heal(): void {
-    this.#lost.length = 0;
+    this.#dropFilters.length = 0;
   }
 
   /** Removes and returns the in-flight messages that match `filter`. */
@@ -113,7 +113,7 @@ export class Cluster {
   }
 
   deliverOne(message: Message): void {
-    if (this.#lost.some((filter) => filter(message))) return;
+    if (this.#dropFilters.some((filter) => filter(message))) return;
     const member = this.members.get(Number(message.to));
     if (member?.running) member.node.step(message);
   }
@@ -133,7 +133,7 @@ export class Cluster {
   }
 
   /** Ticks all members `ticks` times, settling after each tick. */
-  pass(ticks: number): void {
+  advance(ticks: number): void {
     for (let i = 0; i < ticks; i++) {
       for (const [id, member] of this.members) if (member.running) this.tick(id);
       this.settle();
@@ -181,12 +181,12 @@ export class Cluster {
     const { disk } = member;
     const terms = logs?.[Number(id)] ?? [];
     disk.entries = terms.map((term, i): Entry => {
-      return { ...makeEntry(`${term}/${i + 1}`), term: term as Term, index: (i + 1) as RaftIndex };
+      return { ...createEntry(`${term}/${i + 1}`), term: term as Term, index: (i + 1) as RaftIndex };
     });
     // An entry's existence implies that a majority voted in its term, so any member may know that term.
-    const newest = Math.max(0, ...Object.values(logs ?? {}).flat());
+    const latestTerm = Math.max(0, ...Object.values(logs ?? {}).flat());
     disk.hardState = {
-      term: newest as Term,
+      term: latestTerm as Term,
       vote: 0n as MemberId,
       commit: 0 as RaftIndex,
     };

@@ -17,18 +17,18 @@ import { TestNode } from "./member.ts";
  */
 export class ChangesTooEarly extends TestNode {
   /** The configuration without any unapplied change. */
-  protected settled: ConfState;
-  #newest: Entry | undefined;
+  protected appliedConfig: ConfState;
+  #latestChange: Entry | undefined;
 
   constructor(config: RaftConfig, start: RaftStart) {
     super(config, start);
-    this.settled = start.confState;
+    this.appliedConfig = start.confState;
   }
 
   override propose(entries: readonly Entry[]) {
-    const refusal = super.propose(entries);
+    const rejection = super.propose(entries);
     this.#followLog();
-    return refusal;
+    return rejection;
   }
 
   override step(message: Message): void {
@@ -38,28 +38,29 @@ export class ChangesTooEarly extends TestNode {
   }
 
   override applyConfChange(change: Parameters<TestNode["applyConfChange"]>[0]): ConfState {
-    this.raft.tracker.reconfigure(this.settled, this.lastIndex);
-    this.settled = super.applyConfChange(change);
-    this.#newest = undefined;
-    return this.settled;
+    this.raft.tracker.reconfigure(this.appliedConfig, this.lastIndex);
+    this.appliedConfig = super.applyConfChange(change);
+    this.#latestChange = undefined;
+    return this.appliedConfig;
   }
 
   /** Returns the configuration to use after the active change is truncated from the log. */
   protected truncated(): ConfState {
-    return this.settled;
+    return this.appliedConfig;
   }
 
   /** Called when a snapshot has replaced the log. */
   protected installed(): void {
-    this.settled = this.confState;
-    this.#newest = undefined;
+    this.appliedConfig = this.confState;
+    this.#latestChange = undefined;
   }
 
   #followLog(): void {
-    const newest = this.#changeInLog();
-    if (newest === this.#newest) return;
-    this.#newest = newest;
-    const config = newest === undefined ? this.truncated() : applyChange(this.settled, confChangeOf(newest)!);
+    const latest = this.#changeInLog();
+    if (latest === this.#latestChange) return;
+    this.#latestChange = latest;
+    const config =
+      latest === undefined ? this.truncated() : applyChange(this.appliedConfig, confChangeOf(latest)!);
     this.raft.tracker.reconfigure(config, this.lastIndex);
   }
 
@@ -71,7 +72,7 @@ export class ChangesTooEarly extends TestNode {
 }
 
 /** When a change is truncated, reverts to the initial configuration instead of the previous one. */
-export class ForgetsConfigBeforeLast extends ChangesTooEarly {
+export class RevertsToInitialConfig extends ChangesTooEarly {
   readonly #first: ConfState;
 
   constructor(config: RaftConfig, start: RaftStart) {
@@ -86,15 +87,15 @@ export class ForgetsConfigBeforeLast extends ChangesTooEarly {
 
 /** Keeps an uncommitted change in effect after a snapshot replaces the log that contained it. */
 export class KeepsConfigUnderSnapshot extends ChangesTooEarly {
-  #inForce: ConfState | undefined;
+  #activeConfig: ConfState | undefined;
 
   override step(message: Message): void {
-    this.#inForce = this.confState;
+    this.#activeConfig = this.confState;
     super.step(message);
   }
 
   protected override installed(): void {
     super.installed();
-    this.raft.tracker.reconfigure(this.#inForce!, this.lastIndex);
+    this.raft.tracker.reconfigure(this.#activeConfig!, this.lastIndex);
   }
 }

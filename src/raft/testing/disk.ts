@@ -16,7 +16,7 @@ export interface PendingWrite {
 export class TestDisk {
   hardState: HardState | undefined;
   /** The snapshot that precedes the log. */
-  mark: SnapshotMetadata | undefined;
+  snapshotMeta: SnapshotMetadata | undefined;
   /** The consecutive entries after `snapshotMeta`. */
   entries: Entry[] = [];
   /** The state machine's durable state, restored on restart. */
@@ -24,7 +24,7 @@ export class TestDisk {
   readonly pending: PendingWrite[] = [];
 
   get firstIndex(): number {
-    return (this.mark?.index ?? 0) + 1;
+    return (this.snapshotMeta?.index ?? 0) + 1;
   }
 
   get lastIndex(): number {
@@ -33,12 +33,12 @@ export class TestDisk {
 
   /** Returns the term of a durable entry, or undefined if there is none at `index`. */
   term(index: number): number | undefined {
-    if (index === this.mark?.index) return this.mark.term;
+    if (index === this.snapshotMeta?.index) return this.snapshotMeta.term;
     return this.entries[index - this.firstIndex]?.term;
   }
 
   /** Starts writing a Ready. */
-  begin(ready: Ready): void {
+  startWrite(ready: Ready): void {
     this.pending.push({ token: ready.token, ready });
   }
 
@@ -63,18 +63,18 @@ export class TestDisk {
   }
 
   /** Persists the state machine's state and discards the log up to `snapshotMeta`. */
-  saveCheckpoint(state: MachineState, mark: SnapshotMetadata | undefined): void {
+  saveCheckpoint(state: MachineState, snapshotMeta: SnapshotMetadata | undefined): void {
     this.checkpoint = state;
-    if (mark === undefined || mark.index < this.firstIndex) return;
-    this.entries = this.entries.slice(mark.index - this.firstIndex + 1);
-    this.mark = mark;
+    if (snapshotMeta === undefined || snapshotMeta.index < this.firstIndex) return;
+    this.entries = this.entries.slice(snapshotMeta.index - this.firstIndex + 1);
+    this.snapshotMeta = snapshotMeta;
   }
 
   /** Returns the state that a restarting member would recover. */
   start(): RaftStart {
     if (this.hardState === undefined) return freshStart;
     return {
-      snapshot: this.mark,
+      snapshot: this.snapshotMeta,
       entries: this.entries.slice(),
       applied: this.checkpoint.index as RaftIndex,
       hardState: this.hardState,
@@ -84,7 +84,7 @@ export class TestDisk {
 
   #apply({ snapshot, entries, hardState }: Ready): void {
     if (snapshot !== undefined) {
-      this.mark = snapshot.metadata;
+      this.snapshotMeta = snapshot.metadata;
       this.entries = [];
       this.checkpoint = machineFromBytes(snapshot.metadata, snapshot.data);
     }

@@ -79,7 +79,7 @@ export class TestMember {
   }
 
   propose(text: string) {
-    return this.node.propose([makeEntry(text)]);
+    return this.node.propose([createEntry(text)]);
   }
 
   /** Processes one Ready: starts its write, sends its messages and applies its entries. */
@@ -87,7 +87,7 @@ export class TestMember {
     const { node } = this;
     const ready = node.ready();
     this.#options.hooks?.onReady?.(this, ready);
-    if (ready.token !== 0 || ready.hardState !== undefined) this.disk.begin(ready);
+    if (ready.token !== 0 || ready.hardState !== undefined) this.disk.startWrite(ready);
     for (const message of ready.messages) this.#options.send(this.#withState(message));
     for (const read of ready.readStates) {
       this.reads.push(read);
@@ -117,11 +117,11 @@ export class TestMember {
   /** Checkpoints the state machine, and compacts the log on disk and in memory up to `index`. */
   compact(index = this.machine.index): void {
     const { node, machine } = this;
-    const mark = node.createSnapshot(machine.index as RaftIndex, machine.confState);
+    const snapshot = node.createSnapshot(machine.index as RaftIndex, machine.confState);
     const term = node.core.log.term(index);
-    const cut = term === undefined ? mark : { ...mark, index: index as RaftIndex, term };
-    node.compactLog(cut.index);
-    this.disk.saveCheckpoint(copyState(machine), cut);
+    const compactTo = term === undefined ? snapshot : { ...snapshot, index: index as RaftIndex, term };
+    node.compactLog(compactTo.index);
+    this.disk.saveCheckpoint(copyState(machine), compactTo);
   }
 
   #apply(entry: Entry): void {
@@ -162,6 +162,6 @@ export class TestMember {
   }
 }
 
-export function makeEntry(text: string): Entry {
+export function createEntry(text: string): Entry {
   return { type: EntryType.normal, term: 0 as Term, index: 0 as RaftIndex, data: toBytes(text) };
 }

@@ -29,11 +29,11 @@ export class Simulation {
       this.#repeat(20, () => this.#client());
       this.#repeat(this.#options.faultMs ?? 400, () => this.#fault());
       this.#world.queue.runUntil(this.#options.seconds * 1000);
-      this.#calm();
+      this.#converge();
     } catch (error) {
-      const what = error instanceof Error ? error.message : String(error);
+      const reason = error instanceof Error ? error.message : String(error);
       const at = Math.round(this.#world.queue.now);
-      throw new Error(`seed ${this.#options.seed}, at ${at} ms: ${what}`, { cause: error });
+      throw new Error(`seed ${this.#options.seed}, at ${at} ms: ${reason}`, { cause: error });
     }
     this.#world.report.commits = this.#world.checker.commits;
     return this.#world.report;
@@ -42,17 +42,17 @@ export class Simulation {
   // Clients.
 
   #client(): void {
-    const member = this.#world.anyone();
+    const member = this.#world.randomMember();
     if (member === undefined) return;
     if (this.#world.prng.chance(0.7)) {
       const count = 1 + this.#world.prng.below(3);
       for (let i = 0; i < count; i++) member.propose(`v${++this.#proposals}`);
     } else {
       const context = toBytes(`r${++this.#readCount}`);
-      this.#world.checker.readAsked(context);
+      this.#world.checker.readRequested(context);
       member.node.readIndex(context);
     }
-    this.#world.touched(member);
+    this.#world.afterEvent(member);
   }
 
   // Faults.
@@ -60,30 +60,30 @@ export class Simulation {
   #fault(): void {
     const roll = this.#world.prng.below(100);
     if (roll < 15) this.#partition();
-    else if (roll < 30) this.#world.cut.clear();
+    else if (roll < 30) this.#world.cutLinks.clear();
     else if (roll < 45) this.#crash();
     else if (roll < 65) this.#restartOne();
     else if (roll < 75) this.#compactOne();
     else if (roll < 82) this.#transfer();
     else if (roll < 95) this.#reconfigure();
-    else this.#world.anyone()?.node.campaign();
+    else this.#world.randomMember()?.node.campaign();
   }
 
   #partition(): void {
-    this.#world.cut.clear();
+    this.#world.cutLinks.clear();
     const ids = [...this.#world.members.keys()];
     const side = new Map(ids.map((id) => [id, this.#world.prng.below(2)]));
     const oneWay = this.#world.prng.chance(0.3);
     for (const from of ids) {
       for (const to of ids) {
         const crosses = side.get(from) !== side.get(to);
-        if (crosses && (!oneWay || side.get(from) === 0)) this.#world.cut.add(`${from}-${to}`);
+        if (crosses && (!oneWay || side.get(from) === 0)) this.#world.cutLinks.add(`${from}-${to}`);
       }
     }
   }
 
   #crash(): void {
-    const member = this.#world.prng.chance(0.4) ? this.#world.leader() : this.#world.anyone();
+    const member = this.#world.prng.chance(0.4) ? this.#world.leader() : this.#world.randomMember();
     if (member === undefined) return;
     this.#world.crash(member);
     // A crashed process is often restarted immediately.
@@ -97,21 +97,21 @@ export class Simulation {
   }
 
   #compactOne(): void {
-    const member = this.#world.anyone();
+    const member = this.#world.randomMember();
     if (member === undefined || member.core.log.installingSnapshot) return;
     // The state machine may be checkpointed only at an index that is in the durable log.
     if (member.machine.index > member.disk.lastIndex || member.machine.index < member.disk.firstIndex) return;
     const { first } = member.core.log;
     const keep = this.#world.prng.below(10);
     member.compact(Math.max(first - 1, member.machine.index - keep));
-    this.#world.touched(member);
+    this.#world.afterEvent(member);
   }
 
   #transfer(): void {
     const member = this.#world.leader();
     if (member === undefined) return;
     member.node.transferLeader(this.#world.prng.pick([...this.#world.members.keys()]));
-    this.#world.touched(member);
+    this.#world.afterEvent(member);
   }
 
   /** Often proposes several changes in a row, of which the leader may accept only the first. */
@@ -136,25 +136,25 @@ export class Simulation {
       ? ConfChangeTransition.auto
       : (this.#world.prng.below(3) as ConfChangeTransition);
     member.node.proposeConfChange({ transition, changes, context: new Uint8Array(0) });
-    this.#world.touched(member);
+    this.#world.afterEvent(member);
   }
 
   // Convergence.
 
   /** Stops injecting faults and waits for a leader to be elected and all members to converge. */
-  #calm(): void {
-    this.#world.unkind = false;
-    this.#world.cut.clear();
+  #converge(): void {
+    this.#world.faultsEnabled = false;
+    this.#world.cutLinks.clear();
     for (const member of this.#world.members.values()) this.#world.restart(member);
     const end = this.#world.queue.now + 30_000;
     while (this.#world.queue.now < end) {
       this.#world.queue.runUntil(this.#world.queue.now + 1000);
-      if (this.#agree()) return;
+      if (this.#hasConverged()) return;
     }
     throw new Violation("liveness", `no agreement after 30 s without faults: ${this.#describe()}`);
   }
 
-  #agree(): boolean {
+  #hasConverged(): boolean {
     const leader = this.#world.leader();
     if (leader === undefined) return false;
     const { confState, lastIndex } = leader.node;
@@ -174,7 +174,7 @@ export class Simulation {
     const { transition, context } = { transition: ConfChangeTransition.auto, context: new Uint8Array(0) };
     if (leader.node.confState.votersOutgoing.length === 0) return;
     leader.node.proposeConfChange({ transition, changes: [], context });
-    this.#world.touched(leader);
+    this.#world.afterEvent(leader);
   }
 
   #describe(): string {
@@ -187,7 +187,7 @@ export class Simulation {
 
   #repeat(everyMs: number, run: () => void): void {
     const again = () => {
-      if (!this.#world.unkind) return;
+      if (!this.#world.faultsEnabled) return;
       run();
       this.#world.queue.after(this.#world.prng.float() * 2 * everyMs, again);
     };

@@ -51,9 +51,9 @@ export class World {
   readonly members = new Map<MemberId, TestMember>();
   readonly checker: Checker;
   /** Partitioned links, as "from-to". */
-  readonly cut = new Set<string>();
+  readonly cutLinks = new Set<string>();
   /** Whether random faults are injected. */
-  unkind = true;
+  faultsEnabled = true;
   readonly report: SimulationReport = {
     elections: 0,
     commits: 0,
@@ -72,10 +72,10 @@ export class World {
     this.#options = options;
     this.prng = new Prng(options.seed);
     this.checker = new Checker(this.members, options.checker);
-    const founders = Array.from({ length: options.size }, (_, i) => BigInt(i + 1) as MemberId);
-    const confState = { ...emptyConfState, voters: founders };
+    const initialVoters = Array.from({ length: options.size }, (_, i) => BigInt(i + 1) as MemberId);
+    const confState = { ...emptyConfState, voters: initialVoters };
     for (let i = 1; i <= options.size + (options.outsiders ?? 0); i++) {
-      const member = this.#makeMember(BigInt(i) as MemberId);
+      const member = this.#createMember(BigInt(i) as MemberId);
       member.disk.hardState = { term: 0 as never, vote: noMember, commit: 0 as never };
       member.disk.checkpoint = { index: 0, confState, texts: [] };
       this.#start(member);
@@ -83,7 +83,7 @@ export class World {
   }
 
   /** Returns a random running member. */
-  anyone(): TestMember | undefined {
+  randomMember(): TestMember | undefined {
     const running = [...this.members.values()].filter((member) => member.running);
     return running.length === 0 ? undefined : this.prng.pick(running);
   }
@@ -105,10 +105,10 @@ export class World {
   restart(member: TestMember): void {
     if (member.running) return;
     this.#start(member);
-    this.touched(member);
+    this.afterEvent(member);
   }
 
-  #makeMember(id: MemberId): TestMember {
+  #createMember(id: MemberId): TestMember {
     const { config, nodeClass } = this.#options;
     const prng = new Prng(this.#options.seed, Number(id));
     const member = new TestMember({
@@ -126,15 +126,15 @@ export class World {
       },
       send: (message) => this.#send(message),
       hooks: {
-        onReady: (who, ready) => this.checker.onReady(who, ready),
-        onPersisted: (who, ready) => this.checker.onPersisted(who, ready),
-        onApply: (who, entry) => {
+        onReady: (observed, ready) => this.checker.onReady(observed, ready),
+        onPersisted: (observed, ready) => this.checker.onPersisted(observed, ready),
+        onApply: (observed, entry) => {
           if (entry.type !== 0) this.report.confChanges++;
-          this.checker.onApply(who, entry);
+          this.checker.onApply(observed, entry);
         },
-        onRead: (who, read) => {
+        onRead: (observed, read) => {
           this.report.reads++;
-          this.checker.onRead(who, read);
+          this.checker.onRead(observed, read);
         },
       },
       ...(nodeClass === undefined ? {} : { nodeClass }),
@@ -157,7 +157,7 @@ export class World {
     const period = tickMs * (0.97 + this.prng.float() * 0.06);
     const tick = () => {
       member.node.tick();
-      this.touched(member);
+      this.afterEvent(member);
       this.#later(member, period, tick);
     };
     this.#later(member, this.prng.float() * period, tick);
@@ -172,7 +172,7 @@ export class World {
   }
 
   /** Checks the member after an event and schedules the processing of its next Ready. */
-  touched(member: TestMember): void {
+  afterEvent(member: TestMember): void {
     this.checker.observe(member);
     if (this.#processing.has(member.id) || !member.node.hasReady()) return;
     this.#processing.add(member.id);
@@ -187,7 +187,7 @@ export class World {
       }
       if (role !== member.node.role) this.checker.observe(member);
       this.#write(member);
-      this.touched(member);
+      this.afterEvent(member);
     });
   }
 
@@ -195,11 +195,11 @@ export class World {
   #write(member: TestMember): void {
     if (this.#writing.has(member.id) || member.disk.pending.length === 0) return;
     this.#writing.add(member.id);
-    const slow = this.unkind && this.prng.chance(0.02);
+    const slow = this.faultsEnabled && this.prng.chance(0.02);
     this.#later(member, slow ? 300 + this.prng.below(1500) : 1 + this.prng.below(15), () => {
       this.#writing.delete(member.id);
       member.persistNext();
-      this.touched(member);
+      this.afterEvent(member);
       this.#write(member);
     });
   }
@@ -207,9 +207,9 @@ export class World {
   // Network.
 
   #send(message: Message): void {
-    const copies = this.unkind && this.prng.chance(0.03) ? 2 : 1;
+    const copies = this.faultsEnabled && this.prng.chance(0.03) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
-      const late = this.unkind && this.prng.chance((this.#options.latePercent ?? 2) / 100);
+      const late = this.faultsEnabled && this.prng.chance((this.#options.latePercent ?? 2) / 100);
       const delay = late ? this.prng.below(3000) : 1 + this.prng.below(20);
       // A delayed message is subject to the partitions at send time, so it can arrive during a later
       // partition.
@@ -219,19 +219,19 @@ export class World {
   }
 
   #isCut({ from, to }: Message): boolean {
-    return this.cut.has(`${from}-${to}`);
+    return this.cutLinks.has(`${from}-${to}`);
   }
 
   #deliver(message: Message, cut: boolean): void {
     const member = this.members.get(message.to);
-    const lost = cut || (this.unkind && this.prng.chance(0.03));
+    const lost = cut || (this.faultsEnabled && this.prng.chance(0.03));
     if (member === undefined || lost || !member.running) {
       this.report.lost++;
       this.#undelivered(message);
       return;
     }
     member.node.step(message);
-    this.touched(member);
+    this.afterEvent(member);
     if (message.type === MessageType.snap) this.#snapshotReport(message, true);
   }
 
@@ -241,7 +241,7 @@ export class World {
     const sender = this.members.get(message.from);
     if (sender?.running && this.prng.chance(0.3)) {
       sender.node.reportUnreachable(message.to);
-      this.touched(sender);
+      this.afterEvent(sender);
     }
   }
 
@@ -250,7 +250,7 @@ export class World {
     if (sender === undefined) return;
     this.#later(sender, this.prng.below(50), () => {
       sender.node.reportSnapshot(to, ok);
-      this.touched(sender);
+      this.afterEvent(sender);
     });
   }
 }

@@ -31,7 +31,7 @@ export class Progress {
   /** Whether appends are paused until the next append or heartbeat response. */
   paused = false;
   /** Whether to send an append even if it is empty, as a probe or to recover from a full window. */
-  appendOwed = false;
+  appendPending = false;
   /** A read of the durable log is outstanding for this member (leader/catch-up.ts). */
   isReading = false;
   /** A position whose term is known from the last read of the durable log. */

@@ -97,7 +97,7 @@ describe("Progress", () => {
 
   // When replicating, a rejection at or below `match` is stale. When probing, a rejection of any index but
   // the probe's is stale.
-  const refusals: [
+  const rejections: [
     state: "probe" | "replicate",
     match: number,
     next: number,
@@ -114,7 +114,7 @@ describe("Progress", () => {
     ["probe", 5, 10, 9, 2, 6],
     ["probe", 0, 10, 9, 50, 9],
   ];
-  for (const [state, match, next, rejected, hint, to] of refusals) {
+  for (const [state, match, next, rejected, hint, to] of rejections) {
     it(`${state} ${match}/${next}: rejection at ${rejected} with hint ${hint} resumes at ${to}`, () => {
       const member = progress(match, next);
       if (state === "replicate") member.becomeReplicate();

@@ -43,7 +43,7 @@ export class Staleness {
     const { node, clock } = this.#options;
     const nowMs = clock.wallMs();
     if (node.commitIndex === this.#caughtUpIndex && !this.isBehind()) {
-      if (node.hearsLeader) this.#caughtUpMs = nowMs;
+      if (node.hasLeaderContact) this.#caughtUpMs = nowMs;
     } else if (!isWithin(probeIntervalMs, this.#lastProbeMs, nowMs)) {
       const dropReason = node.readIndex(encodeProbe(node.id, nowMs));
       if (dropReason === undefined) this.#lastProbeMs = nowMs;

@@ -41,7 +41,7 @@ export async function readAsOldLeader(nodeClass: NodeClass = TestNode): Promise<
 /** Treats every heartbeat response as a response to the latest heartbeat. */
 class ReusesReadIds extends TestNode {
   override step(message: Message): void {
-    const { newest: latest } = this.raft.readOnly;
+    const { latest } = this.raft.readOnly;
     if (message.type === MessageType.heartbeatResp && latest > 0)
       super.step({ ...message, context: heartbeatContext(latest) });
     else super.step(message);

@@ -11,10 +11,10 @@ import { formatMember, formatMessage, formatProgress, formatReady } from "./form
 import type { Arguments } from "./parse.ts";
 
 /** The state of one transcript run. */
-export class Stage {
+export class TranscriptEnv {
   #cluster: Cluster | undefined;
   /** Log lines emitted by the members since the current command started. */
-  readonly #said: string[] = [];
+  readonly #logLines: string[] = [];
 
   get cluster(): Cluster {
     if (this.#cluster === undefined) throw new Error("the transcript has no cluster yet");
@@ -25,16 +25,16 @@ export class Stage {
     this.#cluster = cluster;
   }
 
-  say(line: string): void {
-    this.#said.push(line);
+  log(line: string): void {
+    this.#logLines.push(line);
   }
 
-  takeSaid(): string[] {
-    return this.#said.splice(0);
+  takeLogLines(): string[] {
+    return this.#logLines.splice(0);
   }
 }
 
-type Command = (stage: Stage, args: Arguments) => string[];
+type Command = (env: TranscriptEnv, args: Arguments) => string[];
 
 const ok = ["ok"];
 
@@ -44,54 +44,54 @@ const ok = ["ok"];
 const staggered = (id: number) => (bound: number) => ((id - 1) * 3) % bound;
 
 /** Runs a command and returns the log lines that it caused, followed by its own output. */
-export function runCommand(stage: Stage, args: Arguments): string[] {
+export function runCommand(env: TranscriptEnv, args: Arguments): string[] {
   const command = commands[args.name];
   if (command === undefined) throw new Error(`unknown command ${args.name}`);
-  stage.takeSaid();
-  const lines = command(stage, args);
-  const said = stage.takeSaid();
-  return lines.length + said.length === 0 ? ok : [...said, ...lines];
+  env.takeLogLines();
+  const lines = command(env, args);
+  const logLines = env.takeLogLines();
+  return lines.length + logLines.length === 0 ? ok : [...logLines, ...lines];
 }
 
 const commands: Record<string, Command> = {
   /** cluster size=3 [learners=] [outsiders=] [logs=1:1,1,2/2:1] [prevote] [checkquorum] [max-entries=]... */
-  cluster(stage, { options, words }) {
+  cluster(env, { options, positional }) {
     const logs = Object.fromEntries(
       (options.get("logs") ?? "")
         .split("/")
         .filter((part) => part !== "")
         .map((part) => [part.split(":")[0], part.split(":")[1]!.split(",").map(Number)]),
     );
-    const config = configFrom(stage, words, options);
+    const config = configFrom(env, positional, options);
     const [size, learners, outsiders] = ["size", "learners", "outsiders"].map((name) =>
       Number(options.get(name) ?? 0),
     );
     const sizes = { size: size!, learners: learners!, outsiders: outsiders! };
-    stage.cluster = new Cluster({ ...sizes, logs, config, randomOf: staggered });
+    env.cluster = new Cluster({ ...sizes, logs, config, randomOf: staggered });
     return [];
   },
 
   /** campaign 1 */
-  campaign: (stage, args) => each(stage, args, (id) => stage.cluster.node(id).campaign()),
+  campaign: (env, args) => each(env, args, (id) => env.cluster.node(id).campaign()),
 
   /** tick 1 5: ticks member 1 five times. */
-  tick(stage, { words }) {
-    stage.cluster.tick(Number(words[0]), Number(words[1] ?? 1));
+  tick(env, { positional }) {
+    env.cluster.tick(Number(positional[0]), Number(positional[1] ?? 1));
     return [];
   },
 
   /** pass 10: ticks all members 10 times, settling after each tick. */
-  pass(stage, { words }) {
-    stage.cluster.pass(Number(words[0]));
+  pass(env, { positional }) {
+    env.cluster.advance(Number(positional[0]));
     return [];
   },
 
   /** propose 1 a b: member 1 proposes each text. */
-  propose(stage, { words }) {
-    const [id, ...texts] = words;
+  propose(env, { positional }) {
+    const [id, ...texts] = positional;
     return texts.flatMap((text) => {
-      const refusal = stage.cluster.member(Number(id)).propose(text);
-      return refusal === undefined ? [] : [`refused: ${refusal}`];
+      const rejection = env.cluster.member(Number(id)).propose(text);
+      return rejection === undefined ? [] : [`refused: ${rejection}`];
     });
   },
 
@@ -99,8 +99,8 @@ const commands: Record<string, Command> = {
    * change 1 v4 l5 r1 [joint=explicit|implicit]: proposes a configuration change. An empty change leaves a
    * joint configuration.
    */
-  change(stage, { words, options }) {
-    const [id, ...parts] = words;
+  change(env, { positional, options }) {
+    const [id, ...parts] = positional;
     const joint = options.get("joint");
     const transition =
       joint === "explicit"
@@ -109,126 +109,127 @@ const commands: Record<string, Command> = {
           ? ConfChangeTransition.jointImplicit
           : ConfChangeTransition.auto;
     const change = { transition, changes: parts.map(parseChange), context: toBytes("") };
-    const refusal = stage.cluster.node(Number(id)).proposeConfChange(change);
-    return refusal === undefined ? [] : [`refused: ${refusal}`];
+    const rejection = env.cluster.node(Number(id)).proposeConfChange(change);
+    return rejection === undefined ? [] : [`refused: ${rejection}`];
   },
 
   /** ready 1 2: each member processes one Ready and starts its write. */
-  ready(stage, { words }) {
-    return words.map(Number).flatMap((id) => {
-      const member = stage.cluster.member(id);
+  ready(env, { positional }) {
+    return positional.map(Number).flatMap((id) => {
+      const member = env.cluster.member(id);
       if (!member.node.hasReady()) return [`${id} has nothing to do`];
       return indent(`${id} ready`, formatReady(member.takeReady()));
     });
   },
 
   /** persist 1 [all]: completes member 1's oldest write, or all of its writes. */
-  persist(stage, { words }) {
-    const member = stage.cluster.member(Number(words[0]));
+  persist(env, { positional }) {
+    const member = env.cluster.member(Number(positional[0]));
     const lines: string[] = [];
     do {
       if (!member.persistNext()) return lines.length > 0 ? lines : ["nothing is being written"];
       lines.push(`durable: last=${member.disk.lastIndex} term=${member.disk.hardState?.term ?? 0}`);
-    } while (words[1] === "all");
+    } while (positional[1] === "all");
     return lines;
   },
 
   /** work 1 2: each member processes all Readys and completes its writes. */
-  work: (stage, args) => each(stage, args, (id) => stage.cluster.work(id)),
+  work: (env, args) => each(env, args, (id) => env.cluster.work(id)),
 
   /** settle: runs all members and delivers messages until the cluster is quiescent. */
-  settle(stage) {
-    stage.cluster.settle();
+  settle(env) {
+    env.cluster.settle();
     return [];
   },
 
   /** wire: prints the in-flight messages. */
-  wire: (stage) => stage.cluster.wire.map(formatMessage),
+  wire: (env) => env.cluster.wire.map(formatMessage),
 
   /** deliver [1>2] [type=MsgApp]: delivers the matching in-flight messages. */
-  deliver(stage, args) {
-    const messages = stage.cluster.take(matching(args));
+  deliver(env, args) {
+    const messages = env.cluster.take(matching(args));
     return messages.flatMap((message) => {
-      stage.cluster.deliverOne(message);
-      return [formatMessage(message), ...stage.takeSaid().map((line) => `  ${line}`)];
+      env.cluster.deliverOne(message);
+      return [formatMessage(message), ...env.takeLogLines().map((line) => `  ${line}`)];
     });
   },
 
   /** lose [1>2] [type=MsgApp]: drops the matching in-flight messages. */
-  lose: (stage, args) =>
-    stage.cluster.take(matching(args)).map((message) => `lost ${formatMessage(message)}`),
+  lose: (env, args) => env.cluster.take(matching(args)).map((message) => `lost ${formatMessage(message)}`),
 
   /** isolate 3; partition 1,2 3,4,5; heal */
-  isolate(stage, { words }) {
-    stage.cluster.isolate(...words.map(Number));
+  isolate(env, { positional }) {
+    env.cluster.isolate(...positional.map(Number));
     return [];
   },
-  partition(stage, { words }) {
-    stage.cluster.partition(...words.map((group) => group.split(",").map(Number)));
+  partition(env, { positional }) {
+    env.cluster.partition(...positional.map((group) => group.split(",").map(Number)));
     return [];
   },
-  heal(stage) {
-    stage.cluster.heal();
+  heal(env) {
+    env.cluster.heal();
     return [];
   },
 
   /** crash 1 [survivors=1]; restart 1 */
-  crash(stage, { words, options }) {
-    stage.cluster.member(Number(words[0])).crash(Number(options.get("survivors") ?? 0));
+  crash(env, { positional, options }) {
+    env.cluster.member(Number(positional[0])).crash(Number(options.get("survivors") ?? 0));
     return [];
   },
-  restart: (stage, args) => each(stage, args, (id) => stage.cluster.member(id).restart()),
+  restart: (env, args) => each(env, args, (id) => env.cluster.member(id).restart()),
 
   /** transfer 1 2: asks member 1 to transfer leadership to member 2. */
-  transfer(stage, { words }) {
-    stage.cluster.node(Number(words[0])).transferLeader(BigInt(words[1]!) as MemberId);
+  transfer(env, { positional }) {
+    env.cluster.node(Number(positional[0])).transferLeader(BigInt(positional[1]!) as MemberId);
     return [];
   },
 
   /** read 2 a b: member 2 requests a read index for each context. */
-  read(stage, { words }) {
-    const [id, ...marks] = words;
-    return marks.flatMap((mark) => {
-      const refusal = stage.cluster.node(Number(id)).readIndex(toBytes(mark));
-      return refusal === undefined ? [] : [`refused: ${refusal}`];
+  read(env, { positional }) {
+    const [id, ...contexts] = positional;
+    return contexts.flatMap((context) => {
+      const rejection = env.cluster.node(Number(id)).readIndex(toBytes(context));
+      return rejection === undefined ? [] : [`refused: ${rejection}`];
     });
   },
 
   /** unreachable 1 2: reports to member 1 that member 2 is unreachable. */
-  unreachable(stage, { words }) {
-    stage.cluster.node(Number(words[0])).reportUnreachable(BigInt(words[1]!) as MemberId);
+  unreachable(env, { positional }) {
+    env.cluster.node(Number(positional[0])).reportUnreachable(BigInt(positional[1]!) as MemberId);
     return [];
   },
 
   /** snapshot-sent 1 3 ok|failed: reports the outcome of the snapshot from member 1 to member 3. */
-  "snapshot-sent"(stage, { words }) {
-    stage.cluster.node(Number(words[0])).reportSnapshot(BigInt(words[1]!) as MemberId, words[2] === "ok");
+  "snapshot-sent"(env, { positional }) {
+    env.cluster
+      .node(Number(positional[0]))
+      .reportSnapshot(BigInt(positional[1]!) as MemberId, positional[2] === "ok");
     return [];
   },
 
   /** compact 1 [5]: compacts member 1's log up to the given index, or to its applied index. */
-  compact(stage, { words }) {
-    const member = stage.cluster.member(Number(words[0]));
-    member.compact(Number(words[1] ?? member.machine.index) as RaftIndex);
+  compact(env, { positional }) {
+    const member = env.cluster.member(Number(positional[0]));
+    member.compact(Number(positional[1] ?? member.machine.index) as RaftIndex);
     return [`log begins at ${member.node.status().firstIndex}`];
   },
 
   /** state; progress 1; config 1 2; log 1 2; texts 1 2 */
-  state: (stage) => [...stage.cluster.members.values()].map(formatMember),
-  progress: (stage, { words }) => formatProgress(stage.cluster.member(Number(words[0]))),
-  config: (stage, { words }) =>
-    words.map((id) => `${id}: ${describeConfig(stage.cluster.node(Number(id)).confState)}`),
-  log: (stage, { words }) =>
-    words.map((id) => {
-      const { firstIndex } = stage.cluster.node(Number(id)).status();
-      return `${id}: from ${firstIndex}: ${stage.cluster.terms(Number(id)).join(" ")}`;
+  state: (env) => [...env.cluster.members.values()].map(formatMember),
+  progress: (env, { positional }) => formatProgress(env.cluster.member(Number(positional[0]))),
+  config: (env, { positional }) =>
+    positional.map((id) => `${id}: ${describeConfig(env.cluster.node(Number(id)).confState)}`),
+  log: (env, { positional }) =>
+    positional.map((id) => {
+      const { firstIndex } = env.cluster.node(Number(id)).status();
+      return `${id}: from ${firstIndex}: ${env.cluster.terms(Number(id)).join(" ")}`;
     }),
-  texts: (stage, { words }) =>
-    words.map((id) => [`${id}:`, ...stage.cluster.member(Number(id)).machine.texts].join(" ")),
+  texts: (env, { positional }) =>
+    positional.map((id) => [`${id}:`, ...env.cluster.member(Number(id)).machine.texts].join(" ")),
 };
 
-function each(_stage: Stage, { words }: Arguments, run: (id: number) => void): string[] {
-  for (const id of words.map(Number)) run(id);
+function each(_env: TranscriptEnv, { positional }: Arguments, run: (id: number) => void): string[] {
+  for (const id of positional.map(Number)) run(id);
   return [];
 }
 
@@ -237,8 +238,8 @@ function indent(title: string, lines: readonly string[]): string[] {
 }
 
 /** Builds a message filter from `1>2`, `1>` or `>2`, and `type=`. All conditions must match. */
-function matching({ words, options }: Arguments): (message: Message) => boolean {
-  const [from, to] = (words[0] ?? ">").split(">");
+function matching({ positional, options }: Arguments): (message: Message) => boolean {
+  const [from, to] = (positional[0] ?? ">").split(">");
   const type = options.get("type");
   return (message) =>
     (from === "" || `${message.from}` === from) &&
@@ -253,20 +254,20 @@ function parseChange(text: string): ConfChangeSingle {
 }
 
 function configFrom(
-  stage: Stage,
-  words: readonly string[],
+  env: TranscriptEnv,
+  positional: readonly string[],
   options: ReadonlyMap<string, string>,
 ): Partial<RaftConfig> {
   const number = (name: string, field: keyof RaftConfig) =>
     options.has(name) ? { [field]: Number(options.get(name)) } : {};
   return {
-    preVote: words.includes("prevote"),
-    checkQuorum: words.includes("checkquorum"),
-    ...(words.includes("stay-when-removed") ? { stepDownOnRemoval: false } : {}),
+    preVote: positional.includes("prevote"),
+    checkQuorum: positional.includes("checkquorum"),
+    ...(positional.includes("stay-when-removed") ? { stepDownOnRemoval: false } : {}),
     keepEntries: 0,
     ...number("max-message-bytes", "maxMessageBytes"),
     ...number("max-inflight", "maxInflightMessages"),
     ...number("max-applying-bytes", "maxApplyingBytes"),
-    logger: { debug() {}, info: (line) => stage.say(line), warn: (line) => stage.say(line) },
+    logger: { debug() {}, info: (line) => env.log(line), warn: (line) => env.log(line) },
   };
 }

@@ -11,11 +11,11 @@ import type { TestMember } from "../member.ts";
 
 /** `2/7 "x"`, or `2/7 v4` for a configuration change. */
 export function formatEntry(entry: Entry): string {
-  const what =
+  const content =
     entry.type === EntryType.normal
       ? JSON.stringify(toText(entry.data))
       : describeConfChange(confChangeOf(entry)!);
-  return `${entry.term}/${entry.index} ${what}`;
+  return `${entry.term}/${entry.index} ${content}`;
 }
 
 const formatEntries = (entries: readonly Entry[]) => `[${entries.map(formatEntry).join(", ")}]`;

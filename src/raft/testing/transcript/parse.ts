@@ -50,18 +50,18 @@ export function printTranscript(steps: readonly Step[], outputs: readonly (reado
 /** A parsed command such as `propose 1 x keep=3`: its name, positional arguments and named options. */
 export interface Arguments {
   readonly name: string;
-  readonly words: readonly string[];
+  readonly positional: readonly string[];
   readonly options: ReadonlyMap<string, string>;
 }
 
 export function parseCommand(command: string): Arguments {
   const [name, ...rest] = command.split(/\s+/);
-  const words: string[] = [];
+  const positional: string[] = [];
   const options = new Map<string, string>();
   for (const part of rest) {
     const at = part.indexOf("=");
     if (at > 0) options.set(part.slice(0, at), part.slice(at + 1));
-    else words.push(part);
+    else positional.push(part);
   }
-  return { name: name!, words, options };
+  return { name: name!, positional, options };
 }

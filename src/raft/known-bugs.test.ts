@@ -16,7 +16,7 @@ import { memberId, plain } from "./testing/paper.ts";
 const { addNode, removeNode, addLearnerNode } = ConfChangeType;
 
 /** Creates a cluster with a Checker attached. `settle` settles the cluster and checks every member. */
-function watched(options: ClusterOptions, nodeClass: NodeClass | undefined) {
+function createCheckedCluster(options: ClusterOptions, nodeClass: NodeClass | undefined) {
   const cluster: Cluster = new Cluster({
     config: plain,
     ...options,
@@ -38,14 +38,14 @@ function watched(options: ClusterOptions, nodeClass: NodeClass | undefined) {
 function change(cluster: Cluster, at: number, type: ConfChangeType, id: number): void {
   const changes = [{ type, nodeId: memberId(id) }];
   const transition = ConfChangeTransition.auto;
-  const refusal = cluster.node(at).proposeConfChange({ transition, changes, context: new Uint8Array(0) });
-  assert.equal(refusal, undefined);
+  const rejection = cluster.node(at).proposeConfChange({ transition, changes, context: new Uint8Array(0) });
+  assert.equal(rejection, undefined);
 }
 
 /** Heals the network and asserts that all voters agree on the configuration and the committed entries. */
-function comesTogether(cluster: Cluster, voters: readonly number[], texts: readonly string[]): void {
+function assertConverges(cluster: Cluster, voters: readonly number[], texts: readonly string[]): void {
   cluster.heal();
-  cluster.pass(60);
+  cluster.advance(60);
   const ids = voters.map(memberId);
   for (const id of voters) {
     assert.deepEqual(cluster.node(id).confState.voters, ids, `voters on member ${id}`);
@@ -54,7 +54,7 @@ function comesTogether(cluster: Cluster, voters: readonly number[], texts: reado
 }
 
 /** Campaigns up to three times, until the member is the leader. */
-function standFor(cluster: Cluster, id: number, settle: () => void): void {
+function campaignWithRetries(cluster: Cluster, id: number, settle: () => void): void {
   for (let attempt = 0; attempt < 3 && cluster.node(id).role !== "leader"; attempt++) {
     cluster.node(id).campaign();
     settle();
@@ -63,7 +63,7 @@ function standFor(cluster: Cluster, id: number, settle: () => void): void {
 
 /** Two leaders each remove a member without knowing about the other's change. */
 function removalsUnderTwoLeaders(nodeClass?: NodeClass): void {
-  const { cluster, settle } = watched({ size: 4 }, nodeClass);
+  const { cluster, settle } = createCheckedCluster({ size: 4 }, nodeClass);
   cluster.elect(1);
   settle();
   cluster.isolate(1);
@@ -83,13 +83,13 @@ function removalsUnderTwoLeaders(nodeClass?: NodeClass): void {
   // Member 1 learns of a higher term.
   cluster.node(4).campaign();
   settle();
-  standFor(cluster, 1, settle);
-  comesTogether(cluster, [2, 3, 4], []);
+  campaignWithRetries(cluster, 1, settle);
+  assertConverges(cluster, [2, 3, 4], []);
 }
 
 /** A leader's uncommitted change is truncated while an earlier committed change remains in its log. */
 function truncatedChange(nodeClass?: NodeClass): void {
-  const { cluster, settle } = watched({ size: 3, outsiders: 2 }, nodeClass);
+  const { cluster, settle } = createCheckedCluster({ size: 3, outsiders: 2 }, nodeClass);
   cluster.elect(1);
   for (const id of [4, 5]) {
     change(cluster, 1, addNode, id);
@@ -100,19 +100,19 @@ function truncatedChange(nodeClass?: NodeClass): void {
   cluster.work(1);
   cluster.elect(2);
   cluster.heal();
-  cluster.pass(2);
+  cluster.advance(2);
   settle();
   // Members 1 and 3 are a minority of five, but a majority of the original three.
   cluster.partition([2, 4, 5], [1, 3]);
   cluster.member(2).propose("committed");
   settle();
-  standFor(cluster, 1, settle);
-  comesTogether(cluster, [1, 2, 3, 4, 5], ["committed"]);
+  campaignWithRetries(cluster, 1, settle);
+  assertConverges(cluster, [1, 2, 3, 4, 5], ["committed"]);
 }
 
 /** A snapshot replaces a log that contains a leader's uncommitted change. */
 function coveredChange(nodeClass?: NodeClass): void {
-  const { cluster, settle } = watched({ size: 3, outsiders: 1 }, nodeClass);
+  const { cluster, settle } = createCheckedCluster({ size: 3, outsiders: 1 }, nodeClass);
   cluster.elect(1);
   settle();
   cluster.isolate(1);
@@ -125,10 +125,10 @@ function coveredChange(nodeClass?: NodeClass): void {
   settle();
   cluster.member(3).compact();
   cluster.heal();
-  cluster.pass(3);
+  cluster.advance(3);
   settle();
   assert.equal(
-    cluster.core(1).log.mark?.index,
+    cluster.core(1).log.snapshotMeta?.index,
     cluster.member(3).machine.index,
     "member 1 received a snapshot",
   );
@@ -137,8 +137,8 @@ function coveredChange(nodeClass?: NodeClass): void {
   cluster.partition([3, 4], [1, 2]);
   cluster.member(3).propose("committed");
   settle();
-  standFor(cluster, 1, settle);
-  comesTogether(cluster, [2, 3, 4], ["committed"]);
+  campaignWithRetries(cluster, 1, settle);
+  assertConverges(cluster, [2, 3, 4], ["committed"]);
 }
 
 describe("an uncommitted configuration change", () => {
@@ -150,7 +150,7 @@ describe("an uncommitted configuration change", () => {
   it("reverts to the previous configuration when it is truncated", () => {
     truncatedChange();
     truncatedChange(configBugs.ChangesTooEarly);
-    assert.throws(() => truncatedChange(configBugs.ForgetsConfigBeforeLast), /leader completeness/);
+    assert.throws(() => truncatedChange(configBugs.RevertsToInitialConfig), /leader completeness/);
   });
 
   it("is discarded when a snapshot replaces the log", () => {
@@ -163,7 +163,7 @@ describe("an uncommitted configuration change", () => {
 /** Returns the number of ticks until a leader is elected, or undefined if it exceeds `limit`. */
 function ticksToLeader(cluster: Cluster, limit: number): number | undefined {
   for (let ticks = 1; ticks <= limit; ticks++) {
-    cluster.pass(1);
+    cluster.advance(1);
     if (cluster.leader() !== undefined) return ticks;
   }
   return undefined;
@@ -172,7 +172,7 @@ function ticksToLeader(cluster: Cluster, limit: number): number | undefined {
 describe("two surviving members of three", () => {
   for (const preVote of [true, false]) {
     /** The clocks tick in lockstep, and the first election timeouts are equal. */
-    const inStep = (seed: number, nodeClass?: NodeClass): Cluster => {
+    const createLockstepCluster = (seed: number, nodeClass?: NodeClass): Cluster => {
       const cluster = new Cluster({
         size: 3,
         config: { preVote, checkQuorum: true },
@@ -189,16 +189,16 @@ describe("two surviving members of three", () => {
 
     it(`do not split the vote forever, ${preVote ? "with" : "without"} pre-vote`, () => {
       for (let seed = 1; seed <= 20; seed++) {
-        const ticks = ticksToLeader(inStep(seed), 200);
+        const ticks = ticksToLeader(createLockstepCluster(seed), 200);
         assert.ok(ticks !== undefined, `no leader with seed ${seed}`);
         assert.ok(ticks > 15, "the first vote should be split");
       }
-      assert.equal(ticksToLeader(inStep(1, bugs.KeepsElectionTimeout), 1_000), undefined);
+      assert.equal(ticksToLeader(createLockstepCluster(1, bugs.KeepsElectionTimeout), 1_000), undefined);
     });
   }
 
   /** The leader loses contact with its quorum, steps down, and is the first to campaign again. */
-  function leaderGivesUp(nodeClass?: NodeClass): number | undefined {
+  function ticksAfterStepDown(nodeClass?: NodeClass): number | undefined {
     const cluster = new Cluster({
       size: 3,
       config: { preVote: true, checkQuorum: true },
@@ -207,15 +207,15 @@ describe("two surviving members of three", () => {
     });
     cluster.elect(1);
     cluster.member(3).crash();
-    cluster.lose(({ to }) => to === memberId(1));
-    while (cluster.node(1).role === "leader") cluster.pass(1);
+    cluster.drop(({ to }) => to === memberId(1));
+    while (cluster.node(1).role === "leader") cluster.advance(1);
     assert.equal(cluster.node(2).leader, memberId(1), "the follower has not noticed the step-down");
     cluster.heal();
     return ticksToLeader(cluster, 1_000);
   }
 
   it("re-elect a leader that stepped down", () => {
-    assert.ok(leaderGivesUp()! <= 20);
-    assert.equal(leaderGivesUp(bugs.HearsLeaderInPreVote), undefined);
+    assert.ok(ticksAfterStepDown()! <= 20);
+    assert.equal(ticksAfterStepDown(bugs.TreatsPreVoteAsLeaderContact), undefined);
   });
 });
