@@ -1,4 +1,4 @@
-/** The files that kubeadm would make: authorities, certificates, the key of service accounts, a kubeconfig. */
+/** Generates the files that kubeadm would: CAs, certificates, the service account key and kubeconfigs. */
 import { generateKeyPairSync } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,8 +12,9 @@ export interface Files {
 }
 
 /**
- * Two authorities as with kubeadm, one for the store (`etcd-ca`: `etcd-server`, `etcd-peer`, `etcd-client`) and one for
- * the API (`ca`: `apiserver`, `admin`, `controllers`, `scheduler`); each name has a .crt and, if it is no authority, a .key.
+ * Creates two CAs, as kubeadm does: `etcd-ca` signs `etcd-server`, `etcd-peer` and `etcd-client`, and `ca`
+ * signs `apiserver`, `admin`, `controllers` and `scheduler`. Each name has a .crt file and, except for the
+ * CAs, a .key file.
  */
 export async function makeFiles(dir: string): Promise<Files> {
   mkdirSync(dir, { recursive: true });
@@ -51,7 +52,7 @@ export async function makeFiles(dir: string): Promise<Files> {
   return { folder: dir, path };
 }
 
-/** A kubeconfig for one of the users; returns its path. */
+/** Writes a kubeconfig for `user` and returns its path. */
 export function makeKubeconfig(files: Files, user: string, url: string): string {
   const config = {
     apiVersion: "v1",
@@ -70,6 +71,6 @@ export function makeKubeconfig(files: Files, user: string, url: string): string 
     ],
   };
   const file = files.path(`${user}-${new URL(url).port}.kubeconfig`);
-  writeFileSync(file, JSON.stringify(config)); // JSON is YAML
+  writeFileSync(file, JSON.stringify(config)); // JSON is valid YAML
   return file;
 }

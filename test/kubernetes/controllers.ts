@@ -1,6 +1,6 @@
 /**
- * A control plane without machines: the controller manager and the scheduler beside the API server, and a node that is
- * only an object. So Pods are made, placed and deleted, and nothing runs them.
+ * Checks a control plane without real nodes: the API server, the controller manager, the scheduler and a fake
+ * Node object. Pods are created, scheduled and deleted, but never run.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -135,7 +135,7 @@ async function deployment({ api, world }: Context): Promise<void> {
   };
   await eventually("one ReplicaSet counts them", counted, slow);
   await client.patch(`${deployments}/web/scale`, { spec: { replicas: 5 } });
-  // Nobody runs them, so their deletion waits for a node to say that they ended: it is taken as said.
+  // No kubelet confirms that the Pods have terminated, so force-delete them.
   const leaving = async (): Promise<boolean> => {
     const { items } = await client.list(pods);
     for (const { metadata } of items.filter((pod) => pod.metadata["deletionTimestamp"]))

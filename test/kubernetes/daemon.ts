@@ -1,4 +1,4 @@
-/** A program that runs beside the checks until it is told to end: what it prints goes into a file. */
+/** A background process whose output goes to a log file. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { killOnExit } from "../support/exec.ts";
@@ -6,7 +6,7 @@ import { cleanEnvironment } from "../support/server-process.ts";
 
 export class Daemon {
   readonly logFile: string;
-  /** How it ended, if it did. */
+  /** How the process exited; undefined while it is running. */
   exit: string | undefined;
   readonly #child: ChildProcess;
   readonly #exited: Promise<void>;
@@ -39,7 +39,9 @@ export class Daemon {
     return this.log().trimEnd().split("\n").slice(-lines).join("\n");
   }
 
-  /** SIGTERM, and SIGKILL if that takes too long: what is under test is the store, not how these programs end. */
+  /**
+   * Sends SIGTERM, then SIGKILL after `timeoutMs`. Graceful shutdown of these processes is not under test.
+   */
   async stop(timeoutMs = 10_000): Promise<void> {
     this.#child.kill("SIGTERM");
     const timer = setTimeout(() => this.#child.kill("SIGKILL"), timeoutMs);

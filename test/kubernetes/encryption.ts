@@ -1,4 +1,4 @@
-/** Secrets that the API server encrypts before they reach the store, as its documentation says to set it up. */
+/** Checks encryption of Secrets at rest, configured as the Kubernetes documentation describes. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -38,7 +38,7 @@ export async function encryptionChecks(world: World, report: Report): Promise<vo
       await client.create(secrets, { metadata: { name: "new" }, stringData: { word: "sesame" } });
       const old = await client.get(`${secrets}/old`);
       assert.equal(old["data"].word, Buffer.from("sesame").toString("base64"));
-      await client.update(`${secrets}/old`, old); // the documentation's way to encrypt what was there
+      await client.update(`${secrets}/old`, old); // the documented way to encrypt existing secrets
       for (const name of ["old", "new"]) {
         const value = await stored(name);
         assert.ok(value.startsWith("k8s:enc:secretbox:v1:key1:"), `${name}: ${value.slice(0, 40)}`);

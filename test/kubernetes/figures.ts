@@ -1,4 +1,7 @@
-/** The API server on etcd and on the program under test, in turns: the same work, and the least that it took. */
+/**
+ * Benchmarks the API server alternately on etcd and on etclite with the same workload, and reports the best
+ * result of each.
+ */
 import { printTable } from "../support/table.ts";
 import type { KubeClient } from "./kube-client.ts";
 import { metric } from "./metrics.ts";
@@ -8,7 +11,7 @@ import { stopStore, type World } from "./world.ts";
 const objects = 2_000;
 const atOnce = 20;
 
-/** By what was measured, in the order of the table. */
+/** Results by measurement name, in table order. */
 type Figures = Map<string, number>;
 
 export async function compareFigures(
@@ -80,7 +83,7 @@ async function measure(world: World): Promise<Figures> {
   return figures;
 }
 
-/** What the API server says about its requests to the store. */
+/** Records the API server's own latency metrics for its requests to the store. */
 async function requestTimes(client: KubeClient, figures: Figures): Promise<void> {
   const text = await client.text("/metrics");
   for (const operation of ["create", "update", "get"]) {

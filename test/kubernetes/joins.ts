@@ -1,6 +1,7 @@
 /**
- * A control plane grows and shrinks as kubeadm does it, while an API server asks all members: each joins as a learner,
- * which is promoted as soon as the leader lets it. What kubeadm does is in ../tools/kubernetes/etcd-member.
+ * Grows and shrinks a control plane as kubeadm does, while an API server uses all members. Each member joins
+ * as a learner and is promoted as soon as the leader allows it. The kubeadm calls are in
+ * ../tools/kubernetes/etcd-member.
  */
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, rmSync } from "node:fs";
@@ -16,7 +17,10 @@ import { assertNothingLost, Writer } from "./outages.ts";
 import { StaticPod } from "./static-pod.ts";
 import type { ApiServer, World } from "./world.ts";
 
-/** kubeadm's members listen on 2379 to 2381 of their node's address, so each of ours has an address. */
+/**
+ * kubeadm's members listen on ports 2379 to 2381 of their node's address, so each member needs its own
+ * address.
+ */
 const addresses = ["127.0.37.1", "127.0.37.2", "127.0.37.3"];
 
 interface Node {
@@ -57,7 +61,7 @@ export async function joinChecks(world: World, report: Report): Promise<void> {
     `--etcd-certfile=${pki("apiserver-etcd-client.crt")}`,
     `--etcd-keyfile=${pki("apiserver-etcd-client.key")}`,
     "--disable-admission-plugins=ServiceAccount",
-    "--watch-cache=false", // every read and every watch is a member's to answer
+    "--watch-cache=false", // send every read and watch to a member
   ]);
   await first.pod?.show(api);
   const context: Context = { world, nodes, api };
@@ -67,7 +71,7 @@ export async function joinChecks(world: World, report: Report): Promise<void> {
   await Promise.all(nodes.map(({ pod }) => pod?.process.stop()));
 }
 
-/** Why these addresses cannot be listened on, or undefined. */
+/** Returns the error if one of the addresses cannot be bound, otherwise undefined. */
 async function whyNot(addresses: readonly string[]): Promise<string | undefined> {
   for (const host of addresses) {
     for (const port of [2379, 2380, 2381]) {
@@ -99,7 +103,7 @@ async function startPod(world: World, node: Node): Promise<void> {
   node.pod = await StaticPod.start({ manifest, binary: world.store, node: node.name, folder: node.folder });
 }
 
-/** The authority's files are copied first, as kubeadm asks for; the rest is kubeadm's. */
+/** Copies the CA files, as kubeadm requires, and then joins with kubeadm's code. */
 async function joinNode({ world, nodes, api }: Context, node: Node): Promise<void> {
   const authority = join(node.folder, "pki", "etcd");
   mkdirSync(authority, { recursive: true });
@@ -110,7 +114,7 @@ async function joinNode({ world, nodes, api }: Context, node: Node): Promise<voi
   await node.pod?.show(api);
 }
 
-/** Lists a collection again and again until told to stop. */
+/** Lists a collection repeatedly until stopped. */
 class Reader {
   readonly refused: string[] = [];
   #count = 0;
@@ -162,7 +166,10 @@ async function leavesAndJoins(context: Context): Promise<void> {
   assert.deepEqual(await voters(context), ["n0", "n1", "n2"]);
 }
 
-/** Writes, lists and watches go on during a change of the members, and for a while after it. */
+/**
+ * Runs writes, lists and a watch during a membership change and for a while afterwards, and checks that
+ * nothing is lost.
+ */
 async function whileAsked(
   { api: { client } }: Context,
   namespace: string,

@@ -1,4 +1,4 @@
-/** Asks a Kubernetes API server, as the user `admin`, in JSON. */
+/** A minimal JSON client for the Kubernetes API, authenticated as `admin`. */
 import { readFileSync } from "node:fs";
 import { Agent, type RequestOptions, request } from "node:https";
 import { lineSplitter } from "../support/exec.ts";
@@ -16,7 +16,7 @@ export interface Metadata {
   [field: string]: unknown;
 }
 
-/** An object of Kubernetes; what else it holds is for the caller to know. */
+/** A Kubernetes object. The other fields depend on its kind. */
 export interface KubeObject {
   kind?: string;
   apiVersion?: string;
@@ -37,7 +37,7 @@ export interface Answer {
   readonly ms: number;
 }
 
-/** An answer other than 2xx. */
+/** A response with a status other than 2xx. */
 export class KubeError extends Error {
   readonly status: number;
   readonly reason: string;
@@ -48,7 +48,7 @@ export class KubeError extends Error {
     try {
       this.body = JSON.parse(answer.text) as KubeObject;
     } catch {
-      this.body = undefined; // not the API's own answer: the text is in the message
+      this.body = undefined; // not a JSON response; the message includes the text
     }
     this.reason = String(this.body?.["reason"] ?? "");
   }
@@ -72,7 +72,7 @@ export class KubeClient {
     this.#options = { host: "127.0.0.1", port, ...tls };
   }
 
-  /** One request. Rejects only if there is no answer. */
+  /** Sends one request. Rejects only if no response arrives. */
   ask(
     method: string,
     path: string,
@@ -84,7 +84,7 @@ export class KubeClient {
     const text = body === undefined ? undefined : JSON.stringify(body);
     const headers = {
       accept: "application/json",
-      // Said outright: not every runtime sends a length, and then the body, with a DELETE.
+      // Set the length explicitly: some runtimes otherwise omit it, and the body, for a DELETE.
       ...(text === undefined
         ? {}
         : { "content-type": contentType, "content-length": Buffer.byteLength(text) }),
@@ -119,14 +119,14 @@ export class KubeClient {
   patch = (path: string, patch: unknown, type: keyof typeof patchTypes = "merge"): Promise<KubeObject> =>
     this.#json("PATCH", path, patch, patchTypes[type]);
 
-  /** The text of a path that is not JSON: metrics, probes. */
+  /** Fetches a non-JSON endpoint, such as metrics or a probe. */
   async text(path: string): Promise<string> {
     const answer = await this.ask("GET", path);
     if (answer.status >= 300) throw new KubeError(`GET ${path}`, answer);
     return answer.text;
   }
 
-  /** All the pages of a list, `limit` objects each. */
+  /** Fetches all pages of a list, with `limit` objects per page. */
   async pages(path: string, limit: number): Promise<KubeList[]> {
     const pages = [await this.list(`${path}?limit=${limit}`)];
     for (let next = pages[0]!.metadata.continue; next; next = pages.at(-1)!.metadata.continue) {
@@ -151,10 +151,10 @@ export interface WatchEvent {
   readonly object: KubeObject;
 }
 
-/** A watch, on a connection of its own. Keeps all the events it got. */
+/** A watch on its own connection. Retains all events that it receives. */
 export class Watch {
   readonly events: WatchEvent[] = [];
-  /** Why it ended, if it did. */
+  /** Why the watch ended; undefined while it is open. */
   ended: string | undefined;
   readonly #call: ReturnType<typeof request>;
 
@@ -178,7 +178,7 @@ export class Watch {
     this.#call.end();
   }
 
-  /** Waits until an event matches, and answers with it. */
+  /** Waits for a matching event and returns it. */
   async until(
     what: string,
     matches: (event: WatchEvent) => boolean,
@@ -196,7 +196,7 @@ export class Watch {
     return this.events.find(matches)!;
   }
 
-  /** `ADDED a`, `MODIFIED a` and so on, without bookmarks. */
+  /** Returns the events as `ADDED a`, `MODIFIED a` and so on, without bookmarks. */
   changes(): string[] {
     return this.events.filter((e) => e.type !== "BOOKMARK").map((e) => `${e.type} ${e.object.metadata.name}`);
   }

@@ -1,18 +1,18 @@
-/** What the API server and the store wrote into their logs about each other. */
+/** Checks the logs of the API server and the store for unexpected warnings. */
 import assert from "node:assert/strict";
 import type { Context } from "./objects.ts";
 
-/** What a log may say on any store: each with where it comes from. */
+/** Messages that are expected with any store, each with its cause. */
 const ofTheApiServer = [
-  /operation was canceled|context canceled|use of closed network connection/, // it hangs up clients that it made to probe
+  /operation was canceled|context canceled|use of closed network connection/, // the API server closes its probe clients
   /Skipping API \S+ because it has no resources/,
-  /required revision has been compacted/, // asked for on purpose
+  /required revision has been compacted/, // provoked by the checks
 ];
 const ofTheStore = [
   /simple token is not cryptographically signed/,
-  /Running http and grpc server on single port/, // etcd's, about its own server
-  /rejected connection on client endpoint/, // the API server hung up while it was still greeting
-  /"msg":"request stats"|took too long|slow fdatasync|waiting for ReadIndex|leader failed to send out heartbeat/, // busy machine
+  /Running http and grpc server on single port/, // logged by etcd about its own configuration
+  /rejected connection on client endpoint/, // the API server disconnected during the handshake
+  /"msg":"request stats"|took too long|slow fdatasync|waiting for ReadIndex|leader failed to send out heartbeat/, // overloaded host
 ];
 
 const without = (lines: readonly string[], known: readonly RegExp[]): string[] =>

@@ -1,4 +1,4 @@
-/** Reads numbers out of the text of /metrics. */
+/** Parses values from Prometheus text format. */
 
 /** The sum of all series of this name that have these labels; 0 if there are none. */
 export function metric(text: string, name: string, labels: Record<string, string> = {}): number {

@@ -1,4 +1,4 @@
-/** What everybody does with objects: make, read, change, list by pages, delete. */
+/** Checks basic object operations: create, read, update, paginated list and delete. */
 import assert from "node:assert/strict";
 import type { Report } from "../support/report.ts";
 import { eventually } from "../support/report.ts";
@@ -19,13 +19,13 @@ export const configMap = (name: string, data: Record<string, string> = {}): Kube
   data,
 });
 
-/** Makes a namespace of the check's own, and answers with the path of a resource in it. */
+/** Creates a namespace for one check, and returns a function that builds resource paths in it. */
 export async function namespace({ api }: Context, name: string): Promise<(resource: string) => string> {
   await api.client.create("/api/v1/namespaces", { metadata: { name } });
   return (resource) => `/api/v1/namespaces/${name}/${resource}`;
 }
 
-/** Rejects unless the call is refused with this status and reason. */
+/** Asserts that the call fails with this status and reason. */
 export async function refused(call: Promise<unknown>, status: number, reason: string): Promise<KubeError> {
   const error = await call.then(
     () => undefined,
@@ -112,7 +112,8 @@ async function patches(context: Context): Promise<void> {
   const path = (await namespace(context, "patches"))("configmaps");
   await client.create(path, configMap("one"));
   const names = Array.from({ length: 20 }, (_, i) => `k${i}`);
-  // A patch without a resource version is tried again by the API server itself, five times: some may need us.
+  // The API server retries a patch without a resource version five times. Some patches may need further
+  // retries here.
   const add = async (name: string): Promise<void> => {
     for (let tries = 0; tries < 20; tries++) {
       const answer = await client.ask(
@@ -217,7 +218,8 @@ async function large(context: Context): Promise<void> {
   const text = "x".repeat(900_000);
   await client.create(path, configMap("one", { text }));
   assert.equal((await client.get(`${path}/one`))["data"].text, text);
-  // Kubernetes lets a ConfigMap have 1 MiB of data; a custom resource of more than etcd's 1.5 MiB is the store's to refuse.
+  // Kubernetes limits a ConfigMap to 1 MiB of data. (A custom resource above etcd's 1.5 MiB limit would be
+  // rejected by the store.)
   const answer = await client.ask("POST", path, configMap("two", { text: "x".repeat(2_000_000) }));
   assert.ok(answer.status === 413 || answer.status === 422, `${answer.status} ${answer.text.slice(0, 300)}`);
   await client.delete(`${path}/one`);

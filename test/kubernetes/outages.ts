@@ -1,4 +1,7 @@
-/** The store goes away and comes back under a running API server; the leader of three dies; the API server is another. */
+/**
+ * Checks a store restart under a running API server, leader failure in a three-member cluster, and a second
+ * API server.
+ */
 import assert from "node:assert/strict";
 import { eventually, type Report } from "../support/report.ts";
 import type { KubeClient, Watch } from "./kube-client.ts";
@@ -37,7 +40,10 @@ async function killedAndBack(context: Context): Promise<void> {
   assert.equal(api.process.exit, undefined);
 }
 
-/** Writes one object after another until told to stop; remembers which were acknowledged and how long each took. */
+/**
+ * Creates objects sequentially until stopped. Records which writes were acknowledged and the longest gap
+ * between them.
+ */
 export class Writer {
   readonly acknowledged: string[] = [];
   readonly refused: string[] = [];
@@ -118,7 +124,7 @@ async function leaderEnds(context: Context, how: "SIGKILL" | "SIGTERM", round: n
   console.log(writer.summary());
 }
 
-/** What was acknowledged is there, and the watch was told of each once. */
+/** Asserts that every acknowledged write exists and that the watch received it exactly once. */
 export async function assertNothingLost(
   client: KubeClient,
   path: string,

@@ -1,6 +1,7 @@
 /**
- * `npm run suite -- kubernetes`: a real Kubernetes control plane on the server program. Its programs are built from Go modules
- * the first time, which takes a quarter of an hour and 2 GB of memory. DESIGN.md beside this says what is checked.
+ * `npm run suite -- kubernetes`: runs a real Kubernetes control plane on the server binary. The first run
+ * builds Kubernetes from its Go modules, which takes 15 minutes and 2 GB of memory. DESIGN.md lists the
+ * checks.
  */
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -78,7 +79,7 @@ if (only.includes("api")) {
   await stopStore(members);
 }
 if (only.includes("uncached")) {
-  // The same without the API server's own cache: every read and every watch is the store's to answer.
+  // Repeat without the API server's watch cache, so that the store serves every read and watch.
   const members = await world.startStore();
   const api = await world.startApi(members, [
     "--watch-cache=false",
@@ -98,7 +99,7 @@ const total = new Report();
 total.addAll(reports);
 total.finish();
 
-/** Modules that cannot be had are no fault of anybody here; what does not compile is. */
+/** Skips the suite if the Go modules cannot be downloaded. Rethrows other errors, such as compile errors. */
 function leaveWithoutModules(error: unknown): never {
   const text = String(error);
   const reason =
@@ -109,7 +110,7 @@ function leaveWithoutModules(error: unknown): never {
   leave(`its Go modules cannot be had: ${reason.trim()}`);
 }
 
-/** Nothing was tried, and nothing is wrong with the server: says why, and ends well. */
+/** Reports the suite as skipped and exits with status 0. */
 function leave(why: string): never {
   console.log(`SKIP kubernetes  ${why}`);
   console.log("1 skipped\n0 passed, 0 failed");

@@ -1,6 +1,6 @@
 /**
- * What a kubelet does with the manifest of a static pod, without a container: it runs the command, asks the readiness
- * probe, and shows the pod to the API server.
+ * Emulates a kubelet for a static pod manifest, without a container: runs the command, polls the readiness
+ * probe, and creates the mirror pod.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,10 +14,10 @@ const pods = "/api/v1/namespaces/kube-system/pods";
 
 export interface StaticPodOptions {
   readonly manifest: string;
-  /** Runs in the place of the image's. */
+  /** Runs instead of the image's binary. */
   readonly binary: string;
   readonly node: string;
-  /** Gets the log. */
+  /** Directory for the log file. */
   readonly folder: string;
 }
 
@@ -33,7 +33,7 @@ export class StaticPod {
     this.process = new Daemon(binary, this.#container.command.slice(1), join(dir, "log"));
   }
 
-  /** Waits for the manifest, and starts what it says. */
+  /** Waits for the manifest to be written, and starts its command. */
   static async start(options: StaticPodOptions): Promise<StaticPod> {
     let pod: KubeObject | undefined;
     const readable = (): boolean => {
@@ -50,7 +50,7 @@ export class StaticPod {
 
   async ready(): Promise<void> {
     const { host, path, port } = this.#container["readinessProbe"].httpGet;
-    // A probe names a port of the container by its name.
+    // The probe refers to a container port by name.
     const { containerPort } = this.#container["ports"].find((p: KubeObject) => p["name"] === port);
     const answers = async (): Promise<boolean> => {
       if (this.process.exit !== undefined)
@@ -61,7 +61,7 @@ export class StaticPod {
     await eventually(`${this.#name} is ready`, answers, { timeoutMs: 60_000, intervalMs: 50 });
   }
 
-  /** Makes the mirror pod, by which kubeadm finds the members. */
+  /** Creates the mirror pod, which kubeadm uses to discover the members. */
   async show({ client }: ApiServer): Promise<void> {
     await client.create(pods, this.#pod);
     const conditions = [{ type: "Ready", status: "True" }];

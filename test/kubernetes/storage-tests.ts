@@ -1,6 +1,6 @@
 /**
- * The storage tests of k8s.io/apiserver itself, each with a server of the program's: what Kubernetes holds its own use
- * of etcd against. DESIGN.md says how they come to start another program than the etcd that is linked into them.
+ * Runs the storage tests of k8s.io/apiserver, with which Kubernetes verifies its own use of etcd, against the
+ * server binary. DESIGN.md explains how they start that binary instead of their embedded etcd.
  */
 import { type ExecResult, exec } from "../support/exec.ts";
 import type { Report } from "../support/report.ts";
@@ -13,24 +13,24 @@ const packages = {
   cacher: "pkg/storage/cacher",
 } as const;
 
-/** Builds them all. */
+/** Builds the test binaries of all packages. */
 export async function buildStorageTests(): Promise<void> {
   for (const [name, pkg] of Object.entries(packages)) await kubernetesStorageTests(name, pkg);
 }
 
-/** Some of them give their own goroutines a tenth of a second, which a busy machine may not have. */
+/** Some tests allow their goroutines only 100 ms, which is too short on a busy host. */
 const triesMax = 3;
 
 export interface StorageTestOptions {
   readonly binary: string;
   readonly newReport: (prefix: string) => Report;
-  /** Which tests, for Go's -test.run. */
+  /** Pattern for Go's -test.run. */
   readonly run: string | undefined;
 }
 
 interface Run {
   readonly result: ExecResult;
-  /** Every test came to its end. */
+  /** Whether the test binary ran to completion. */
   readonly isWhole: boolean;
   readonly failed: readonly string[];
 }
@@ -47,7 +47,7 @@ export async function storageTests({ binary, newReport, run }: StorageTestOption
   }
 }
 
-/** What failed among all the others gets to run alone. */
+/** Retries a failed test in isolation. */
 async function again(test: string, report: Report, start: (pattern: string) => Promise<Run>): Promise<void> {
   for (let tries = 2; ; tries++) {
     const { result, isWhole, failed } = await start(`^${test}$`);
@@ -61,7 +61,7 @@ async function runTests(options: {
   readonly dir: string;
   readonly server: string;
   readonly pattern: string | undefined;
-  /** Gets all verdicts but failures. */
+  /** Receives passes and skips. Failures are returned for a retry. */
   readonly report: Report | undefined;
 }): Promise<Run> {
   const { binary, dir, server, pattern, report } = options;
@@ -82,7 +82,7 @@ async function runTests(options: {
   return { result, isWhole: isWhole && !result.timedOut, failed };
 }
 
-/** What failed tests said. */
+/** Extracts the failure messages from Go's test output. */
 function complaintsOf(text: string): string {
   const lines = text.split("\n").filter((line) => /^\s+\S+_tests?\.go:\d+|^\s*--- FAIL|panic:/.test(line));
   return lines.slice(0, 100).join("\n");

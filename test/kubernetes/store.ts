@@ -1,4 +1,7 @@
-/** What the API server asks of the store besides keys: compaction, leases, counts and sizes; and custom resources. */
+/**
+ * Checks the API server's use of the store beyond keys (compaction, leases, counts and sizes), and custom
+ * resources.
+ */
 import assert from "node:assert/strict";
 import { httpGet } from "../support/http.ts";
 import { eventually } from "../support/report.ts";
@@ -7,12 +10,12 @@ import { metric } from "./metrics.ts";
 import { type Context, configMap, namespace, refused } from "./objects.ts";
 import type { Member, World } from "./world.ts";
 
-/** Flags of the API server that make its habits fast enough to be watched. */
+/** Flags that shorten the API server's periodic tasks enough for the checks to observe them. */
 export const hastyFlags: readonly string[] = [
   "--etcd-compaction-interval=6s",
   "--etcd-count-metric-poll-period=1s",
   "--etcd-db-metric-poll-interval=1s",
-  "--event-ttl=20s", // of which a twentieth, one second, is how long a lease takes further events
+  "--event-ttl=20s", // a lease is reused for 5% of the TTL, here one second
 ];
 
 export async function storeChecks(context: Context): Promise<void> {
@@ -29,7 +32,7 @@ export async function storeChecks(context: Context): Promise<void> {
   await report.check("no request to the store was in error", () => noErrors(context));
 }
 
-/** They go to the port for metrics, without TLS. */
+/** The probes use the metrics port, without TLS. */
 async function probes({ members }: Context): Promise<void> {
   for (const { metricsPort } of members) {
     for (const path of ["/livez", "/readyz", "/health", "/metrics"]) {
@@ -130,7 +133,7 @@ async function events(context: Context): Promise<void> {
   for (let i = 0; i < 20; i++) await make(`e${i}`);
   assert.equal((await client.list(path)).items.length, 20);
   const leases = await leaseCount(world, members[0]!);
-  assert.ok(leases >= 1 && leases <= 20, `${leases} leases`); // one for the events of each second
+  assert.ok(leases >= 1 && leases <= 20, `${leases} leases`); // one lease per second of events
   const none = async (): Promise<boolean> => (await client.list(path)).items.length === 0;
   await eventually("the events are gone", none, { timeoutMs: 60_000, intervalMs: 200 });
   const left = async (): Promise<boolean> => {
@@ -185,7 +188,7 @@ async function compaction(context: Context): Promise<void> {
     timeoutMs: 40_000,
     intervalMs: 300,
   });
-  // The API server's own cache may know a little more than the store: give it until it has heard.
+  // The API server's cache may still serve the compacted revision, so wait until it learns of the compaction.
   const next = `${path}?limit=10&continue=${encodeURIComponent(first.metadata.continue ?? "")}`;
   const expired = async (): Promise<boolean> => (await client.ask("GET", next)).status === 410;
   await eventually("the next page is refused", expired, { timeoutMs: 20_000, intervalMs: 200 });
@@ -202,7 +205,10 @@ async function compaction(context: Context): Promise<void> {
   );
 }
 
-/** The API server counts its lists by how it asked for them, and the store the calls it answered. */
+/**
+ * Compares the API server's count of streamed lists and the store's count of RangeStream calls with a
+ * minimum.
+ */
 async function streamedLists({ api, members }: Context): Promise<void> {
   const text = await api.client.text("/metrics");
   const lists = (streamed: string): number =>
@@ -220,7 +226,7 @@ async function noErrors(context: Context): Promise<void> {
   const text = await context.api.client.text("/metrics");
   assert.ok(metric(text, "etcd_requests_total") > 100, "the metrics know of no requests");
   const lines = text.split("\n").filter((line) => /^etcd_request_errors_total\{/.test(line));
-  // Asking for what was compacted is an error that these checks wanted.
+  // The checks deliberately read compacted revisions, so read errors are expected.
   const others = lines.filter(
     (line) => !/operation="(list|listStream|get|listWithCount|getList)"/.test(line),
   );

@@ -1,4 +1,4 @@
-/** Watches: order, bookmarks, streaming lists, and reads that the API server's cache answers with the store's help. */
+/** Checks watches: ordering, bookmarks, streaming lists, and consistent reads from the API server's cache. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { killOnExit } from "../support/exec.ts";
@@ -49,8 +49,9 @@ async function bookmarks(context: Context): Promise<void> {
   const path = (await namespace(context, "bookmarks"))("configmaps");
   const elsewhere = (await namespace(context, "elsewhere"))("secrets");
   const { resourceVersion = "" } = (await client.create(path, configMap("one"))).metadata;
-  // A watch gets a bookmark a little before the end it asked for: its revision has to be that of the other writes,
-  // which this resource's watch in the store learns only by progress notifications (every five seconds).
+  // A watch receives a bookmark shortly before its timeout. The bookmark must include the write to the other
+  // resource, which the API server's watch on this resource learns of only through progress notifications
+  // (every five seconds).
   const watch = client.watch(path, { resourceVersion, allowWatchBookmarks: true, timeoutSeconds: 14 });
   try {
     const secret = await client.create(elsewhere, { metadata: { name: "other" } });
@@ -102,7 +103,8 @@ async function consistentReads(context: Context): Promise<void> {
   const before = { cache: await reads(false), store: await reads(true) };
   let slowestMs = 0;
   for (let i = 0; i < 20; i++) {
-    // A write of another resource raises the store's revision, so that the cache has to ask how far it is.
+    // A write to another resource advances the store's revision, which forces the cache to request a progress
+    // notification.
     await client.create(inNamespace("secrets"), { metadata: { name: `s${i}` } });
     const started = performance.now();
     const { items } = await client.list(inNamespace("configmaps"));

@@ -1,4 +1,4 @@
-/** Stores and API servers, set up as kubeadm sets them up. */
+/** Starts stores and API servers with kubeadm's configuration. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { type ExecResult, exec, mustExec } from "../support/exec.ts";
@@ -10,7 +10,7 @@ import { type Files, makeFiles, makeKubeconfig } from "./certificates.ts";
 import { Daemon } from "./daemon.ts";
 import { KubeClient } from "./kube-client.ts";
 
-/** One member, its addresses and its folder: what stays when the process is another. */
+/** A member's addresses and directory, which persist across restarts, and its current process. */
 export interface Member {
   readonly name: string;
   readonly clientPort: number;
@@ -28,7 +28,7 @@ export interface KubePrograms {
   readonly scheduler: string;
 }
 
-/** Builds them if need be, which takes long the first time. */
+/** Builds the Kubernetes binaries if necessary, which is slow the first time. */
 export async function kubePrograms(): Promise<KubePrograms> {
   return {
     apiserver: await tool("kube-apiserver"),
@@ -68,14 +68,14 @@ export class World {
     return new World(dir, store, files, programs, await tool("etcdctl"));
   }
 
-  /** A folder of its own for what is started next. */
+  /** Creates a unique directory for the next process. */
   newFolder(name: string): string {
     const dir = join(this.folder, `${name}-${++this.#made}`);
     mkdirSync(dir, { recursive: true });
     return dir;
   }
 
-  /** Starts so many members of one cluster and waits until all of them serve. */
+  /** Starts a cluster of `size` members and waits until all of them are serving. */
   async startStore(size = 1, more: readonly string[] = []): Promise<Member[]> {
     const dir = this.newFolder("store");
     const places = [];
@@ -98,14 +98,14 @@ export class World {
     return members;
   }
 
-  /** Starts a member again, after its process has ended. */
+  /** Restarts a member whose process has exited. */
   async restart(member: Member, members: readonly Member[], more: readonly string[] = []): Promise<void> {
     const cluster = members.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();
     member.server = await this.#launch(member, cluster, more);
     await serving(member);
   }
 
-  /** With the flags of the static pod that kubeadm 1.37 writes. */
+  /** Starts a member with the flags of the static pod that kubeadm 1.37 generates. */
   #launch(
     place: Omit<Member, "server">,
     initialCluster: string,
@@ -153,7 +153,7 @@ export class World {
     const flags = [
       `--secure-port=${port}`,
       "--bind-address=127.0.0.1",
-      "--advertise-address=192.0.2.1", // the API refuses loopback addresses in the endpoints of its own service
+      "--advertise-address=192.0.2.1", // the API rejects loopback addresses in the endpoints of its own service
       `--tls-cert-file=${path("apiserver.crt")}`,
       `--tls-private-key-file=${path("apiserver.key")}`,
       `--client-ca-file=${path("ca.crt")}`,
@@ -183,7 +183,7 @@ export class World {
     return { port, url, process, client, kubeconfig, stop };
   }
 
-  /** etcdctl, as the API server's user, at one member. */
+  /** Runs etcdctl against one member, with the API server's client certificate. */
   ctl(member: Member, ...args: string[]): Promise<ExecResult> {
     const { path } = this.files;
     const tls = [`--cacert=${path("etcd-ca.crt")}`, `--cert=${path("etcd-client.crt")}`];
