@@ -61,7 +61,7 @@ async function readConfig(path: string): Promise<Config> {
   const readFile = (file: string) => readFileSync(file, "utf8");
   const loaded = await loadConfig({ args: [`--config-file=${path}`], env: {}, readFile, defaultHost });
   if (loaded.kind !== "config") {
-    const reason = loaded.kind === "refused" && loaded.notices.at(-1)?.fields?.["error"];
+    const reason = loaded.kind === "invalid" && loaded.notices.at(-1)?.fields?.["error"];
     throw new Error(String(reason || `${path} is not a valid configuration file`));
   }
   if (loaded.config.storageBackend === "memory") {

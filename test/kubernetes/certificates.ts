@@ -7,7 +7,7 @@ import { TestCa } from "../../src/transport/testing/test-ca.ts";
 const names = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
 export interface Files {
-  readonly folder: string;
+  readonly dir: string;
   path(name: string): string;
 }
 
@@ -49,7 +49,7 @@ export async function makeFiles(dir: string): Promise<Files> {
   });
   put("sa.key", privateKey);
   put("sa.pub", publicKey);
-  return { folder: dir, path };
+  return { dir, path };
 }
 
 /** Writes a kubeconfig for `user` and returns its path. */

@@ -20,27 +20,27 @@ export async function controllerChecks(world: World, report: Report): Promise<vo
   const controllers = await startControllers(world, api);
   const scheduler = await startScheduler(world, api);
   await report.check(
-    "the controller manager and the scheduler take their leases",
+    "the controller manager and the scheduler acquire their leases",
     () => leaders(context),
     120_000,
   );
   await report.check(
-    "a namespace gets a service account and the authority",
+    "a namespace gets a service account and the root CA ConfigMap",
     () => defaults(context),
     120_000,
   );
   await report.check(
-    "a Deployment makes a ReplicaSet and Pods, and the scheduler places them",
+    "a Deployment creates a ReplicaSet and Pods, which are scheduled",
     () => deployment(context),
     240_000,
   );
   await report.check(
-    "what a Deployment made goes with it (garbage collection)",
+    "deleting a Deployment garbage-collects its dependents",
     () => collected(context),
     120_000,
   );
-  await report.check("a deleted namespace takes everything with it", () => namespaceGoes(context), 180_000);
-  await report.check("both still run", () => {
+  await report.check("deleting a namespace deletes its contents", () => namespaceGoes(context), 180_000);
+  await report.check("the controller manager and the scheduler are still running", () => {
     assert.deepEqual(
       [controllers.exit, scheduler.exit],
       [undefined, undefined],
@@ -63,19 +63,23 @@ export async function startControllers(world: World, api: ApiServer): Promise<Da
     `--service-account-private-key-file=${path("sa.key")}`,
     "--use-service-account-credentials=true",
   ];
-  return new Daemon(world.programs.controllers, flags, join(world.newFolder("controllers"), "log"));
+  return new Daemon(world.binaries.controllers, flags, join(world.newFolder("controllers"), "log"));
 }
 
 export async function startScheduler(world: World, api: ApiServer): Promise<Daemon> {
   const config = makeKubeconfig(world.files, "scheduler", api.url);
   const flags = [`--kubeconfig=${config}`, `--secure-port=${await freePort()}`, "--bind-address=127.0.0.1"];
-  return new Daemon(world.programs.scheduler, flags, join(world.newFolder("scheduler"), "log"));
+  return new Daemon(world.binaries.scheduler, flags, join(world.newFolder("scheduler"), "log"));
 }
 
 async function leaders({ api }: Context): Promise<void> {
   for (const name of ["kube-controller-manager", "kube-scheduler"]) {
     const path = `/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/${name}`;
-    await eventually(`${name} leads`, async () => (await api.client.ask("GET", path)).status === 200, slow);
+    await eventually(
+      `${name} holds its lease`,
+      async () => (await api.client.ask("GET", path)).status === 200,
+      slow,
+    );
   }
 }
 
@@ -83,7 +87,7 @@ async function defaults({ api }: Context): Promise<void> {
   for (const path of ["serviceaccounts/default", "configmaps/kube-root-ca.crt"]) {
     const there = async (): Promise<boolean> =>
       (await api.client.ask("GET", `/api/v1/namespaces/default/${path}`)).status === 200;
-    await eventually(`${path} is there`, there, slow);
+    await eventually(`${path} exists`, there, slow);
   }
 }
 
@@ -106,17 +110,17 @@ function webDeployment(replicas: number): unknown {
 }
 
 async function addNode({ client }: ApiServer): Promise<void> {
-  await client.create("/api/v1/nodes", { metadata: { name: "paper" } });
+  await client.create("/api/v1/nodes", { metadata: { name: "fake-node" } });
   const resources = { cpu: "64", memory: "256Gi", pods: "500" };
   const now = new Date().toISOString();
   const ready = {
     type: "Ready",
     status: "True",
-    reason: "Said",
+    reason: "Simulated",
     lastHeartbeatTime: now,
     lastTransitionTime: now,
   };
-  await client.patch("/api/v1/nodes/paper/status", {
+  await client.patch("/api/v1/nodes/fake-node/status", {
     status: { capacity: resources, allocatable: resources, conditions: [ready] },
   });
 }
@@ -127,13 +131,13 @@ async function deployment({ api, world }: Context): Promise<void> {
   const watch = client.watch(pods, { resourceVersion: (await client.list(pods)).metadata.resourceVersion });
   await client.create(deployments, webDeployment(30));
   const placed = async (): Promise<number> =>
-    (await client.list(pods)).items.filter((pod) => pod["spec"].nodeName === "paper").length;
-  await eventually("thirty Pods are placed", async () => (await placed()) === 30, slow);
+    (await client.list(pods)).items.filter((pod) => pod["spec"].nodeName === "fake-node").length;
+  await eventually("30 Pods are scheduled", async () => (await placed()) === 30, slow);
   const counted = async (): Promise<boolean> => {
     const { items } = await client.list("/apis/apps/v1/namespaces/default/replicasets");
     return items.length === 1 && items[0]!["status"].replicas === 30;
   };
-  await eventually("one ReplicaSet counts them", counted, slow);
+  await eventually("one ReplicaSet reports them", counted, slow);
   await client.patch(`${deployments}/web/scale`, { spec: { replicas: 5 } });
   // No kubelet confirms that the Pods have terminated, so force-delete them.
   const leaving = async (): Promise<boolean> => {
@@ -142,17 +146,17 @@ async function deployment({ api, world }: Context): Promise<void> {
       await endPod(api, metadata.name);
     return items.length === 5;
   };
-  await eventually("five Pods are left", leaving, slow);
+  await eventually("five Pods remain", leaving, slow);
   const told = (type: string): number =>
     new Set(watch.events.filter((e) => e.type === type).map((e) => e.object.metadata.uid)).size;
-  await eventually("a watch was told of it all", () => told("DELETED") === 25, slow);
+  await eventually("the watch receives all deletions", () => told("DELETED") === 25, slow);
   assert.equal(told("ADDED"), 30);
   watch.close();
   const shown = async (): Promise<boolean> => {
     const args = ["get", "deployment", "web", "-o", "jsonpath={.status.replicas}"];
     return (await world.kubectl(api, ...args)).stdout === "5";
   };
-  await eventually("kubectl shows five", shown, slow);
+  await eventually("kubectl reports five replicas", shown, slow);
 }
 
 function endPod({ client }: ApiServer, name: string): Promise<unknown> {

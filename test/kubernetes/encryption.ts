@@ -17,7 +17,7 @@ export async function encryptionChecks(world: World, report: Report): Promise<vo
       await world.ctl(members[0]!, "get", `/registry/secrets/encryption/${name}`, "--print-value-only")
     ).bytes.toString("latin1");
   await plain.client.create(secrets, { metadata: { name: "old" }, stringData: { word: "sesame" } });
-  await report.check("without encryption, a secret can be read in the store", async () => {
+  await report.check("without encryption, a secret is stored in plain text", async () => {
     assert.ok((await stored("old")).includes("sesame"));
   });
   await plain.stop();
@@ -32,7 +32,7 @@ export async function encryptionChecks(world: World, report: Report): Promise<vo
   );
   const api = await world.startApi(members, [`--encryption-provider-config=${config}`]);
   await report.check(
-    "with encryption, old secrets are read, and new and rewritten ones are sealed",
+    "with encryption, old secrets are readable, and new and rewritten ones are encrypted",
     async () => {
       const { client } = api;
       await client.create(secrets, { metadata: { name: "new" }, stringData: { word: "sesame" } });

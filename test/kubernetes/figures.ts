@@ -39,7 +39,7 @@ async function measure(world: World): Promise<Figures> {
   const members = await world.startStore();
   const started = performance.now();
   const api = await world.startApi(members, ["--disable-admission-plugins=ServiceAccount"]);
-  figures.set("start of the API server on an empty store, s", (performance.now() - started) / 1_000);
+  figures.set("API server startup on an empty store, s", (performance.now() - started) / 1_000);
   const { client } = api;
   await client.create("/api/v1/namespaces", { metadata: { name: "figures" } });
   const timed = async (what: string, body: () => Promise<unknown>): Promise<void> => {
@@ -52,32 +52,32 @@ async function measure(world: World): Promise<Figures> {
     string,
   ];
   const text = "x".repeat(1_000);
-  await timed(`${objects} ConfigMaps of 1 kB, ${atOnce} at once, ms`, () =>
+  await timed(`${objects} ConfigMaps of 1 kB, concurrency ${atOnce}, ms`, () =>
     inParallel((i) => client.create(maps, configMap(`c${i}`, { text }))),
   );
-  await timed(`${objects} Pods, ${atOnce} at once, ms`, () =>
+  await timed(`${objects} Pods, concurrency ${atOnce}, ms`, () =>
     inParallel((i) => client.create(pods, pod(`p${i}`))),
   );
-  await timed(`${objects} patches, ${atOnce} at once, ms`, () =>
+  await timed(`${objects} patches, concurrency ${atOnce}, ms`, () =>
     inParallel((i) => client.patch(`${maps}/c${i}`, { data: { more: "1" } })),
   );
-  await timed("100 ConfigMaps one after another, ms", async () => {
+  await timed("100 sequential ConfigMaps, ms", async () => {
     for (let i = 0; i < 100; i++) await client.create(maps, configMap(`s${i}`));
   });
-  await timed("a list of all Pods in one answer, ms", () => client.list(pods));
-  await timed("a list of all Pods, 100 a page, ms", () => client.pages(pods, 100));
+  await timed("list all Pods in one response, ms", () => client.list(pods));
+  await timed("list all Pods, 100 per page, ms", () => client.pages(pods, 100));
   await requestTimes(client, figures);
-  figures.set("memory of the store afterwards, MiB", members[0]!.server.residentBytes() / 2 ** 20);
-  figures.set("processor time of the store, s", members[0]!.server.cpuSeconds());
+  figures.set("store memory after the workload, MiB", members[0]!.server.residentBytes() / 2 ** 20);
+  figures.set("store CPU time, s", members[0]!.server.cpuSeconds());
   await api.stop();
   const again = performance.now();
   const second = await world.startApi(members, [
     "--disable-admission-plugins=ServiceAccount",
     "--watch-cache=false",
   ]);
-  figures.set("start of the API server on that store, s", (performance.now() - again) / 1_000);
-  await timed("without a watch cache: a list of all Pods, ms", () => second.client.list(pods));
-  await timed("without a watch cache: 100 a page, ms", () => second.client.pages(pods, 100));
+  figures.set("API server startup on the populated store, s", (performance.now() - again) / 1_000);
+  await timed("without a watch cache: list all Pods, ms", () => second.client.list(pods));
+  await timed("without a watch cache: 100 per page, ms", () => second.client.pages(pods, 100));
   await second.stop();
   await stopStore(members);
   return figures;
@@ -88,7 +88,7 @@ async function requestTimes(client: KubeClient, figures: Figures): Promise<void>
   const text = await client.text("/metrics");
   for (const operation of ["create", "update", "get"]) {
     const of = (part: string): number => metric(text, `etcd_request_duration_seconds_${part}`, { operation });
-    figures.set(`the API server's mean wait for a ${operation}, ms`, (of("sum") / of("count")) * 1_000);
+    figures.set(`mean ${operation} latency seen by the API server, ms`, (of("sum") / of("count")) * 1_000);
   }
 }
 

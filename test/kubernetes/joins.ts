@@ -27,7 +27,7 @@ interface Node {
   readonly name: string;
   readonly address: string;
   readonly clientUrl: string;
-  readonly folder: string;
+  readonly dir: string;
   pod: StaticPod | undefined;
 }
 
@@ -47,7 +47,7 @@ export async function joinChecks(world: World, report: Report): Promise<void> {
       name,
       address,
       clientUrl: `https://${address}:2379`,
-      folder: join(dir, name),
+      dir: join(dir, name),
       pod: undefined,
     };
   }) as unknown as Context["nodes"];
@@ -55,7 +55,7 @@ export async function joinChecks(world: World, report: Report): Promise<void> {
   await kubeadm(first, "init");
   await startPod(world, first);
   await first.pod?.ready();
-  const pki = (name: string): string => join(first.folder, "pki", name);
+  const pki = (name: string): string => join(first.dir, "pki", name);
   const api = await world.startApi(nodes, [
     `--etcd-cafile=${pki("etcd/ca.crt")}`,
     `--etcd-certfile=${pki("apiserver-etcd-client.crt")}`,
@@ -65,8 +65,12 @@ export async function joinChecks(world: World, report: Report): Promise<void> {
   ]);
   await first.pod?.show(api);
   const context: Context = { world, nodes, api };
-  await report.check("two members join, one after the other", () => twoJoin(context), 240_000);
-  await report.check("one leaves, and joins again with nothing", () => leavesAndJoins(context), 240_000);
+  await report.check("two members join in sequence", () => twoJoin(context), 240_000);
+  await report.check(
+    "a member leaves and rejoins with an empty data directory",
+    () => leavesAndJoins(context),
+    240_000,
+  );
   await api.stop();
   await Promise.all(nodes.map(({ pod }) => pod?.process.stop()));
 }
@@ -87,7 +91,7 @@ async function whyNot(addresses: readonly string[]): Promise<string | undefined>
 }
 
 async function kubeadm(
-  { name, address, folder: dir }: Node,
+  { name, address, dir }: Node,
   verb: "init" | "join" | "reset",
   api?: ApiServer,
 ): Promise<void> {
@@ -99,16 +103,16 @@ async function kubeadm(
 }
 
 async function startPod(world: World, node: Node): Promise<void> {
-  const manifest = join(node.folder, "manifests", "etcd.yaml");
-  node.pod = await StaticPod.start({ manifest, binary: world.store, node: node.name, folder: node.folder });
+  const manifest = join(node.dir, "manifests", "etcd.yaml");
+  node.pod = await StaticPod.start({ manifest, binary: world.store, node: node.name, dir: node.dir });
 }
 
 /** Copies the CA files, as kubeadm requires, and then joins with kubeadm's code. */
 async function joinNode({ world, nodes, api }: Context, node: Node): Promise<void> {
-  const authority = join(node.folder, "pki", "etcd");
+  const authority = join(node.dir, "pki", "etcd");
   mkdirSync(authority, { recursive: true });
   for (const file of ["ca.crt", "ca.key"])
-    cpSync(join(nodes[0].folder, "pki", "etcd", file), join(authority, file));
+    cpSync(join(nodes[0].dir, "pki", "etcd", file), join(authority, file));
   await Promise.all([kubeadm(node, "join", api), startPod(world, node)]);
   await node.pod?.ready();
   await node.pod?.show(api);
@@ -138,7 +142,7 @@ class Reader {
   }
 
   summary(): string {
-    return [`${this.#count} lists, ${this.refused.length} refused`, ...this.refused].join("\n");
+    return [`${this.#count} lists, ${this.refused.length} failed`, ...this.refused].join("\n");
   }
 }
 
@@ -157,10 +161,10 @@ async function leavesAndJoins(context: Context): Promise<void> {
   assert.ok(pod);
   await whileAsked(context, "leaves", async () => {
     await kubeadm(last, "reset", api);
-    await eventually("its member ends by itself", () => pod.process.exit !== undefined);
+    await eventually("the removed member exits", () => pod.process.exit !== undefined);
     await pod.hide(api);
     assert.deepEqual(await voters(context), ["n0", "n1"]);
-    rmSync(last.folder, { recursive: true });
+    rmSync(last.dir, { recursive: true });
     await joinNode(context, last);
   });
   assert.deepEqual(await voters(context), ["n0", "n1", "n2"]);
@@ -185,7 +189,7 @@ async function whileAsked(
     await change();
     const soFar = writer.acknowledged.length;
     const more = (): boolean => writer.acknowledged.length >= soFar + 50;
-    await eventually("writes go on", more, { timeoutMs: 60_000 });
+    await eventually("writes continue", more, { timeoutMs: 60_000 });
   } finally {
     await Promise.all([writer.stop(), reader.stop()]);
     console.log(`${writer.summary()}\n${reader.summary()}`);
@@ -194,7 +198,7 @@ async function whileAsked(
   watch.close();
 }
 
-async function voters({ nodes: [{ folder: dir, clientUrl }] }: Context): Promise<string[]> {
+async function voters({ nodes: [{ dir, clientUrl }] }: Context): Promise<string[]> {
   const pki = (name: string): string => join(dir, "pki", name);
   const tls = [`--cacert=${pki("etcd/ca.crt")}`, `--cert=${pki("apiserver-etcd-client.crt")}`];
   const args = [`--endpoints=${clientUrl}`, ...tls, `--key=${pki("apiserver-etcd-client.key")}`];

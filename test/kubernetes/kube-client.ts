@@ -43,7 +43,7 @@ export class KubeError extends Error {
   readonly reason: string;
   readonly body: KubeObject | undefined;
   constructor(what: string, answer: Answer) {
-    super(`${what} answered ${answer.status}: ${answer.text.slice(0, 600)}`);
+    super(`${what} returned ${answer.status}: ${answer.text.slice(0, 600)}`);
     this.status = answer.status;
     try {
       this.body = JSON.parse(answer.text) as KubeObject;
@@ -166,7 +166,7 @@ export class Watch {
       const lines = lineSplitter(onLine);
       response.on("data", (chunk: Buffer) => lines.push(chunk));
       response.on("end", () => {
-        this.ended ??= "the server ended it";
+        this.ended ??= "closed by the server";
       });
       response.on("error", (error: Error) => {
         this.ended ??= String(error);

@@ -19,7 +19,7 @@ const without = (lines: readonly string[], known: readonly RegExp[]): string[] =
   lines.filter((line) => !known.some((pattern) => pattern.test(line)));
 
 export async function logChecks({ api, members, report }: Context): Promise<void> {
-  await report.check("the API server has no complaint about the store", () => {
+  await report.check("the API server logs no unexpected storage errors", () => {
     const bad = api.process
       .log()
       .split("\n")
@@ -29,7 +29,7 @@ export async function logChecks({ api, members, report }: Context): Promise<void
     );
     assert.deepEqual(without(aboutStore, ofTheApiServer), []);
   });
-  await report.check("the store logged no warning and no error of its own making", () => {
+  await report.check("the store logs no unexpected warnings or errors", () => {
     const lines = members.flatMap(({ server }) => server.log().trim().split("\n"));
     const loud = lines.filter((line) => /"level":"(warn|error|fatal|panic)"/.test(line));
     assert.deepEqual(without(loud, ofTheStore), []);

@@ -31,7 +31,7 @@ export async function refused(call: Promise<unknown>, status: number, reason: st
     () => undefined,
     (error) => error,
   );
-  assert.ok(error instanceof KubeError, `it was not refused: ${error}`);
+  assert.ok(error instanceof KubeError, `the call was not rejected: ${error}`);
   assert.deepEqual({ status: error.status, reason: error.reason }, { status, reason });
   return error;
 }
@@ -39,14 +39,14 @@ export async function refused(call: Promise<unknown>, status: number, reason: st
 export async function objectChecks(context: Context): Promise<void> {
   const { api, report } = context;
   const { client } = api;
-  await report.check("the API server is ready, with its checks of etcd", async () => {
+  await report.check("the API server is ready and its etcd checks pass", async () => {
     const text = await client.text("/readyz?verbose");
     for (const line of ["[+]etcd ok", "[+]etcd-readiness ok", "readyz check passed"]) {
       assert.ok(text.includes(line), text);
     }
     assert.match(await client.text("/livez?verbose"), /\[\+\]etcd ok/);
   });
-  await report.check("Kubernetes makes its own objects", async () => {
+  await report.check("Kubernetes creates its built-in objects", async () => {
     const has = async (path: string): Promise<boolean> => (await client.ask("GET", path)).status === 200;
     for (const path of [
       "/api/v1/namespaces/kube-system",
@@ -56,20 +56,20 @@ export async function objectChecks(context: Context): Promise<void> {
       "/apis/scheduling.k8s.io/v1/priorityclasses/system-node-critical",
       "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/catch-all",
     ]) {
-      await eventually(`${path} is there`, () => has(path), { timeoutMs: 60_000, intervalMs: 100 });
+      await eventually(`${path} exists`, () => has(path), { timeoutMs: 60_000, intervalMs: 100 });
     }
   });
-  await report.check("an object is made, read, changed and deleted", () => wholeLife(context));
-  await report.check("a second object of one name is refused, and a change of an old one", () =>
-    conflicts(context),
+  await report.check("an object is created, read, updated and deleted", () => wholeLife(context));
+  await report.check("duplicate creates and stale updates are rejected", () => conflicts(context));
+  await report.check("20 concurrent patches of one object are all applied", () => patches(context));
+  await report.check("server-side apply tracks field ownership", () => serverSideApply(context));
+  await report.check("a paginated list is a consistent snapshot", () => paging(context));
+  await report.check("a list at an old revision returns the state at that revision", () =>
+    exactList(context),
   );
-  await report.check("twenty patches of one object at once all come in", () => patches(context));
-  await report.check("server-side apply remembers who owns a field", () => serverSideApply(context));
-  await report.check("a list by pages shows one instant", () => paging(context));
-  await report.check("a list at an old revision shows the past", () => exactList(context));
   await report.check("a collection is deleted by label", () => deleteCollection(context));
-  await report.check("a namespace ends when its finalizer is taken off", () => namespaceEnds(context));
-  await report.check("objects of 900 kB go in and out, and larger ones are refused", () => large(context));
+  await report.check("a namespace is deleted once its finalizer is removed", () => namespaceEnds(context));
+  await report.check("900 kB objects round-trip, and larger ones are rejected", () => large(context));
 }
 
 async function wholeLife(context: Context): Promise<void> {
@@ -125,7 +125,7 @@ async function patches(context: Context): Promise<void> {
       if (answer.status === 200) return;
       assert.equal(answer.status, 409, answer.text);
     }
-    throw new Error(`${name} was refused twenty times`);
+    throw new Error(`${name} was rejected 20 times`);
   };
   await Promise.all(names.map(add));
   assert.deepEqual(Object.keys((await client.get(`${path}/one`))["data"]).sort(), names.sort());
@@ -158,7 +158,7 @@ async function paging(context: Context): Promise<void> {
   const third = await client.list(`${path}?limit=50&continue=${next(second)}`);
   assert.equal(third.metadata.continue ?? "", "");
   const versions = [first, second, third].map((list) => list.metadata.resourceVersion);
-  assert.equal(new Set(versions).size, 1, `the pages are of revisions ${versions}`);
+  assert.equal(new Set(versions).size, 1, `the pages have revisions ${versions}`);
   const items = [first, second, third].flatMap((list) => list.items.map(({ metadata }) => metadata.name));
   assert.deepEqual(items, names);
 }
@@ -209,7 +209,7 @@ async function namespaceEnds(context: Context): Promise<void> {
   assert.equal(ending["status"].phase, "Terminating");
   await refused(client.create(`${path}/configmaps`, configMap("late")), 403, "Forbidden");
   await client.update(`${path}/finalize`, { ...ending, spec: { finalizers: [] } });
-  await eventually("it is gone", async () => (await client.ask("GET", path)).status === 404);
+  await eventually("the namespace is deleted", async () => (await client.ask("GET", path)).status === 404);
 }
 
 async function large(context: Context): Promise<void> {

@@ -10,7 +10,7 @@ import { type Member, stopStore, type World } from "./world.ts";
 
 export async function restartChecks(context: Context): Promise<void> {
   await context.report.check(
-    "the store is killed and started again: watches go on, and nothing is lost",
+    "watches resume and nothing is lost after the store is killed and restarted",
     () => killedAndBack(context),
     180_000,
   );
@@ -27,12 +27,15 @@ async function killedAndBack(context: Context): Promise<void> {
   for (let i = 0; i < 20; i++) await client.create(path, configMap(`a${i}`));
   await member.server.kill();
   const down = async (): Promise<boolean> => (await client.ask("GET", "/readyz")).status !== 200;
-  await eventually("the API server says that it is not ready", down, { timeoutMs: 60_000, intervalMs: 200 });
+  await eventually("the API server reports that it is not ready", down, {
+    timeoutMs: 60_000,
+    intervalMs: 200,
+  });
   await world.restart(member, members);
   const up = async (): Promise<boolean> => (await client.ask("GET", "/readyz")).status === 200;
   await eventually("the API server is ready again", up, { timeoutMs: 60_000, intervalMs: 200 });
   for (let i = 0; i < 20; i++) await client.create(path, configMap(`b${i}`));
-  await watch.until("the last is told of", ({ object }) => object.metadata.name === "b19");
+  await watch.until("the last event arrives", ({ object }) => object.metadata.name === "b19");
   const names = [...Array(20).keys()];
   assert.deepEqual(watch.changes(), [...names.map((i) => `ADDED a${i}`), ...names.map((i) => `ADDED b${i}`)]);
   watch.close();
@@ -77,8 +80,8 @@ export class Writer {
   }
 
   summary(): string {
-    const pause = `${Math.round(this.longestMs)} ms without a write at most`;
-    const counts = `${this.acknowledged.length} acknowledged, ${this.refused.length} refused`;
+    const pause = `longest write gap ${Math.round(this.longestMs)} ms`;
+    const counts = `${this.acknowledged.length} acknowledged, ${this.refused.length} failed`;
     return [`${pause}, ${counts}`, ...this.refused].join("\n");
   }
 }
@@ -91,7 +94,7 @@ export async function clusterChecks(world: World, report: Report): Promise<void>
   for (const how of ["SIGKILL", "SIGTERM"] as const) {
     const name = how === "SIGKILL" ? "killed" : "stopped";
     await report.check(
-      `the leader of three is ${name} under writes, and comes back`,
+      `the leader of three members is ${name} during writes and rejoins`,
       () => leaderEnds(context, how, ++round),
       240_000,
     );
@@ -109,14 +112,16 @@ async function leaderEnds(context: Context, how: "SIGKILL" | "SIGTERM", round: n
   const watch = client.watch(path, { resourceVersion });
   const writer = new Writer(client, path);
   const written = (count: number) => (): boolean => writer.acknowledged.length >= count;
-  await eventually("writes go on", written(50), { timeoutMs: 60_000 });
+  await eventually("writes succeed", written(50), { timeoutMs: 60_000 });
   const leader = await leaderOf(world, members);
   leader.server.signal(how);
   await leader.server.exited;
   const soFar = writer.acknowledged.length;
-  await eventually("writes go on without it", written(soFar + 50), { timeoutMs: 90_000 });
+  await eventually("writes continue without the old leader", written(soFar + 50), { timeoutMs: 90_000 });
   await world.restart(leader, members);
-  await eventually("writes go on with it", written(writer.acknowledged.length + 50), { timeoutMs: 60_000 });
+  await eventually("writes continue after it rejoins", written(writer.acknowledged.length + 50), {
+    timeoutMs: 60_000,
+  });
   await writer.stop();
   await assertNothingLost(client, path, writer, watch);
   watch.close();
@@ -133,13 +138,13 @@ export async function assertNothingLost(
 ): Promise<void> {
   const there = new Set((await client.list(path)).items.map(({ metadata }) => metadata.name));
   const lost = writer.acknowledged.filter((name) => !there.has(name));
-  assert.deepEqual(lost, [], "acknowledged and not there");
+  assert.deepEqual(lost, [], "acknowledged writes are missing");
   const last = writer.acknowledged.at(-1);
-  await watch.until("the watch has them all", ({ object }) => object.metadata.name === last);
+  await watch.until("the watch receives the last write", ({ object }) => object.metadata.name === last);
   const told = watch.changes();
-  assert.equal(new Set(told).size, told.length, "told twice");
+  assert.equal(new Set(told).size, told.length, "duplicate watch events");
   const untold = writer.acknowledged.filter((name) => !told.includes(`ADDED ${name}`));
-  assert.deepEqual(untold, [], "acknowledged and not told");
+  assert.deepEqual(untold, [], "acknowledged writes are missing from the watch");
 }
 
 export async function leaderOf(world: World, members: readonly Member[]): Promise<Member> {
@@ -152,7 +157,7 @@ export async function leaderOf(world: World, members: readonly Member[]): Promis
     }
     return leader !== undefined;
   };
-  await eventually("one of the members leads", stands, { timeoutMs: 30_000, intervalMs: 200 });
+  await eventually("a leader is elected", stands, { timeoutMs: 30_000, intervalMs: 200 });
   return leader as Member;
 }
 
@@ -169,7 +174,10 @@ async function secondApi(context: Context): Promise<void> {
       const { items } = await other.client.list(path); // a list without a resource version is linearizable
       assert.equal(items.length, i + 1);
     }
-    await watch.until("the other tells of the last", ({ object }) => object.metadata.name === "c49");
+    await watch.until(
+      "the second API server's watch receives the last write",
+      ({ object }) => object.metadata.name === "c49",
+    );
     assert.equal(watch.changes().length, 50);
     watch.close();
   } finally {

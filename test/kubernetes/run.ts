@@ -35,14 +35,14 @@ const { values: options } = parseArgs({
 if (options.help) {
   console.log(`usage: npm run suite -- kubernetes [options]
 ${commonHelp}
-  --only LIST     of ${parts.join()}
-  --run REGEX     only checks whose name matches; of the storage tests, those that Go's -test.run takes
-  --figures       no checks: measures the API server on etcd and on the server program, in turns
-  --rounds N      of --figures (2)`);
+  --only LIST     groups to run, from ${parts.join()}
+  --run REGEX     only checks whose name matches; passed to -test.run for the storage tests
+  --figures       no checks: benchmarks the API server alternately on etcd and on the server binary
+  --rounds N      benchmark rounds for --figures (2)`);
   process.exit(0);
 }
 const only = options.only.split(",");
-for (const name of only) if (!parts.includes(name)) throw new Error(`--only has no part ${name}`);
+for (const name of only) if (!parts.includes(name)) throw new Error(`--only: unknown group ${name}`);
 const binary = serverBinary(options.server);
 const dir = scratchDir("kubernetes", options);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
@@ -54,13 +54,13 @@ const newReport = (prefix: string): Report => {
 };
 
 const go = await exec("go", ["version"]).catch(() => undefined);
-if (go?.status !== 0) leave("there is no Go on the path to build Kubernetes with");
+if (go?.status !== 0) leave("Go is not on the PATH, but is needed to build Kubernetes");
 const programs = await kubePrograms().catch(leaveWithoutModules);
 if (only.includes("storage") && !options.figures) await buildStorageTests().catch(leaveWithoutModules);
 console.log(`Kubernetes ${kubernetesVersion()} on ${binary}`);
 if (options.figures) {
   const etcd = await World.make(join(dir, "etcd"), await tool("etcd"), programs);
-  const etclite = await World.make(join(dir, "ours"), binary, programs);
+  const etclite = await World.make(join(dir, "etclite"), binary, programs);
   await compareFigures({ etcd, etclite }, Number(options.rounds));
   process.exit(0);
 }
@@ -107,7 +107,7 @@ function leaveWithoutModules(error: unknown): never {
       text,
     )?.[0];
   if (reason === undefined) throw error;
-  leave(`its Go modules cannot be had: ${reason.trim()}`);
+  leave(`cannot download its Go modules: ${reason.trim()}`);
 }
 
 /** Reports the suite as skipped and exits with status 0. */

@@ -18,7 +18,7 @@ export interface StaticPodOptions {
   readonly binary: string;
   readonly node: string;
   /** Directory for the log file. */
-  readonly folder: string;
+  readonly dir: string;
 }
 
 export class StaticPod {
@@ -26,7 +26,7 @@ export class StaticPod {
   readonly #pod: KubeObject;
   readonly #name: string;
 
-  private constructor(pod: KubeObject, { node, binary, folder: dir }: StaticPodOptions) {
+  private constructor(pod: KubeObject, { node, binary, dir }: StaticPodOptions) {
     this.#name = `${pod.metadata.name}-${node}`;
     const spec = { ...pod["spec"], nodeName: node };
     this.#pod = { ...pod, metadata: { ...pod.metadata, name: this.#name }, spec };
@@ -40,7 +40,7 @@ export class StaticPod {
       if (existsSync(options.manifest)) pod = parse(readFileSync(options.manifest, "utf8")) as KubeObject;
       return pod?.["spec"] !== undefined;
     };
-    await eventually(`there is a ${options.manifest}`, readable, { timeoutMs: 120_000 });
+    await eventually(`${options.manifest} exists`, readable, { timeoutMs: 120_000 });
     return new StaticPod(pod as KubeObject, options);
   }
 
@@ -54,7 +54,7 @@ export class StaticPod {
     const { containerPort } = this.#container["ports"].find((p: KubeObject) => p["name"] === port);
     const answers = async (): Promise<boolean> => {
       if (this.process.exit !== undefined)
-        throw new Error(`${this.#name} ended (${this.process.exit})\n${this.process.logTail()}`);
+        throw new Error(`${this.#name} exited (${this.process.exit})\n${this.process.logTail()}`);
       const answer = await fetch(`http://${host}:${containerPort}${path}`).catch(() => undefined);
       return answer?.status === 200;
     };

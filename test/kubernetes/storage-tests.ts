@@ -31,7 +31,7 @@ export interface StorageTestOptions {
 interface Run {
   readonly result: ExecResult;
   /** Whether the test binary ran to completion. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   readonly failed: readonly string[];
 }
 
@@ -41,8 +41,9 @@ export async function storageTests({ binary, newReport, run }: StorageTestOption
     const tests = await kubernetesStorageTests(name, pkg);
     const start = (pattern: string | undefined, to: Report | undefined): Promise<Run> =>
       runTests({ ...tests, server: binary, pattern, report: to });
-    const { result, isWhole, failed } = await start(run, report);
-    if (!isWhole) report.fail("ends", `${result.stdout.slice(-3000)}\n${result.stderr.slice(-5000)}`);
+    const { result, isComplete, failed } = await start(run, report);
+    if (!isComplete)
+      report.fail("runs to completion", `${result.stdout.slice(-3000)}\n${result.stderr.slice(-5000)}`);
     for (const test of failed) await again(test, report, (pattern) => start(pattern, undefined));
   }
 }
@@ -50,8 +51,8 @@ export async function storageTests({ binary, newReport, run }: StorageTestOption
 /** Retries a failed test in isolation. */
 async function again(test: string, report: Report, start: (pattern: string) => Promise<Run>): Promise<void> {
   for (let tries = 2; ; tries++) {
-    const { result, isWhole, failed } = await start(`^${test}$`);
-    if (isWhole && failed.length === 0) return report.pass(test, `(at try ${tries})`);
+    const { result, isComplete, failed } = await start(`^${test}$`);
+    if (isComplete && failed.length === 0) return report.pass(test, `(on attempt ${tries})`);
     if (tries === triesMax) return report.fail(test, complaintsOf(result.stdout));
   }
 }
@@ -67,19 +68,19 @@ async function runTests(options: {
   const { binary, dir, server, pattern, report } = options;
   const args = ["-test.v", "-test.timeout=20m", ...(pattern === undefined ? [] : [`-test.run=${pattern}`])];
   const failed: string[] = [];
-  let isWhole = false;
+  let isComplete = false;
   const onLine = (line: string): void => {
-    if (line === "PASS" || line === "FAIL") isWhole = true;
+    if (line === "PASS" || line === "FAIL") isComplete = true;
     const verdict = /^--- (PASS|FAIL|SKIP): (\S+) \((\S+)\)/.exec(line);
     if (!verdict) return;
     const [, how, test, time] = verdict as unknown as [string, string, string, string];
     if (how === "PASS") report?.pass(test, `(${time})`);
-    else if (how === "SKIP") report?.skipped(test, "skips itself");
+    else if (how === "SKIP") report?.skipped(test, "skipped by the test");
     else failed.push(test);
   };
   const env = { ...cleanEnvironment(), ETCD_PROGRAM: server };
   const result = await exec(binary, args, { cwd: dir, env, onLine, timeoutMs: 1_300_000 });
-  return { result, isWhole: isWhole && !result.timedOut, failed };
+  return { result, isComplete: isComplete && !result.timedOut, failed };
 }
 
 /** Extracts the failure messages from Go's test output. */

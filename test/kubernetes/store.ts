@@ -20,16 +20,18 @@ export const hastyFlags: readonly string[] = [
 
 export async function storeChecks(context: Context): Promise<void> {
   const { report } = context;
-  await report.check("the probes of kubeadm's static pod answer", () => probes(context));
+  await report.check("the probes of kubeadm's static pod succeed", () => probes(context));
   await report.check("custom resources", () => customResources(context));
-  await report.check("a lease object is renewed a hundred times", () => leaseObject(context));
-  await report.check("events go away by leases of the store", () => events(context), 120_000);
-  await report.check("the API server counts objects and knows the store's size", () =>
+  await report.check("a Lease object is renewed 100 times", () => leaseObject(context));
+  await report.check("events expire through the store's leases", () => events(context), 120_000);
+  await report.check("the API server reports object counts and the store's size", () =>
     countsAndSize(context),
   );
-  await report.check("the API server compacts, and what is older is gone", () => compaction(context));
-  await report.check("lists came by RangeStream", () => streamedLists(context));
-  await report.check("no request to the store was in error", () => noErrors(context));
+  await report.check("the API server compacts, and older revisions become unavailable", () =>
+    compaction(context),
+  );
+  await report.check("lists use RangeStream", () => streamedLists(context));
+  await report.check("no request to the store failed", () => noErrors(context));
 }
 
 /** The probes use the metrics port, without TLS. */
@@ -79,7 +81,7 @@ async function customResources(context: Context): Promise<void> {
   );
   await client.patch(`${things}/t0`, { size: 2 });
   await watch.until(
-    "the watch tells of the patch",
+    "the watch receives the patch",
     ({ type, object }) => type === "MODIFIED" && object["size"] === 2,
   );
   watch.close();
@@ -94,7 +96,7 @@ async function customResources(context: Context): Promise<void> {
     "--prefix",
     "--keys-only",
   );
-  assert.equal(keys.stdout.trim(), "", "things that stayed in the store");
+  assert.equal(keys.stdout.trim(), "", "custom resources remain in the store");
 }
 
 async function leaseObject(context: Context): Promise<void> {
@@ -191,10 +193,10 @@ async function compaction(context: Context): Promise<void> {
   // The API server's cache may still serve the compacted revision, so wait until it learns of the compaction.
   const next = `${path}?limit=10&continue=${encodeURIComponent(first.metadata.continue ?? "")}`;
   const expired = async (): Promise<boolean> => (await client.ask("GET", next)).status === 410;
-  await eventually("the next page is refused", expired, { timeoutMs: 20_000, intervalMs: 200 });
+  await eventually("the next page is rejected", expired, { timeoutMs: 20_000, intervalMs: 200 });
   const error = await refused(client.list(next), 410, "Expired");
   const again = String(error.body?.metadata?.["continue"] ?? "");
-  assert.notEqual(again, "", "the refusal has no token to go on with");
+  assert.notEqual(again, "", "the error has no continue token");
   const rest = await client.list(`${path}?limit=100&continue=${encodeURIComponent(again)}`);
   assert.equal(rest.items.length, 20);
   const exact = `${path}?resourceVersion=${old}&resourceVersionMatch=Exact`;
@@ -224,7 +226,7 @@ async function streamedLists({ api, members }: Context): Promise<void> {
 
 async function noErrors(context: Context): Promise<void> {
   const text = await context.api.client.text("/metrics");
-  assert.ok(metric(text, "etcd_requests_total") > 100, "the metrics know of no requests");
+  assert.ok(metric(text, "etcd_requests_total") > 100, "the metrics report too few requests");
   const lines = text.split("\n").filter((line) => /^etcd_request_errors_total\{/.test(line));
   // The checks deliberately read compacted revisions, so read errors are expected.
   const others = lines.filter(

@@ -10,10 +10,12 @@ import { type Context, configMap, namespace } from "./objects.ts";
 
 export async function watchChecks(context: Context): Promise<void> {
   const { report } = context;
-  await report.check("a watch tells of changes in order, from a revision on", () => order(context));
+  await report.check("a watch delivers changes in order from a given revision", () => order(context));
   await report.check("bookmarks follow the store's revision while nothing changes", () => bookmarks(context));
-  await report.check("a streaming list ends its first part with a bookmark", () => streamingList(context));
-  await report.check("consistent lists come from the cache, by the progress of etcd's watches", () =>
+  await report.check("a streaming list ends its initial events with a bookmark", () =>
+    streamingList(context),
+  );
+  await report.check("consistent lists are served from the cache using watch progress notifications", () =>
     consistentReads(context),
   );
   await report.check("kubectl get --watch", () => kubectlWatch(context));
@@ -30,7 +32,7 @@ async function order(context: Context): Promise<void> {
     await client.create(path, configMap("b"));
     await client.delete(`${path}/a`);
     await client.create(path, configMap("last"));
-    await watch.until("the last is told of", ({ object }) => object.metadata.name === "last");
+    await watch.until("the last event arrives", ({ object }) => object.metadata.name === "last");
     assert.deepEqual(watch.changes(), ["ADDED a", "MODIFIED a", "ADDED b", "DELETED a", "ADDED last"]);
     const revisions = watch.events.map(({ object }) => Number(object.metadata.resourceVersion));
     assert.deepEqual(
@@ -58,7 +60,7 @@ async function bookmarks(context: Context): Promise<void> {
     const reached = (event: WatchEvent): boolean =>
       isBookmark(event) &&
       Number(event.object.metadata.resourceVersion) >= Number(secret.metadata.resourceVersion);
-    await watch.until("a bookmark reaches the other write", reached, 20_000);
+    await watch.until("a bookmark reaches the other write's revision", reached, 20_000);
     assert.deepEqual(watch.changes(), []);
   } finally {
     watch.close();
@@ -76,7 +78,7 @@ async function streamingList(context: Context): Promise<void> {
     allowWatchBookmarks: true,
   });
   try {
-    const { object } = await watch.until("the first part ends", isBookmark);
+    const { object } = await watch.until("the initial events end", isBookmark);
     assert.equal(object.metadata.annotations?.["k8s.io/initial-events-end"], "true");
     const first = watch.events.slice(0, watch.events.findIndex(isBookmark));
     const told = first.map((event) => `${event.type} ${event.object.metadata.name}`);
@@ -85,7 +87,7 @@ async function streamingList(context: Context): Promise<void> {
       names.map((name) => `ADDED ${name}`),
     );
     await client.create(path, configMap("later"));
-    await watch.until("the next change is told of", (event) => event.object.metadata.name === "later");
+    await watch.until("the next event arrives", (event) => event.object.metadata.name === "later");
   } finally {
     watch.close();
   }
@@ -112,9 +114,9 @@ async function consistentReads(context: Context): Promise<void> {
     assert.ok(items.some(({ metadata }) => metadata.name === "one"));
   }
   const after = { cache: await reads(false), store: await reads(true) };
-  assert.equal(after.cache - before.cache, 20, "lists that the cache answered");
-  assert.equal(after.store, before.store, "lists for which the cache waited in vain");
-  assert.ok(slowestMs < 3_000, `the slowest of them took ${slowestMs} ms`);
+  assert.equal(after.cache - before.cache, 20, "lists served from the cache");
+  assert.equal(after.store, before.store, "lists that fell back to the store");
+  assert.ok(slowestMs < 3_000, `the slowest list took ${slowestMs} ms`);
 }
 
 async function kubectlWatch(context: Context): Promise<void> {
@@ -122,8 +124,8 @@ async function kubectlWatch(context: Context): Promise<void> {
   const path = (await namespace(context, "kubectl"))("configmaps");
   await api.client.create(path, configMap("one"));
   const args = ["get", "configmaps", "-n", "kubectl", "--watch", "-o", "name"];
-  const child = spawn(world.programs.kubectl, args, {
-    env: { ...cleanEnvironment(), HOME: world.folder, KUBECONFIG: api.kubeconfig },
+  const child = spawn(world.binaries.kubectl, args, {
+    env: { ...cleanEnvironment(), HOME: world.dir, KUBECONFIG: api.kubeconfig },
   });
   killOnExit(child);
   let text = "";
@@ -134,7 +136,7 @@ async function kubectlWatch(context: Context): Promise<void> {
     text += chunk;
   });
   try {
-    await eventually("kubectl shows what is there", () => text.includes("configmap/one"), {
+    await eventually("kubectl shows the existing object", () => text.includes("configmap/one"), {
       timeoutMs: 30_000,
     });
     await api.client.create(path, configMap("two"));

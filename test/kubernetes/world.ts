@@ -17,7 +17,7 @@ export interface Member {
   readonly clientUrl: string;
   readonly peerPort: number;
   readonly metricsPort: number;
-  readonly folder: string;
+  readonly dir: string;
   server: ServerProcess;
 }
 
@@ -48,18 +48,18 @@ export interface ApiServer {
 }
 
 export class World {
-  readonly folder: string;
+  readonly dir: string;
   readonly store: string;
   readonly files: Files;
-  readonly programs: KubePrograms;
+  readonly binaries: KubePrograms;
   readonly #etcdctl: string;
   #made = 0;
 
   private constructor(dir: string, store: string, files: Files, programs: KubePrograms, etcdctl: string) {
-    this.folder = dir;
+    this.dir = dir;
     this.store = store;
     this.files = files;
-    this.programs = programs;
+    this.binaries = programs;
     this.#etcdctl = etcdctl;
   }
 
@@ -70,7 +70,7 @@ export class World {
 
   /** Creates a unique directory for the next process. */
   newFolder(name: string): string {
-    const dir = join(this.folder, `${name}-${++this.#made}`);
+    const dir = join(this.dir, `${name}-${++this.#made}`);
     mkdirSync(dir, { recursive: true });
     return dir;
   }
@@ -88,7 +88,7 @@ export class World {
         clientUrl,
         peerPort,
         metricsPort,
-        folder: join(dir, `m${i}`),
+        dir: join(dir, `m${i}`),
       });
     }
     const cluster = places.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();
@@ -115,7 +115,7 @@ export class World {
     const peer = `https://127.0.0.1:${place.peerPort}`;
     return ServerProcess.start({
       binary: this.store,
-      dir: place.folder,
+      dir: place.dir,
       clientPort: place.clientPort,
       peerPort: place.peerPort,
       flags: [
@@ -171,7 +171,7 @@ export class World {
       "--v=2",
       ...more,
     ];
-    const process = new Daemon(this.programs.apiserver, flags, log);
+    const process = new Daemon(this.binaries.apiserver, flags, log);
     const client = new KubeClient(this.files, port);
     await untilReady(process, client);
     const url = `https://127.0.0.1:${port}`;
@@ -193,8 +193,8 @@ export class World {
   }
 
   kubectl(api: ApiServer, ...args: string[]): Promise<ExecResult> {
-    const env = { ...cleanEnvironment(), HOME: this.folder, KUBECONFIG: api.kubeconfig };
-    return exec(this.programs.kubectl, args, { env });
+    const env = { ...cleanEnvironment(), HOME: this.dir, KUBECONFIG: api.kubeconfig };
+    return exec(this.binaries.kubectl, args, { env });
   }
 }
 
@@ -206,7 +206,7 @@ async function untilReady(process: Daemon, client: KubeClient): Promise<void> {
   let last = "";
   const ready = async (): Promise<boolean> => {
     if (process.exit !== undefined)
-      throw new Error(`the API server ended (${process.exit})\n${process.logTail()}`);
+      throw new Error(`the API server exited (${process.exit})\n${process.logTail()}`);
     try {
       const answer = await client.ask("GET", "/readyz?verbose", undefined, undefined, 5_000);
       last = answer.text;
