@@ -16,24 +16,24 @@ export interface Files {
  * signs `apiserver`, `admin`, `controllers` and `scheduler`. Each name has a .crt file and, except for the
  * CAs, a .key file.
  */
-export async function makeFiles(dir: string): Promise<Files> {
+export async function createFiles(dir: string): Promise<Files> {
   mkdirSync(dir, { recursive: true });
   const path = (name: string): string => join(dir, name);
   const put = (name: string, text: string): void => writeFileSync(path(name), text, { mode: 0o600 });
-  const authorities = {
+  const cas = {
     "etcd-ca": await TestCa.create("etcd-ca"),
     ca: await TestCa.create("kubernetes"),
   };
   const issue = async (
-    authority: keyof typeof authorities,
+    caName: keyof typeof cas,
     name: string,
     spec: Parameters<TestCa["issue"]>[0],
   ): Promise<void> => {
-    const { cert, key } = await authorities[authority].issue(spec);
+    const { cert, key } = await cas[caName].issue(spec);
     put(`${name}.crt`, cert);
     put(`${name}.key`, key);
   };
-  for (const [name, { cert }] of Object.entries(authorities)) put(`${name}.crt`, cert);
+  for (const [name, { cert }] of Object.entries(cas)) put(`${name}.crt`, cert);
   await issue("etcd-ca", "etcd-server", { commonName: "kube-etcd", ...names });
   await issue("etcd-ca", "etcd-peer", { commonName: "kube-etcd-peer", ...names });
   const client = { usage: "client" } as const;
@@ -53,7 +53,7 @@ export async function makeFiles(dir: string): Promise<Files> {
 }
 
 /** Writes a kubeconfig for `user` and returns its path. */
-export function makeKubeconfig(files: Files, user: string, url: string): string {
+export function writeKubeconfig(files: Files, user: string, url: string): string {
   const config = {
     apiVersion: "v1",
     kind: "Config",

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { freePort } from "../support/ports.ts";
 import { eventually, type Report } from "../support/report.ts";
-import { makeKubeconfig } from "./certificates.ts";
+import { writeKubeconfig } from "./certificates.ts";
 import { Daemon } from "./daemon.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
 import { type ApiServer, stopStore, type World } from "./world.ts";
@@ -36,10 +36,10 @@ export async function controllerChecks(world: World, report: Report): Promise<vo
   );
   await report.check(
     "deleting a Deployment garbage-collects its dependents",
-    () => collected(context),
+    () => garbageCollection(context),
     120_000,
   );
-  await report.check("deleting a namespace deletes its contents", () => namespaceGoes(context), 180_000);
+  await report.check("deleting a namespace deletes its contents", () => namespaceDeletion(context), 180_000);
   await report.check("the controller manager and the scheduler are still running", () => {
     assert.deepEqual(
       [controllers.exit, scheduler.exit],
@@ -54,7 +54,7 @@ export async function controllerChecks(world: World, report: Report): Promise<vo
 
 export async function startControllers(world: World, api: ApiServer): Promise<Daemon> {
   const { path } = world.files;
-  const config = makeKubeconfig(world.files, "controllers", api.url);
+  const config = writeKubeconfig(world.files, "controllers", api.url);
   const flags = [
     `--kubeconfig=${config}`,
     `--secure-port=${await freePort()}`,
@@ -63,13 +63,13 @@ export async function startControllers(world: World, api: ApiServer): Promise<Da
     `--service-account-private-key-file=${path("sa.key")}`,
     "--use-service-account-credentials=true",
   ];
-  return new Daemon(world.binaries.controllers, flags, join(world.newFolder("controllers"), "log"));
+  return new Daemon(world.binaries.controllers, flags, join(world.createDir("controllers"), "log"));
 }
 
 export async function startScheduler(world: World, api: ApiServer): Promise<Daemon> {
-  const config = makeKubeconfig(world.files, "scheduler", api.url);
+  const config = writeKubeconfig(world.files, "scheduler", api.url);
   const flags = [`--kubeconfig=${config}`, `--secure-port=${await freePort()}`, "--bind-address=127.0.0.1"];
-  return new Daemon(world.binaries.scheduler, flags, join(world.newFolder("scheduler"), "log"));
+  return new Daemon(world.binaries.scheduler, flags, join(world.createDir("scheduler"), "log"));
 }
 
 async function leaders({ api }: Context): Promise<void> {
@@ -77,7 +77,7 @@ async function leaders({ api }: Context): Promise<void> {
     const path = `/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/${name}`;
     await eventually(
       `${name} holds its lease`,
-      async () => (await api.client.ask("GET", path)).status === 200,
+      async () => (await api.client.send("GET", path)).status === 200,
       slow,
     );
   }
@@ -85,9 +85,9 @@ async function leaders({ api }: Context): Promise<void> {
 
 async function defaults({ api }: Context): Promise<void> {
   for (const path of ["serviceaccounts/default", "configmaps/kube-root-ca.crt"]) {
-    const there = async (): Promise<boolean> =>
-      (await api.client.ask("GET", `/api/v1/namespaces/default/${path}`)).status === 200;
-    await eventually(`${path} exists`, there, slow);
+    const present = async (): Promise<boolean> =>
+      (await api.client.send("GET", `/api/v1/namespaces/default/${path}`)).status === 200;
+    await eventually(`${path} exists`, present, slow);
   }
 }
 
@@ -130,9 +130,9 @@ async function deployment({ api, world }: Context): Promise<void> {
   await addNode(api);
   const watch = client.watch(pods, { resourceVersion: (await client.list(pods)).metadata.resourceVersion });
   await client.create(deployments, webDeployment(30));
-  const placed = async (): Promise<number> =>
+  const scheduled = async (): Promise<number> =>
     (await client.list(pods)).items.filter((pod) => pod["spec"].nodeName === "fake-node").length;
-  await eventually("30 Pods are scheduled", async () => (await placed()) === 30, slow);
+  await eventually("30 Pods are scheduled", async () => (await scheduled()) === 30, slow);
   const counted = async (): Promise<boolean> => {
     const { items } = await client.list("/apis/apps/v1/namespaces/default/replicasets");
     return items.length === 1 && items[0]!["status"].replicas === 30;
@@ -143,33 +143,33 @@ async function deployment({ api, world }: Context): Promise<void> {
   const leaving = async (): Promise<boolean> => {
     const { items } = await client.list(pods);
     for (const { metadata } of items.filter((pod) => pod.metadata["deletionTimestamp"]))
-      await endPod(api, metadata.name);
+      await forceDeletePod(api, metadata.name);
     return items.length === 5;
   };
   await eventually("five Pods remain", leaving, slow);
-  const told = (type: string): number =>
+  const received = (type: string): number =>
     new Set(watch.events.filter((e) => e.type === type).map((e) => e.object.metadata.uid)).size;
-  await eventually("the watch receives all deletions", () => told("DELETED") === 25, slow);
-  assert.equal(told("ADDED"), 30);
+  await eventually("the watch receives all deletions", () => received("DELETED") === 25, slow);
+  assert.equal(received("ADDED"), 30);
   watch.close();
-  const shown = async (): Promise<boolean> => {
+  const reported = async (): Promise<boolean> => {
     const args = ["get", "deployment", "web", "-o", "jsonpath={.status.replicas}"];
     return (await world.kubectl(api, ...args)).stdout === "5";
   };
-  await eventually("kubectl reports five replicas", shown, slow);
+  await eventually("kubectl reports five replicas", reported, slow);
 }
 
-function endPod({ client }: ApiServer, name: string): Promise<unknown> {
-  return client.ask("DELETE", `${pods}/${name}`, { gracePeriodSeconds: 0 });
+function forceDeletePod({ client }: ApiServer, name: string): Promise<unknown> {
+  return client.send("DELETE", `${pods}/${name}`, { gracePeriodSeconds: 0 });
 }
 
-async function collected({ api }: Context): Promise<void> {
+async function garbageCollection({ api }: Context): Promise<void> {
   const { client } = api;
   await client.delete(`${deployments}/web`, { propagationPolicy: "Foreground" });
   const none = async (): Promise<boolean> => {
     const { items } = await client.list(pods);
     for (const { metadata } of items.filter((pod) => pod.metadata["deletionTimestamp"]))
-      await endPod(api, metadata.name);
+      await forceDeletePod(api, metadata.name);
     const left = [
       items.length,
       (await client.list("/apis/apps/v1/namespaces/default/replicasets")).items.length,
@@ -179,12 +179,12 @@ async function collected({ api }: Context): Promise<void> {
   await eventually("ReplicaSets and Pods are gone", none, slow);
   await eventually(
     "the Deployment is gone",
-    async () => (await client.ask("GET", `${deployments}/web`)).status === 404,
+    async () => (await client.send("GET", `${deployments}/web`)).status === 404,
     slow,
   );
 }
 
-async function namespaceGoes(context: Context): Promise<void> {
+async function namespaceDeletion(context: Context): Promise<void> {
   const { client } = context.api;
   const inNamespace = await namespace(context, "goes");
   for (let i = 0; i < 50; i++) {
@@ -193,7 +193,7 @@ async function namespaceGoes(context: Context): Promise<void> {
   }
   await client.delete("/api/v1/namespaces/goes");
   const gone = async (): Promise<boolean> =>
-    (await client.ask("GET", "/api/v1/namespaces/goes")).status === 404;
+    (await client.send("GET", "/api/v1/namespaces/goes")).status === 404;
   await eventually("the namespace is gone", gone, { timeoutMs: 150_000, intervalMs: 200 });
   const keys = await context.world.ctl(context.members[0]!, "get", "/registry/", "--prefix", "--keys-only");
   const left = keys.stdout

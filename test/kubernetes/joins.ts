@@ -38,9 +38,9 @@ interface Context {
 }
 
 export async function joinChecks(world: World, report: Report): Promise<void> {
-  const taken = await whyNot(addresses);
-  if (taken !== undefined) return report.skipped("kubeadm's members", taken);
-  const dir = world.newFolder("nodes");
+  const bindFailure = await bindError(addresses);
+  if (bindFailure !== undefined) return report.skipped("kubeadm's members", bindFailure);
+  const dir = world.createDir("nodes");
   const nodes = addresses.map((address, i): Node => {
     const name = `n${i}`;
     return {
@@ -63,7 +63,7 @@ export async function joinChecks(world: World, report: Report): Promise<void> {
     "--disable-admission-plugins=ServiceAccount",
     "--watch-cache=false", // send every read and watch to a member
   ]);
-  await first.pod?.show(api);
+  await first.pod?.createMirrorPod(api);
   const context: Context = { world, nodes, api };
   await report.check("two members join in sequence", () => twoJoin(context), 240_000);
   await report.check(
@@ -76,7 +76,7 @@ export async function joinChecks(world: World, report: Report): Promise<void> {
 }
 
 /** Returns the error if one of the addresses cannot be bound, otherwise undefined. */
-async function whyNot(addresses: readonly string[]): Promise<string | undefined> {
+async function bindError(addresses: readonly string[]): Promise<string | undefined> {
   for (const host of addresses) {
     for (const port of [2379, 2380, 2381]) {
       const error = await new Promise<Error | undefined>((resolve) => {
@@ -109,20 +109,19 @@ async function startPod(world: World, node: Node): Promise<void> {
 
 /** Copies the CA files, as kubeadm requires, and then joins with kubeadm's code. */
 async function joinNode({ world, nodes, api }: Context, node: Node): Promise<void> {
-  const authority = join(node.dir, "pki", "etcd");
-  mkdirSync(authority, { recursive: true });
-  for (const file of ["ca.crt", "ca.key"])
-    cpSync(join(nodes[0].dir, "pki", "etcd", file), join(authority, file));
+  const caDir = join(node.dir, "pki", "etcd");
+  mkdirSync(caDir, { recursive: true });
+  for (const file of ["ca.crt", "ca.key"]) cpSync(join(nodes[0].dir, "pki", "etcd", file), join(caDir, file));
   await Promise.all([kubeadm(node, "join", api), startPod(world, node)]);
   await node.pod?.ready();
-  await node.pod?.show(api);
+  await node.pod?.createMirrorPod(api);
 }
 
 /** Lists a collection repeatedly until stopped. */
 class Reader {
-  readonly refused: string[] = [];
+  readonly failures: string[] = [];
   #count = 0;
-  #going = true;
+  #isRunning = true;
   readonly #done: Promise<void>;
 
   constructor(client: KubeClient, path: string) {
@@ -130,25 +129,25 @@ class Reader {
   }
 
   async #read(client: KubeClient, path: string): Promise<void> {
-    for (; this.#going; this.#count++) {
-      const answer = await client.ask("GET", path).catch((error) => ({ status: 0, text: `${error}` }));
-      if (answer.status !== 200) this.refused.push(`${answer.status} ${answer.text.slice(0, 200)}`);
+    for (; this.#isRunning; this.#count++) {
+      const response = await client.send("GET", path).catch((error) => ({ status: 0, text: `${error}` }));
+      if (response.status !== 200) this.failures.push(`${response.status} ${response.text.slice(0, 200)}`);
     }
   }
 
   async stop(): Promise<void> {
-    this.#going = false;
+    this.#isRunning = false;
     await this.#done;
   }
 
   summary(): string {
-    return [`${this.#count} lists, ${this.refused.length} failed`, ...this.refused].join("\n");
+    return [`${this.#count} lists, ${this.failures.length} failed`, ...this.failures].join("\n");
   }
 }
 
 async function twoJoin(context: Context): Promise<void> {
   const { nodes } = context;
-  await whileAsked(context, "joins", async () => {
+  await underLoad(context, "joins", async () => {
     for (const node of nodes.slice(1)) await joinNode(context, node);
   });
   assert.deepEqual(await voters(context), ["n0", "n1", "n2"]);
@@ -159,10 +158,10 @@ async function leavesAndJoins(context: Context): Promise<void> {
   const last = nodes[2];
   const { pod } = last;
   assert.ok(pod);
-  await whileAsked(context, "leaves", async () => {
+  await underLoad(context, "leaves", async () => {
     await kubeadm(last, "reset", api);
     await eventually("the removed member exits", () => pod.process.exit !== undefined);
-    await pod.hide(api);
+    await pod.deleteMirrorPod(api);
     assert.deepEqual(await voters(context), ["n0", "n1"]);
     rmSync(last.dir, { recursive: true });
     await joinNode(context, last);
@@ -174,7 +173,7 @@ async function leavesAndJoins(context: Context): Promise<void> {
  * Runs writes, lists and a watch during a membership change and for a while afterwards, and checks that
  * nothing is lost.
  */
-async function whileAsked(
+async function underLoad(
   { api: { client } }: Context,
   namespace: string,
   change: () => Promise<void>,

@@ -31,7 +31,7 @@ export interface KubeList {
   items: KubeObject[];
 }
 
-export interface Answer {
+export interface KubeResponse {
   readonly status: number;
   readonly text: string;
   readonly ms: number;
@@ -42,11 +42,11 @@ export class KubeError extends Error {
   readonly status: number;
   readonly reason: string;
   readonly body: KubeObject | undefined;
-  constructor(what: string, answer: Answer) {
-    super(`${what} returned ${answer.status}: ${answer.text.slice(0, 600)}`);
-    this.status = answer.status;
+  constructor(what: string, response: KubeResponse) {
+    super(`${what} returned ${response.status}: ${response.text.slice(0, 600)}`);
+    this.status = response.status;
     try {
-      this.body = JSON.parse(answer.text) as KubeObject;
+      this.body = JSON.parse(response.text) as KubeObject;
     } catch {
       this.body = undefined; // not a JSON response; the message includes the text
     }
@@ -73,13 +73,13 @@ export class KubeClient {
   }
 
   /** Sends one request. Rejects only if no response arrives. */
-  ask(
+  send(
     method: string,
     path: string,
     body?: unknown,
     contentType = "application/json",
     timeoutMs = 60_000,
-  ): Promise<Answer> {
+  ): Promise<KubeResponse> {
     const started = performance.now();
     const text = body === undefined ? undefined : JSON.stringify(body);
     const headers = {
@@ -89,26 +89,26 @@ export class KubeClient {
         ? {}
         : { "content-type": contentType, "content-length": Buffer.byteLength(text) }),
     };
-    const answer = new Promise<Answer>((resolve, reject) => {
-      const call = request({ ...this.#options, agent: this.#agent, method, path, headers }, (response) => {
+    const response = new Promise<KubeResponse>((resolve, reject) => {
+      const call = request({ ...this.#options, agent: this.#agent, method, path, headers }, (incoming) => {
         const chunks: Buffer[] = [];
-        response.on("data", (chunk: Buffer) => chunks.push(chunk));
-        response.on("error", reject);
-        response.on("end", () => {
+        incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
+        incoming.on("error", reject);
+        incoming.on("end", () => {
           const text = Buffer.concat(chunks).toString();
-          resolve({ status: response.statusCode ?? 0, text, ms: performance.now() - started });
+          resolve({ status: incoming.statusCode ?? 0, text, ms: performance.now() - started });
         });
       });
       call.on("error", reject);
       call.end(text);
     });
-    return withTimeout(answer, timeoutMs, `${method} ${path}`);
+    return withTimeout(response, timeoutMs, `${method} ${path}`);
   }
 
   async #json<T>(method: string, path: string, body?: unknown, contentType?: string): Promise<T> {
-    const answer = await this.ask(method, path, body, contentType);
-    if (answer.status >= 300) throw new KubeError(`${method} ${path}`, answer);
-    return JSON.parse(answer.text) as T;
+    const response = await this.send(method, path, body, contentType);
+    if (response.status >= 300) throw new KubeError(`${method} ${path}`, response);
+    return JSON.parse(response.text) as T;
   }
 
   get = <T = KubeObject>(path: string): Promise<T> => this.#json<T>("GET", path);
@@ -121,9 +121,9 @@ export class KubeClient {
 
   /** Fetches a non-JSON endpoint, such as metrics or a probe. */
   async text(path: string): Promise<string> {
-    const answer = await this.ask("GET", path);
-    if (answer.status >= 300) throw new KubeError(`GET ${path}`, answer);
-    return answer.text;
+    const response = await this.send("GET", path);
+    if (response.status >= 300) throw new KubeError(`GET ${path}`, response);
+    return response.text;
   }
 
   /** Fetches all pages of a list, with `limit` objects per page. */
@@ -162,13 +162,13 @@ export class Watch {
     const onLine = (line: string): void => {
       if (line !== "") this.events.push(JSON.parse(line) as WatchEvent);
     };
-    this.#call = request(options, (response) => {
+    this.#call = request(options, (incoming) => {
       const lines = lineSplitter(onLine);
-      response.on("data", (chunk: Buffer) => lines.push(chunk));
-      response.on("end", () => {
+      incoming.on("data", (chunk: Buffer) => lines.push(chunk));
+      incoming.on("end", () => {
         this.ended ??= "closed by the server";
       });
-      response.on("error", (error: Error) => {
+      incoming.on("error", (error: Error) => {
         this.ended ??= String(error);
       });
     });

@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import type { Context } from "./objects.ts";
 
 /** Messages that are expected with any store, each with its cause. */
-const ofTheApiServer = [
+const expectedApiServerLines = [
   /operation was canceled|context canceled|use of closed network connection/, // the API server closes its probe clients
   /Skipping API \S+ because it has no resources/,
   /required revision has been compacted/, // provoked by the checks
 ];
-const ofTheStore = [
+const expectedStoreLines = [
   /simple token is not cryptographically signed/,
   /Running http and grpc server on single port/, // logged by etcd about its own configuration
   /rejected connection on client endpoint/, // the API server disconnected during the handshake
@@ -27,11 +27,11 @@ export async function logChecks({ api, members, report }: Context): Promise<void
     const aboutStore = bad.filter((line) =>
       /etcd|storage|compact|watch|grpc|transport:|rpc error/i.test(line),
     );
-    assert.deepEqual(without(aboutStore, ofTheApiServer), []);
+    assert.deepEqual(without(aboutStore, expectedApiServerLines), []);
   });
   await report.check("the store logs no unexpected warnings or errors", () => {
     const lines = members.flatMap(({ server }) => server.log().trim().split("\n"));
-    const loud = lines.filter((line) => /"level":"(warn|error|fatal|panic)"/.test(line));
-    assert.deepEqual(without(loud, ofTheStore), []);
+    const warnings = lines.filter((line) => /"level":"(warn|error|fatal|panic)"/.test(line));
+    assert.deepEqual(without(warnings, expectedStoreLines), []);
   });
 }

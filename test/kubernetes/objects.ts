@@ -26,7 +26,11 @@ export async function namespace({ api }: Context, name: string): Promise<(resour
 }
 
 /** Asserts that the call fails with this status and reason. */
-export async function refused(call: Promise<unknown>, status: number, reason: string): Promise<KubeError> {
+export async function assertRejected(
+  call: Promise<unknown>,
+  status: number,
+  reason: string,
+): Promise<KubeError> {
   const error = await call.then(
     () => undefined,
     (error) => error,
@@ -47,7 +51,7 @@ export async function objectChecks(context: Context): Promise<void> {
     assert.match(await client.text("/livez?verbose"), /\[\+\]etcd ok/);
   });
   await report.check("Kubernetes creates its built-in objects", async () => {
-    const has = async (path: string): Promise<boolean> => (await client.ask("GET", path)).status === 200;
+    const has = async (path: string): Promise<boolean> => (await client.send("GET", path)).status === 200;
     for (const path of [
       "/api/v1/namespaces/kube-system",
       "/api/v1/namespaces/kube-node-lease",
@@ -59,7 +63,7 @@ export async function objectChecks(context: Context): Promise<void> {
       await eventually(`${path} exists`, () => has(path), { timeoutMs: 60_000, intervalMs: 100 });
     }
   });
-  await report.check("an object is created, read, updated and deleted", () => wholeLife(context));
+  await report.check("an object is created, read, updated and deleted", () => lifecycle(context));
   await report.check("duplicate creates and stale updates are rejected", () => conflicts(context));
   await report.check("20 concurrent patches of one object are all applied", () => patches(context));
   await report.check("server-side apply tracks field ownership", () => serverSideApply(context));
@@ -68,17 +72,19 @@ export async function objectChecks(context: Context): Promise<void> {
     exactList(context),
   );
   await report.check("a collection is deleted by label", () => deleteCollection(context));
-  await report.check("a namespace is deleted once its finalizer is removed", () => namespaceEnds(context));
+  await report.check("a namespace is deleted once its finalizer is removed", () =>
+    namespaceFinalizer(context),
+  );
   await report.check("900 kB objects round-trip, and larger ones are rejected", () => large(context));
 }
 
-async function wholeLife(context: Context): Promise<void> {
+async function lifecycle(context: Context): Promise<void> {
   const { client } = context.api;
   const path = (await namespace(context, "life"))("configmaps");
-  const made = await client.create(path, configMap("one", { a: "1" }));
-  assert.deepEqual(await client.get(`${path}/one`), made);
-  const changed = await client.update(`${path}/one`, { ...made, data: { a: "2" } });
-  assert.ok(Number(changed.metadata.resourceVersion) > Number(made.metadata.resourceVersion));
+  const created = await client.create(path, configMap("one", { a: "1" }));
+  assert.deepEqual(await client.get(`${path}/one`), created);
+  const changed = await client.update(`${path}/one`, { ...created, data: { a: "2" } });
+  assert.ok(Number(changed.metadata.resourceVersion) > Number(created.metadata.resourceVersion));
   const patched = await client.patch(`${path}/one`, [{ op: "add", path: "/data/b", value: "3" }], "json");
   assert.deepEqual(patched["data"], { a: "2", b: "3" });
   // The resource version is the revision of the key in the store.
@@ -92,18 +98,18 @@ async function wholeLife(context: Context): Promise<void> {
   assert.equal(String(kv.mod_revision), patched.metadata.resourceVersion);
   assert.equal(kv.version, 3);
   await client.delete(`${path}/one`);
-  await refused(client.get(`${path}/one`), 404, "NotFound");
+  await assertRejected(client.get(`${path}/one`), 404, "NotFound");
 }
 
 async function conflicts(context: Context): Promise<void> {
   const { client } = context.api;
   const path = (await namespace(context, "conflicts"))("configmaps");
   const first = await client.create(path, configMap("one"));
-  await refused(client.create(path, configMap("one")), 409, "AlreadyExists");
+  await assertRejected(client.create(path, configMap("one")), 409, "AlreadyExists");
   await client.update(`${path}/one`, { ...first, data: { by: "a" } });
-  await refused(client.update(`${path}/one`, { ...first, data: { by: "b" } }), 409, "Conflict");
+  await assertRejected(client.update(`${path}/one`, { ...first, data: { by: "b" } }), 409, "Conflict");
   const wrong = { preconditions: { resourceVersion: first.metadata.resourceVersion } };
-  await refused(client.delete(`${path}/one`, wrong), 409, "Conflict");
+  await assertRejected(client.delete(`${path}/one`, wrong), 409, "Conflict");
   assert.deepEqual((await client.get(`${path}/one`))["data"], { by: "a" });
 }
 
@@ -116,14 +122,14 @@ async function patches(context: Context): Promise<void> {
   // retries here.
   const add = async (name: string): Promise<void> => {
     for (let tries = 0; tries < 20; tries++) {
-      const answer = await client.ask(
+      const response = await client.send(
         "PATCH",
         `${path}/one`,
         { data: { [name]: "x" } },
         "application/merge-patch+json",
       );
-      if (answer.status === 200) return;
-      assert.equal(answer.status, 409, answer.text);
+      if (response.status === 200) return;
+      assert.equal(response.status, 409, response.text);
     }
     throw new Error(`${name} was rejected 20 times`);
   };
@@ -138,7 +144,7 @@ async function serverSideApply(context: Context): Promise<void> {
     client.patch(`${path}/one?fieldManager=${manager}`, configMap("one", data), "apply");
   await apply("a", { x: "1" });
   await apply("b", { y: "2" });
-  await refused(apply("b", { x: "9", y: "2" }), 409, "Conflict");
+  await assertRejected(apply("b", { x: "9", y: "2" }), 409, "Conflict");
   assert.deepEqual((await apply("a", {}))["data"], { y: "2" });
 }
 
@@ -182,11 +188,11 @@ async function exactList(context: Context): Promise<void> {
     ["three", "two"],
   );
   const future = Number(now.metadata.resourceVersion) + 1_000_000;
-  const answer = await client.ask(
+  const response = await client.send(
     "GET",
     `${path}?resourceVersion=${future}&resourceVersionMatch=NotOlderThan`,
   );
-  assert.equal(answer.status, 504, answer.text); // Too large resource version
+  assert.equal(response.status, 504, response.text); // Too large resource version
 }
 
 async function deleteCollection(context: Context): Promise<void> {
@@ -201,15 +207,15 @@ async function deleteCollection(context: Context): Promise<void> {
   assert.ok(left.items.every(({ metadata }) => metadata.labels?.["odd"] === "0"));
 }
 
-async function namespaceEnds(context: Context): Promise<void> {
+async function namespaceFinalizer(context: Context): Promise<void> {
   const { client } = context.api;
   await namespace(context, "ends");
   const path = "/api/v1/namespaces/ends";
   const ending = await client.delete(path);
   assert.equal(ending["status"].phase, "Terminating");
-  await refused(client.create(`${path}/configmaps`, configMap("late")), 403, "Forbidden");
+  await assertRejected(client.create(`${path}/configmaps`, configMap("late")), 403, "Forbidden");
   await client.update(`${path}/finalize`, { ...ending, spec: { finalizers: [] } });
-  await eventually("the namespace is deleted", async () => (await client.ask("GET", path)).status === 404);
+  await eventually("the namespace is deleted", async () => (await client.send("GET", path)).status === 404);
 }
 
 async function large(context: Context): Promise<void> {
@@ -220,7 +226,10 @@ async function large(context: Context): Promise<void> {
   assert.equal((await client.get(`${path}/one`))["data"].text, text);
   // Kubernetes limits a ConfigMap to 1 MiB of data. (A custom resource above etcd's 1.5 MiB limit would be
   // rejected by the store.)
-  const answer = await client.ask("POST", path, configMap("two", { text: "x".repeat(2_000_000) }));
-  assert.ok(answer.status === 413 || answer.status === 422, `${answer.status} ${answer.text.slice(0, 300)}`);
+  const response = await client.send("POST", path, configMap("two", { text: "x".repeat(2_000_000) }));
+  assert.ok(
+    response.status === 413 || response.status === 422,
+    `${response.status} ${response.text.slice(0, 300)}`,
+  );
   await client.delete(`${path}/one`);
 }

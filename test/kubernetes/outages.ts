@@ -11,12 +11,12 @@ import { type Member, stopStore, type World } from "./world.ts";
 export async function restartChecks(context: Context): Promise<void> {
   await context.report.check(
     "watches resume and nothing is lost after the store is killed and restarted",
-    () => killedAndBack(context),
+    () => killAndRestart(context),
     180_000,
   );
 }
 
-async function killedAndBack(context: Context): Promise<void> {
+async function killAndRestart(context: Context): Promise<void> {
   const { world, members, api } = context;
   const { client } = api;
   const [member] = members as [Member];
@@ -26,13 +26,13 @@ async function killedAndBack(context: Context): Promise<void> {
   const watch = client.watch(path, { resourceVersion });
   for (let i = 0; i < 20; i++) await client.create(path, configMap(`a${i}`));
   await member.server.kill();
-  const down = async (): Promise<boolean> => (await client.ask("GET", "/readyz")).status !== 200;
+  const down = async (): Promise<boolean> => (await client.send("GET", "/readyz")).status !== 200;
   await eventually("the API server reports that it is not ready", down, {
     timeoutMs: 60_000,
     intervalMs: 200,
   });
   await world.restart(member, members);
-  const up = async (): Promise<boolean> => (await client.ask("GET", "/readyz")).status === 200;
+  const up = async (): Promise<boolean> => (await client.send("GET", "/readyz")).status === 200;
   await eventually("the API server is ready again", up, { timeoutMs: 60_000, intervalMs: 200 });
   for (let i = 0; i < 20; i++) await client.create(path, configMap(`b${i}`));
   await watch.until("the last event arrives", ({ object }) => object.metadata.name === "b19");
@@ -49,9 +49,9 @@ async function killedAndBack(context: Context): Promise<void> {
  */
 export class Writer {
   readonly acknowledged: string[] = [];
-  readonly refused: string[] = [];
+  readonly failures: string[] = [];
   longestMs = 0;
-  #going = true;
+  #isRunning = true;
   readonly #done: Promise<void>;
 
   constructor(client: KubeClient, path: string) {
@@ -60,12 +60,12 @@ export class Writer {
 
   async #write(client: KubeClient, path: string): Promise<void> {
     let last = performance.now();
-    for (let i = 0; this.#going; i++) {
-      const answer = await client
-        .ask("POST", path, configMap(`w${i}`))
+    for (let i = 0; this.#isRunning; i++) {
+      const response = await client
+        .send("POST", path, configMap(`w${i}`))
         .catch((error) => ({ status: 0, text: `${error}` }));
-      if (answer.status !== 201) {
-        this.refused.push(`w${i}: ${answer.status} ${answer.text.slice(0, 200)}`);
+      if (response.status !== 201) {
+        this.failures.push(`w${i}: ${response.status} ${response.text.slice(0, 200)}`);
         continue;
       }
       this.longestMs = Math.max(this.longestMs, performance.now() - last);
@@ -75,14 +75,14 @@ export class Writer {
   }
 
   async stop(): Promise<void> {
-    this.#going = false;
+    this.#isRunning = false;
     await this.#done;
   }
 
   summary(): string {
     const pause = `longest write gap ${Math.round(this.longestMs)} ms`;
-    const counts = `${this.acknowledged.length} acknowledged, ${this.refused.length} failed`;
-    return [`${pause}, ${counts}`, ...this.refused].join("\n");
+    const counts = `${this.acknowledged.length} acknowledged, ${this.failures.length} failed`;
+    return [`${pause}, ${counts}`, ...this.failures].join("\n");
   }
 }
 
@@ -95,7 +95,7 @@ export async function clusterChecks(world: World, report: Report): Promise<void>
     const name = how === "SIGKILL" ? "killed" : "stopped";
     await report.check(
       `the leader of three members is ${name} during writes and rejoins`,
-      () => leaderEnds(context, how, ++round),
+      () => leaderFailure(context, how, ++round),
       240_000,
     );
   }
@@ -104,7 +104,7 @@ export async function clusterChecks(world: World, report: Report): Promise<void>
   await stopStore(members);
 }
 
-async function leaderEnds(context: Context, how: "SIGKILL" | "SIGTERM", round: number): Promise<void> {
+async function leaderFailure(context: Context, how: "SIGKILL" | "SIGTERM", round: number): Promise<void> {
   const { world, members, api } = context;
   const { client } = api;
   const path = (await namespace(context, `leader-${round}`))("configmaps");
@@ -136,20 +136,20 @@ export async function assertNothingLost(
   writer: Writer,
   watch: Watch,
 ): Promise<void> {
-  const there = new Set((await client.list(path)).items.map(({ metadata }) => metadata.name));
-  const lost = writer.acknowledged.filter((name) => !there.has(name));
+  const present = new Set((await client.list(path)).items.map(({ metadata }) => metadata.name));
+  const lost = writer.acknowledged.filter((name) => !present.has(name));
   assert.deepEqual(lost, [], "acknowledged writes are missing");
   const last = writer.acknowledged.at(-1);
   await watch.until("the watch receives the last write", ({ object }) => object.metadata.name === last);
-  const told = watch.changes();
-  assert.equal(new Set(told).size, told.length, "duplicate watch events");
-  const untold = writer.acknowledged.filter((name) => !told.includes(`ADDED ${name}`));
-  assert.deepEqual(untold, [], "acknowledged writes are missing from the watch");
+  const received = watch.changes();
+  assert.equal(new Set(received).size, received.length, "duplicate watch events");
+  const missing = writer.acknowledged.filter((name) => !received.includes(`ADDED ${name}`));
+  assert.deepEqual(missing, [], "acknowledged writes are missing from the watch");
 }
 
 export async function leaderOf(world: World, members: readonly Member[]): Promise<Member> {
   let leader: Member | undefined;
-  const stands = async (): Promise<boolean> => {
+  const hasLeader = async (): Promise<boolean> => {
     for (const member of members) {
       const { stdout } = await world.ctl(member, "endpoint", "status", "-w=json");
       const { Status: status } = JSON.parse(stdout)[0];
@@ -157,7 +157,7 @@ export async function leaderOf(world: World, members: readonly Member[]): Promis
     }
     return leader !== undefined;
   };
-  await eventually("a leader is elected", stands, { timeoutMs: 30_000, intervalMs: 200 });
+  await eventually("a leader is elected", hasLeader, { timeoutMs: 30_000, intervalMs: 200 });
   return leader as Member;
 }
 

@@ -9,23 +9,23 @@ import { exec } from "../support/exec.ts";
 import { Report } from "../support/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../support/scratch.ts";
 import { kubernetesVersion, tool } from "../support/tools.ts";
+import { runBenchmark } from "./benchmark.ts";
 import { controllerChecks } from "./controllers.ts";
 import { encryptionChecks } from "./encryption.ts";
-import { compareFigures } from "./figures.ts";
 import { joinChecks } from "./joins.ts";
 import { logChecks } from "./logs.ts";
 import { objectChecks } from "./objects.ts";
 import { clusterChecks, restartChecks } from "./outages.ts";
 import { buildStorageTests, storageTests } from "./storage-tests.ts";
-import { hastyFlags, storeChecks } from "./store.ts";
+import { shortIntervalFlags, storeChecks } from "./store.ts";
 import { watchChecks } from "./watches.ts";
-import { kubePrograms, stopStore, World } from "./world.ts";
+import { kubeBinaries, stopStore, World } from "./world.ts";
 
-const parts = ["api", "uncached", "encryption", "cluster", "joins", "controllers", "storage"];
+const groups = ["api", "uncached", "encryption", "cluster", "joins", "controllers", "storage"];
 const { values: options } = parseArgs({
   options: {
     ...commonOptions,
-    only: { type: "string", default: parts.join() },
+    only: { type: "string", default: groups.join() },
     run: { type: "string" },
     figures: { type: "boolean", default: false },
     rounds: { type: "string", default: "2" },
@@ -35,14 +35,14 @@ const { values: options } = parseArgs({
 if (options.help) {
   console.log(`usage: npm run suite -- kubernetes [options]
 ${commonHelp}
-  --only LIST     groups to run, from ${parts.join()}
+  --only LIST     groups to run, from ${groups.join()}
   --run REGEX     only checks whose name matches; passed to -test.run for the storage tests
   --figures       no checks: benchmarks the API server alternately on etcd and on the server binary
   --rounds N      benchmark rounds for --figures (2)`);
   process.exit(0);
 }
 const only = options.only.split(",");
-for (const name of only) if (!parts.includes(name)) throw new Error(`--only: unknown group ${name}`);
+for (const name of only) if (!groups.includes(name)) throw new Error(`--only: unknown group ${name}`);
 const binary = serverBinary(options.server);
 const dir = scratchDir("kubernetes", options);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
@@ -54,21 +54,24 @@ const newReport = (prefix: string): Report => {
 };
 
 const go = await exec("go", ["version"]).catch(() => undefined);
-if (go?.status !== 0) leave("Go is not on the PATH, but is needed to build Kubernetes");
-const programs = await kubePrograms().catch(leaveWithoutModules);
-if (only.includes("storage") && !options.figures) await buildStorageTests().catch(leaveWithoutModules);
+if (go?.status !== 0) skipSuite("Go is not on the PATH, but is needed to build Kubernetes");
+const binaries = await kubeBinaries().catch(skipIfModulesUnavailable);
+if (only.includes("storage") && !options.figures) await buildStorageTests().catch(skipIfModulesUnavailable);
 console.log(`Kubernetes ${kubernetesVersion()} on ${binary}`);
 if (options.figures) {
-  const etcd = await World.make(join(dir, "etcd"), await tool("etcd"), programs);
-  const etclite = await World.make(join(dir, "etclite"), binary, programs);
-  await compareFigures({ etcd, etclite }, Number(options.rounds));
+  const etcd = await World.create(join(dir, "etcd"), await tool("etcd"), binaries);
+  const etclite = await World.create(join(dir, "etclite"), binary, binaries);
+  await runBenchmark({ etcd, etclite }, Number(options.rounds));
   process.exit(0);
 }
 
-const world = await World.make(dir, binary, programs);
+const world = await World.create(dir, binary, binaries);
 if (only.includes("api")) {
   const members = await world.startStore();
-  const api = await world.startApi(members, [...hastyFlags, "--disable-admission-plugins=ServiceAccount"]);
+  const api = await world.startApi(members, [
+    ...shortIntervalFlags,
+    "--disable-admission-plugins=ServiceAccount",
+  ]);
   const context = { world, members, api, report: newReport("api") };
   await objectChecks(context);
   await watchChecks(context);
@@ -100,18 +103,18 @@ total.addAll(reports);
 total.finish();
 
 /** Skips the suite if the Go modules cannot be downloaded. Rethrows other errors, such as compile errors. */
-function leaveWithoutModules(error: unknown): never {
+function skipIfModulesUnavailable(error: unknown): never {
   const text = String(error);
   const reason =
     /^.*(?:dial tcp|lookup|proxyconnect|i\/o timeout|403 Forbidden|404 Not Found|GOPROXY).*$/m.exec(
       text,
     )?.[0];
   if (reason === undefined) throw error;
-  leave(`cannot download its Go modules: ${reason.trim()}`);
+  skipSuite(`cannot download its Go modules: ${reason.trim()}`);
 }
 
 /** Reports the suite as skipped and exits with status 0. */
-function leave(why: string): never {
+function skipSuite(why: string): never {
   console.log(`SKIP kubernetes  ${why}`);
   console.log("1 skipped\n0 passed, 0 failed");
   process.exit(0);

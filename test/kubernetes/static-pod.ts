@@ -52,23 +52,23 @@ export class StaticPod {
     const { host, path, port } = this.#container["readinessProbe"].httpGet;
     // The probe refers to a container port by name.
     const { containerPort } = this.#container["ports"].find((p: KubeObject) => p["name"] === port);
-    const answers = async (): Promise<boolean> => {
+    const isReady = async (): Promise<boolean> => {
       if (this.process.exit !== undefined)
         throw new Error(`${this.#name} exited (${this.process.exit})\n${this.process.logTail()}`);
-      const answer = await fetch(`http://${host}:${containerPort}${path}`).catch(() => undefined);
-      return answer?.status === 200;
+      const response = await fetch(`http://${host}:${containerPort}${path}`).catch(() => undefined);
+      return response?.status === 200;
     };
-    await eventually(`${this.#name} is ready`, answers, { timeoutMs: 60_000, intervalMs: 50 });
+    await eventually(`${this.#name} is ready`, isReady, { timeoutMs: 60_000, intervalMs: 50 });
   }
 
   /** Creates the mirror pod, which kubeadm uses to discover the members. */
-  async show({ client }: ApiServer): Promise<void> {
+  async createMirrorPod({ client }: ApiServer): Promise<void> {
     await client.create(pods, this.#pod);
     const conditions = [{ type: "Ready", status: "True" }];
     await client.patch(`${pods}/${this.#name}/status`, { status: { conditions } });
   }
 
-  async hide({ client }: ApiServer): Promise<void> {
+  async deleteMirrorPod({ client }: ApiServer): Promise<void> {
     await client.delete(`${pods}/${this.#name}`, { gracePeriodSeconds: 0 });
   }
 }

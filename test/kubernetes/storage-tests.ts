@@ -44,16 +44,20 @@ export async function storageTests({ binary, newReport, run }: StorageTestOption
     const { result, isComplete, failed } = await start(run, report);
     if (!isComplete)
       report.fail("runs to completion", `${result.stdout.slice(-3000)}\n${result.stderr.slice(-5000)}`);
-    for (const test of failed) await again(test, report, (pattern) => start(pattern, undefined));
+    for (const test of failed) await retryAlone(test, report, (pattern) => start(pattern, undefined));
   }
 }
 
 /** Retries a failed test in isolation. */
-async function again(test: string, report: Report, start: (pattern: string) => Promise<Run>): Promise<void> {
+async function retryAlone(
+  test: string,
+  report: Report,
+  start: (pattern: string) => Promise<Run>,
+): Promise<void> {
   for (let tries = 2; ; tries++) {
     const { result, isComplete, failed } = await start(`^${test}$`);
     if (isComplete && failed.length === 0) return report.pass(test, `(on attempt ${tries})`);
-    if (tries === triesMax) return report.fail(test, complaintsOf(result.stdout));
+    if (tries === triesMax) return report.fail(test, failureMessages(result.stdout));
   }
 }
 
@@ -84,7 +88,7 @@ async function runTests(options: {
 }
 
 /** Extracts the failure messages from Go's test output. */
-function complaintsOf(text: string): string {
+function failureMessages(text: string): string {
   const lines = text.split("\n").filter((line) => /^\s+\S+_tests?\.go:\d+|^\s*--- FAIL|panic:/.test(line));
   return lines.slice(0, 100).join("\n");
 }

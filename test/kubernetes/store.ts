@@ -7,11 +7,11 @@ import { httpGet } from "../support/http.ts";
 import { eventually } from "../support/report.ts";
 import type { KubeObject } from "./kube-client.ts";
 import { metric } from "./metrics.ts";
-import { type Context, configMap, namespace, refused } from "./objects.ts";
+import { assertRejected, type Context, configMap, namespace } from "./objects.ts";
 import type { Member, World } from "./world.ts";
 
 /** Flags that shorten the API server's periodic tasks enough for the checks to observe them. */
-export const hastyFlags: readonly string[] = [
+export const shortIntervalFlags: readonly string[] = [
   "--etcd-compaction-interval=6s",
   "--etcd-count-metric-poll-period=1s",
   "--etcd-db-metric-poll-interval=1s",
@@ -70,7 +70,7 @@ async function customResources(context: Context): Promise<void> {
     metadata: { name },
     size: 1,
   });
-  await eventually("things are served", async () => (await client.ask("GET", things)).status === 200);
+  await eventually("things are served", async () => (await client.send("GET", things)).status === 200);
   const { resourceVersion } = (await client.list(things)).metadata;
   const watch = client.watch(things, { resourceVersion });
   for (let i = 0; i < 12; i++) await client.create(things, thing(`t${i}`));
@@ -87,7 +87,7 @@ async function customResources(context: Context): Promise<void> {
   watch.close();
   await client.delete(`${crds}/${crd.metadata.name}`);
   const gone = async (): Promise<boolean> =>
-    (await client.ask("GET", `${crds}/${crd.metadata.name}`)).status === 404;
+    (await client.send("GET", `${crds}/${crd.metadata.name}`)).status === 404;
   await eventually("the definition is gone", gone, { timeoutMs: 30_000, intervalMs: 100 });
   const keys = await context.world.ctl(
     context.members[0]!,
@@ -124,7 +124,7 @@ async function events(context: Context): Promise<void> {
   const { client } = api;
   const path = (await namespace(context, "events"))("events");
   const involvedObject = { kind: "Pod", namespace: "events", name: "none" };
-  const make = (name: string): Promise<KubeObject> =>
+  const createEvent = (name: string): Promise<KubeObject> =>
     client.create(path, {
       metadata: { name },
       involvedObject,
@@ -132,7 +132,7 @@ async function events(context: Context): Promise<void> {
       message: "m",
       type: "Normal",
     });
-  for (let i = 0; i < 20; i++) await make(`e${i}`);
+  for (let i = 0; i < 20; i++) await createEvent(`e${i}`);
   assert.equal((await client.list(path)).items.length, 20);
   const leases = await leaseCount(world, members[0]!);
   assert.ok(leases >= 1 && leases <= 20, `${leases} leases`); // one lease per second of events
@@ -192,15 +192,15 @@ async function compaction(context: Context): Promise<void> {
   });
   // The API server's cache may still serve the compacted revision, so wait until it learns of the compaction.
   const next = `${path}?limit=10&continue=${encodeURIComponent(first.metadata.continue ?? "")}`;
-  const expired = async (): Promise<boolean> => (await client.ask("GET", next)).status === 410;
+  const expired = async (): Promise<boolean> => (await client.send("GET", next)).status === 410;
   await eventually("the next page is rejected", expired, { timeoutMs: 20_000, intervalMs: 200 });
-  const error = await refused(client.list(next), 410, "Expired");
+  const error = await assertRejected(client.list(next), 410, "Expired");
   const again = String(error.body?.metadata?.["continue"] ?? "");
   assert.notEqual(again, "", "the error has no continue token");
   const rest = await client.list(`${path}?limit=100&continue=${encodeURIComponent(again)}`);
   assert.equal(rest.items.length, 20);
   const exact = `${path}?resourceVersion=${old}&resourceVersionMatch=Exact`;
-  await refused(client.list(exact), 410, "Expired");
+  await assertRejected(client.list(exact), 410, "Expired");
   await assert.rejects(
     world.ctl(members[0]!, "get", "compact_rev_key", `--rev=${old}`),
     /required revision has been compacted/,

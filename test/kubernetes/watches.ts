@@ -81,9 +81,9 @@ async function streamingList(context: Context): Promise<void> {
     const { object } = await watch.until("the initial events end", isBookmark);
     assert.equal(object.metadata.annotations?.["k8s.io/initial-events-end"], "true");
     const first = watch.events.slice(0, watch.events.findIndex(isBookmark));
-    const told = first.map((event) => `${event.type} ${event.object.metadata.name}`);
+    const received = first.map((event) => `${event.type} ${event.object.metadata.name}`);
     assert.deepEqual(
-      told,
+      received,
       names.map((name) => `ADDED ${name}`),
     );
     await client.create(path, configMap("later"));

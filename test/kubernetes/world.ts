@@ -6,7 +6,7 @@ import { freePort } from "../support/ports.ts";
 import { eventually } from "../support/report.ts";
 import { cleanEnvironment, ServerProcess } from "../support/server-process.ts";
 import { tool } from "../support/tools.ts";
-import { type Files, makeFiles, makeKubeconfig } from "./certificates.ts";
+import { createFiles, type Files, writeKubeconfig } from "./certificates.ts";
 import { Daemon } from "./daemon.ts";
 import { KubeClient } from "./kube-client.ts";
 
@@ -21,7 +21,7 @@ export interface Member {
   server: ServerProcess;
 }
 
-export interface KubePrograms {
+export interface KubeBinaries {
   readonly apiserver: string;
   readonly kubectl: string;
   readonly controllers: string;
@@ -29,7 +29,7 @@ export interface KubePrograms {
 }
 
 /** Builds the Kubernetes binaries if necessary, which is slow the first time. */
-export async function kubePrograms(): Promise<KubePrograms> {
+export async function kubeBinaries(): Promise<KubeBinaries> {
   return {
     apiserver: await tool("kube-apiserver"),
     kubectl: await tool("kubectl"),
@@ -51,38 +51,38 @@ export class World {
   readonly dir: string;
   readonly store: string;
   readonly files: Files;
-  readonly binaries: KubePrograms;
+  readonly binaries: KubeBinaries;
   readonly #etcdctl: string;
-  #made = 0;
+  #dirCount = 0;
 
-  private constructor(dir: string, store: string, files: Files, programs: KubePrograms, etcdctl: string) {
+  private constructor(dir: string, store: string, files: Files, binaries: KubeBinaries, etcdctl: string) {
     this.dir = dir;
     this.store = store;
     this.files = files;
-    this.binaries = programs;
+    this.binaries = binaries;
     this.#etcdctl = etcdctl;
   }
 
-  static async make(dir: string, store: string, programs: KubePrograms): Promise<World> {
-    const files = await makeFiles(join(dir, "pki"));
-    return new World(dir, store, files, programs, await tool("etcdctl"));
+  static async create(dir: string, store: string, binaries: KubeBinaries): Promise<World> {
+    const files = await createFiles(join(dir, "pki"));
+    return new World(dir, store, files, binaries, await tool("etcdctl"));
   }
 
   /** Creates a unique directory for the next process. */
-  newFolder(name: string): string {
-    const dir = join(this.dir, `${name}-${++this.#made}`);
+  createDir(name: string): string {
+    const dir = join(this.dir, `${name}-${++this.#dirCount}`);
     mkdirSync(dir, { recursive: true });
     return dir;
   }
 
   /** Starts a cluster of `size` members and waits until all of them are serving. */
-  async startStore(size = 1, more: readonly string[] = []): Promise<Member[]> {
-    const dir = this.newFolder("store");
-    const places = [];
+  async startStore(size = 1, extraFlags: readonly string[] = []): Promise<Member[]> {
+    const dir = this.createDir("store");
+    const specs = [];
     for (let i = 0; i < size; i++) {
       const [clientPort, peerPort, metricsPort] = [await freePort(), await freePort(), await freePort()];
       const clientUrl = `https://127.0.0.1:${clientPort}`;
-      places.push({
+      specs.push({
         name: `m${i}`,
         clientPort,
         clientUrl,
@@ -91,44 +91,49 @@ export class World {
         dir: join(dir, `m${i}`),
       });
     }
-    const cluster = places.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();
+    const cluster = specs.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();
     const members: Member[] = [];
-    for (const place of places) members.push({ ...place, server: await this.#launch(place, cluster, more) });
+    for (const spec of specs)
+      members.push({ ...spec, server: await this.#launch(spec, cluster, extraFlags) });
     await Promise.all(members.map(serving));
     return members;
   }
 
   /** Restarts a member whose process has exited. */
-  async restart(member: Member, members: readonly Member[], more: readonly string[] = []): Promise<void> {
+  async restart(
+    member: Member,
+    members: readonly Member[],
+    extraFlags: readonly string[] = [],
+  ): Promise<void> {
     const cluster = members.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();
-    member.server = await this.#launch(member, cluster, more);
+    member.server = await this.#launch(member, cluster, extraFlags);
     await serving(member);
   }
 
   /** Starts a member with the flags of the static pod that kubeadm 1.37 generates. */
   #launch(
-    place: Omit<Member, "server">,
+    spec: Omit<Member, "server">,
     initialCluster: string,
-    more: readonly string[],
+    extraFlags: readonly string[],
   ): Promise<ServerProcess> {
     const { path } = this.files;
-    const peer = `https://127.0.0.1:${place.peerPort}`;
+    const peer = `https://127.0.0.1:${spec.peerPort}`;
     return ServerProcess.start({
       binary: this.store,
-      dir: place.dir,
-      clientPort: place.clientPort,
-      peerPort: place.peerPort,
+      dir: spec.dir,
+      clientPort: spec.clientPort,
+      peerPort: spec.peerPort,
       flags: [
-        `--name=${place.name}`,
-        `--advertise-client-urls=${place.clientUrl}`,
+        `--name=${spec.name}`,
+        `--advertise-client-urls=${spec.clientUrl}`,
         `--cert-file=${path("etcd-server.crt")}`,
         "--client-cert-auth=true",
         "--feature-gates=InitialCorruptCheck=true",
         `--initial-advertise-peer-urls=${peer}`,
         `--initial-cluster=${initialCluster}`,
         `--key-file=${path("etcd-server.key")}`,
-        `--listen-client-urls=${place.clientUrl}`,
-        `--listen-metrics-urls=http://127.0.0.1:${place.metricsPort}`,
+        `--listen-client-urls=${spec.clientUrl}`,
+        `--listen-metrics-urls=http://127.0.0.1:${spec.metricsPort}`,
         `--listen-peer-urls=${peer}`,
         `--peer-cert-file=${path("etcd-peer.crt")}`,
         "--peer-client-cert-auth=true",
@@ -137,7 +142,7 @@ export class World {
         "--snapshot-count=10000",
         `--trusted-ca-file=${path("etcd-ca.crt")}`,
         "--watch-progress-notify-interval=5s",
-        ...more,
+        ...extraFlags,
       ],
     });
   }
@@ -145,11 +150,11 @@ export class World {
   /** Starts an API server on a store and waits until it is ready. */
   async startApi(
     members: readonly Pick<Member, "clientUrl">[],
-    more: readonly string[] = [],
+    extraFlags: readonly string[] = [],
   ): Promise<ApiServer> {
     const port = await freePort();
     const { path } = this.files;
-    const log = join(this.newFolder("api"), "log");
+    const log = join(this.createDir("api"), "log");
     const flags = [
       `--secure-port=${port}`,
       "--bind-address=127.0.0.1",
@@ -169,13 +174,13 @@ export class World {
       "--enable-admission-plugins=NodeRestriction",
       "--allow-privileged=true",
       "--v=2",
-      ...more,
+      ...extraFlags,
     ];
     const process = new Daemon(this.binaries.apiserver, flags, log);
     const client = new KubeClient(this.files, port);
     await untilReady(process, client);
     const url = `https://127.0.0.1:${port}`;
-    const kubeconfig = makeKubeconfig(this.files, "admin", url);
+    const kubeconfig = writeKubeconfig(this.files, "admin", url);
     const stop = async (): Promise<void> => {
       client.close();
       await process.stop();
@@ -208,9 +213,9 @@ async function untilReady(process: Daemon, client: KubeClient): Promise<void> {
     if (process.exit !== undefined)
       throw new Error(`the API server exited (${process.exit})\n${process.logTail()}`);
     try {
-      const answer = await client.ask("GET", "/readyz?verbose", undefined, undefined, 5_000);
-      last = answer.text;
-      return answer.status === 200;
+      const response = await client.send("GET", "/readyz?verbose", undefined, undefined, 5_000);
+      last = response.text;
+      return response.status === 200;
     } catch (error) {
       last = String(error);
       return false;

@@ -7,7 +7,7 @@ import { roleAdd, roleGrantPermission, userAdd, userGrantRole } from "../../../s
 import { prefixEnd } from "../../../src/client/prefix-end.ts";
 import { startControllers, startScheduler } from "../../kubernetes/controllers.ts";
 import type { Daemon } from "../../kubernetes/daemon.ts";
-import { type ApiServer, World as KubeWorld, kubePrograms } from "../../kubernetes/world.ts";
+import { type ApiServer, World as KubeWorld, kubeBinaries } from "../../kubernetes/world.ts";
 import { eventually } from "../../support/report.ts";
 import { caFile } from "./certificates.ts";
 import type { World } from "./world.ts";
@@ -37,7 +37,7 @@ export class Kubernetes {
 
   /** Requires a serving cluster. Builds Kubernetes if necessary, which is slow the first time. */
   static async start(cluster: World, binary: string, dir: string): Promise<Kubernetes> {
-    const kube = await KubeWorld.make(dir, binary, await kubePrograms());
+    const kube = await KubeWorld.create(dir, binary, await kubeBinaries());
     const kubernetes = new Kubernetes(cluster, kube, dir);
     await cluster.certificates.issue(dir, 365, user);
     await kubernetes.#addUser();
@@ -94,7 +94,7 @@ export class Kubernetes {
     };
     const tryCreate = async () => {
       const { status } = await client
-        .ask("POST", configMaps, object, undefined, 10_000)
+        .send("POST", configMaps, object, undefined, 10_000)
         .catch(() => ({ status: 0 }));
       // 409 means that an earlier attempt succeeded but its response was lost.
       return status === 201 || status === 409;

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { startControllers } from "../../kubernetes/controllers.ts";
 import type { KubeClient, KubeObject } from "../../kubernetes/kube-client.ts";
-import { type KubePrograms, kubePrograms, stopStore, World } from "../../kubernetes/world.ts";
+import { type KubeBinaries, kubeBinaries, stopStore, World } from "../../kubernetes/world.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { goModule, tool } from "../../support/tools.ts";
 import { chartDir, type Helm, type Values } from "./helm.ts";
@@ -16,7 +16,7 @@ import { valueSets } from "./values.ts";
 
 /** Prerequisites that need Internet access or are slow to build. */
 export interface Kubernetes {
-  readonly binaries: KubePrograms;
+  readonly binaries: KubeBinaries;
   /** Paths of CustomResourceDefinition files. */
   readonly definitions: readonly string[];
 }
@@ -29,7 +29,7 @@ export async function prepareKubernetes(): Promise<Kubernetes> {
     join(certManager, "deploy", "crds", "cert-manager.io_certificates.yaml"),
     join(operator, "example", "prometheus-operator-crd", "monitoring.coreos.com_servicemonitors.yaml"),
   ];
-  return { binaries: await kubePrograms(), definitions };
+  return { binaries: await kubeBinaries(), definitions };
 }
 
 export interface InstallationSuite {
@@ -51,7 +51,7 @@ const slow = { timeoutMs: 60_000, intervalMs: 200 };
 export async function installationChecks(suite: InstallationSuite): Promise<void> {
   const { helm, binary, dir, report } = suite;
   const { binaries, definitions } = suite.kubernetes;
-  const world = await World.make(join(dir, "kubernetes"), binary, binaries);
+  const world = await World.create(join(dir, "kubernetes"), binary, binaries);
   const members = await world.startStore();
   const api = await world.startApi(members);
   const controllers = await startControllers(world, api);
@@ -200,7 +200,7 @@ async function evictions({ client }: Context): Promise<void> {
   const evict = async (name: string): Promise<number> => {
     const path = `/api/v1/namespaces/set-0/pods/${name}/eviction`;
     const eviction = { apiVersion: "policy/v1", kind: "Eviction", metadata: { name, namespace: "set-0" } };
-    return (await client.ask("POST", path, eviction)).status;
+    return (await client.send("POST", path, eviction)).status;
   };
   assert.equal(await evict("etclite-0"), 201);
   assert.equal(await evict("etclite-1"), 429, "the disruption budget is exhausted");

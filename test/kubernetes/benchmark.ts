@@ -9,12 +9,12 @@ import { configMap } from "./objects.ts";
 import { stopStore, type World } from "./world.ts";
 
 const objects = 2_000;
-const atOnce = 20;
+const concurrency = 20;
 
 /** Results by measurement name, in table order. */
-type Figures = Map<string, number>;
+type Measurements = Map<string, number>;
 
-export async function compareFigures(
+export async function runBenchmark(
   worlds: Readonly<Record<"etcd" | "etclite", World>>,
   rounds: number,
 ): Promise<void> {
@@ -27,15 +27,15 @@ export async function compareFigures(
         best[subject].set(what, Math.min(value, best[subject].get(what) ?? value));
     }
   }
-  const rows = [...best.etcd].map(([what, theirs]) => {
-    const ours = best.etclite.get(what) ?? Number.NaN;
-    return [what, theirs.toFixed(1), ours.toFixed(1), (ours / theirs).toFixed(2)];
+  const rows = [...best.etcd].map(([what, etcdValue]) => {
+    const etcliteValue = best.etclite.get(what) ?? Number.NaN;
+    return [what, etcdValue.toFixed(1), etcliteValue.toFixed(1), (etcliteValue / etcdValue).toFixed(2)];
   });
   printTable(["what", "etcd", "etclite", "etclite / etcd"], rows);
 }
 
-async function measure(world: World): Promise<Figures> {
-  const figures: Figures = new Map();
+async function measure(world: World): Promise<Measurements> {
+  const figures: Measurements = new Map();
   const members = await world.startStore();
   const started = performance.now();
   const api = await world.startApi(members, ["--disable-admission-plugins=ServiceAccount"]);
@@ -52,13 +52,13 @@ async function measure(world: World): Promise<Figures> {
     string,
   ];
   const text = "x".repeat(1_000);
-  await timed(`${objects} ConfigMaps of 1 kB, concurrency ${atOnce}, ms`, () =>
+  await timed(`${objects} ConfigMaps of 1 kB, concurrency ${concurrency}, ms`, () =>
     inParallel((i) => client.create(maps, configMap(`c${i}`, { text }))),
   );
-  await timed(`${objects} Pods, concurrency ${atOnce}, ms`, () =>
+  await timed(`${objects} Pods, concurrency ${concurrency}, ms`, () =>
     inParallel((i) => client.create(pods, pod(`p${i}`))),
   );
-  await timed(`${objects} patches, concurrency ${atOnce}, ms`, () =>
+  await timed(`${objects} patches, concurrency ${concurrency}, ms`, () =>
     inParallel((i) => client.patch(`${maps}/c${i}`, { data: { more: "1" } })),
   );
   await timed("100 sequential ConfigMaps, ms", async () => {
@@ -84,7 +84,7 @@ async function measure(world: World): Promise<Figures> {
 }
 
 /** Records the API server's own latency metrics for its requests to the store. */
-async function requestTimes(client: KubeClient, figures: Figures): Promise<void> {
+async function requestTimes(client: KubeClient, figures: Measurements): Promise<void> {
   const text = await client.text("/metrics");
   for (const operation of ["create", "update", "get"]) {
     const of = (part: string): number => metric(text, `etcd_request_duration_seconds_${part}`, { operation });
@@ -97,7 +97,7 @@ async function inParallel(body: (i: number) => Promise<unknown>): Promise<void> 
   const worker = async (): Promise<void> => {
     while (next < objects) await body(next++);
   };
-  await Promise.all(Array.from({ length: atOnce }, worker));
+  await Promise.all(Array.from({ length: concurrency }, worker));
 }
 
 const pod = (name: string): unknown => ({
