@@ -40,7 +40,9 @@ export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
   const isAfterWindow = goal.atMs === undefined || (plan.anchorIndex === to.index && goal.atMs > to.atMs);
   const loss = isAfterWindow ? (gapAfter(plan) ?? strandedAfter(all, plan)) : undefined;
   if (loss === undefined) return plan;
-  throw new NoRecoveryPointError(`${loss}; --to-revision ${to.revision} restores what is before it`);
+  throw new NoRecoveryPointError(
+    `${loss}; --to-revision ${to.revision} restores the state before that point`,
+  );
 }
 
 function planLatest(histories: readonly History[]): RestorePlan {

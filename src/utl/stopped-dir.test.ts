@@ -106,7 +106,7 @@ describe("utl check", () => {
       out,
       /^store: .*store\.db: 52 keys, 54 versions, revision 55, compacted up to \S+, applied up to entry 5$/m,
     );
-    assert.match(out, /^note: 2 entries of the log are not in the store yet/m);
+    assert.match(out, /^note: 2 WAL entries have not been applied yet/m);
     assert.match(out, /^no problems found\n$/m);
     const json = JSON.parse((await utl("check", "--data-dir", dir, "-w", "json")).out);
     assert.deepEqual([json.problems, json.log.lastIndex, json.store.revision], [[], 7, 55]);
@@ -163,13 +163,13 @@ describe("utl check", () => {
     };
     assert.match(
       await problemsOf({ applied: 3 }),
-      /^1\nproblem: .*begins with entry 6, but .* ends with entry 3/,
+      /^1\nproblem: .*starts at entry 6, but .* ends with entry 3/,
     );
     assert.match(
       await problemsOf({ applied: 9 }),
       /^1\nproblem: .*ends with entry 7, but .* applied up to entry 9/,
     );
-    assert.match(await problemsOf({ applied: 6, appliedTerm: 1 }), /^1\nproblem: .*entry 6 is of term 2/);
+    assert.match(await problemsOf({ applied: 6, appliedTerm: 1 }), /^1\nproblem: .*entry 6 has term 2/);
     assert.match(
       await problemsOf({ confState: "{" }),
       /^1\nproblem: .*the voter configuration cannot be read/,
@@ -192,7 +192,7 @@ describe("utl check", () => {
     assert.equal(status, 1);
     assert.match(
       out,
-      /^problem: \S+store\.db: ends with entry 5, but \S+log says that it was synced with all up to 7$/m,
+      /^problem: \S+store\.db: ends with entry 5, but \S+log records that it was synced up to entry 7$/m,
     );
   });
 

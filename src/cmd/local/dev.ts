@@ -50,8 +50,9 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
 
 function banner({ endpoints }: LocalCluster, dataDir: string | undefined): string {
   const members = endpoints.length === 1 ? "one member" : `${endpoints.length} members`;
-  const storage = dataDir === undefined ? "in memory (data is lost on exit)" : `with its data in ${dataDir}`;
-  return `An etcd with ${members}, ${storage}.
+  const storage =
+    dataDir === undefined ? "Data is kept in memory and lost on exit" : `Data is stored in ${dataDir}`;
+  return `etclite is running with ${members}. ${storage}.
 
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
 Console:  ${endpoints[0]}/console

@@ -115,7 +115,7 @@ export async function applyEntries(
     if (isGoalReached || (goal.revision !== undefined && revision >= goal.revision)) {
       return { point: reached, next: undefined, problem: error.message };
     }
-    throw new Error(`${error.message}; --to-revision ${revision} restores what is before it`);
+    throw new Error(`${error.message}; --to-revision ${revision} restores the state before that point`);
   }
   return { point: reached, next: undefined };
 }

@@ -40,7 +40,7 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
     output.out(print(catalog, target));
     if (flags.bool("verify")) return await verify(target, catalog, output);
     for (const { infoError } of catalog.timelines.values())
-      if (infoError) output.err(`Damaged: ${infoError}\n`);
+      if (infoError) output.err(`Corrupt: ${infoError}\n`);
     const [listError] = listErrorsOf(catalog.timelines.values());
     return listError
       ? failWith(output, ExitCode.error, `the list is incomplete: ${listError}`)
@@ -67,11 +67,11 @@ const bytesOf = ({ snapshots, segments }: Window): number =>
 
 function simpleText(catalog: Catalog, target: BackupTarget): string {
   const histories = catalog.histories.filter(({ windows }) => windows.length > 0);
-  if (histories.length === 0) return `${target.location} has nothing that can be restored.\n`;
+  if (histories.length === 0) return `${target.location} has no recovery points.\n`;
   const lines = histories.flatMap(({ tip, windows }) =>
     windows.flatMap((window, at) => {
       const { from, to, snapshots } = window;
-      const gap = at > 0 ? [`  nothing between ${timeText(windows[at - 1]!.to)} and ${timeText(from)}`] : [];
+      const gap = at > 0 ? [`  gap between ${timeText(windows[at - 1]!.to)} and ${timeText(from)}`] : [];
       const facts = [
         `revisions ${from.revision} to ${to.revision}`,
         `${snapshots.length} ${snapshots.length === 1 ? "snapshot" : "snapshots"}`,

@@ -144,7 +144,7 @@ describe("a restore from a backup", () => {
       const { revision, hash, compactRevision, keys, rows } = state;
       assert.deepEqual(found, { revision, hash, compactRevision, keys, rows }, `seed ${seed}, ${what}`);
     };
-    sameAs(latest.state, states.at(-1)!, "newest");
+    sameAs(latest.state, states.at(-1)!, "latest");
     assert.deepEqual([latest.point.index, latest.next], [last.index, undefined]);
 
     // With the latest snapshot corrupt, the previous one and more entries give the same state.
@@ -153,7 +153,7 @@ describe("a restore from a backup", () => {
     target.files.get(second)![5000]! ^= 1;
     const older = await restore(target);
     assert.equal(older.snapshot.name, first);
-    sameAs(older.state, states.at(-1)!, "newest from the first snapshot");
+    sameAs(older.state, states.at(-1)!, "latest from the first snapshot");
     target.files.get(second)![5000]! ^= 1;
 
     for (let i = 0; i < 4; i++) {

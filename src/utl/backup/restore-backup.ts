@@ -111,7 +111,7 @@ function candidateHistories(
     throw new Error(`the listing is incomplete: ${listError}; --timeline restores a readable timeline`);
   }
   if (candidates.every(({ windows }) => windows.length === 0)) {
-    throw new Error(`${target.location} has nothing that can be restored: is it the target of --backup-to?`);
+    throw new Error(`${target.location} has no recovery points: is it the target of --backup-to?`);
   }
   return candidates;
 }

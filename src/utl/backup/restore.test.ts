@@ -80,15 +80,12 @@ describe("etclite utl restore", () => {
   it("restores to just before a deletion and reports the first omitted request", async () => {
     const { status, out, err, dir } = await restore("--to-time", "2026-12-23T12:00:03Z");
     assert.equal(status, 0, err);
+    assert.match(out, /Restored \S+ to 2026-12-23T12:00:02\.000Z, revision 3 \(timeline 20261223T120000Z-/);
     assert.match(
       out,
-      /is as the cluster was at 2026-12-23T12:00:02\.000Z, revision 3 \(timeline 20261223T120000Z-/,
+      /\nFirst change not restored, at 2026-12-23T12:00:04\.000Z: delete_range:<key:"\\000" range_end:"\\000">\n/,
     );
-    assert.match(
-      out,
-      /\nLeft out, from 2026-12-23T12:00:04\.000Z on: delete_range:<key:"\\000" range_end:"\\000">\n/,
-    );
-    assert.match(out, /Revisions go on after 1000000003/);
+    assert.match(out, /The revision was bumped to 1000000003/);
     const hash = JSON.parse((await utl("hashkv", dir, "-w", "json")).out);
     assert.deepEqual([hash.hashRevision, hash.compactRevision], [1_000_000_003, 1_000_000_003]);
     assert.equal((await utl("check", "--data-dir", dir)).status, 0);
@@ -98,7 +95,7 @@ describe("etclite utl restore", () => {
     const { out } = await restore("--to-time", "2999-12-31T12:00:00Z");
     assert.match(
       out,
-      /\nThe backup has no later change of data\.\n2999-12-31T12:00:00\.000Z is in the future: /,
+      /\nThe backup contains no later changes\.\n2999-12-31T12:00:00\.000Z is in the future: /,
     );
     const { out: past } = await restore("--to-revision", "3");
     assert.doesNotMatch(past, /future/);
@@ -107,7 +104,7 @@ describe("etclite utl restore", () => {
   it("preserves revisions with --keep-revisions", async () => {
     const { status, out, err, dir } = await restore("--to-revision", "2", "--keep-revisions");
     assert.equal(status, 0, err);
-    assert.match(out, /revision 2 .*\nLeft out, .*: put:<key:"b" value_size:1>\n$/);
+    assert.match(out, /revision 2 .*\nFirst change not restored, .*: put:<key:"b" value_size:1>\n$/);
     assert.equal(JSON.parse((await utl("hashkv", dir, "-w", "json")).out).hashRevision, 2);
   });
 
@@ -141,7 +138,7 @@ describe("etclite utl restore", () => {
     await rejects(/has no timeline x/, "--timeline", "x");
     await rejects(/has no timeline y/, "--branch", "y");
     await rejects(/couldn't find local name "c"/, "--name", "c");
-    await rejects(/nothing|no snapshot/, "--from", join(root, "none"));
+    await rejects(/no recovery points|no snapshot/, "--from", join(root, "none"));
     writeFileSync(join(root, "one.db"), "");
     await rejects(/one\.db is a file: `etclite utl snapshot restore`/, "--from", join(root, "one.db"));
   });
@@ -158,10 +155,13 @@ describe("etclite utl restore", () => {
     try {
       const latest = await restore();
       assert.equal(latest.status, 1);
-      assert.match(lastLine(latest.err)!, /is corrupt: .*; --to-revision 3 restores what is before it$/);
+      assert.match(
+        lastLine(latest.err)!,
+        /is corrupt: .*; --to-revision 3 restores the state before that point$/,
+      );
       const { status, out, err } = await restore("--to-revision", "3");
       assert.equal(status, 0, err);
-      assert.match(out, /T12:00:02\.000Z, revision 3 .*\nIt is not known what came next: .*corrupt/);
+      assert.match(out, /T12:00:02\.000Z, revision 3 .*\nLater changes could not be read: .*corrupt/);
     } finally {
       writeFileSync(path, intact);
     }
@@ -184,7 +184,7 @@ describe("etclite utl restore", () => {
       }
       const { status, out, err } = await restore("--to-revision", "1");
       assert.equal(status, 0, err);
-      assert.match(out, new RegExp(`, revision 1 .*\nIt is not known what came next: ${missing}\n`));
+      assert.match(out, new RegExp(`, revision 1 .*\nLater changes could not be read: ${missing}\n`));
     } finally {
       renameSync(join(root, "lost"), first);
     }
@@ -253,7 +253,7 @@ describe("etclite utl restore", () => {
       assert.match(
         verified.err,
         new RegExp(
-          `^Damaged: .*${name}: the .* is corrupt: .*\nError: 1 of 3 files are corrupt or unreadable\n$`,
+          `^Corrupt: .*${name}: the .* is corrupt: .*\nError: 1 of 3 files are corrupt or unreadable\n$`,
         ),
       );
       const restored = await restore();

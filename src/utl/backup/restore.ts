@@ -70,16 +70,16 @@ function goalOf(revision: bigint, time: string): Goal {
 
 function textOf({ point, next, problem, plan, revision }: Restored, dataDir: string, { atMs }: Goal): string {
   const lines = [
-    `${dataDir} is as the cluster was at ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id}).`,
+    `Restored ${dataDir} to ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id}).`,
   ];
-  if (problem !== undefined) lines.push(`It is not known what came next: ${problem}`);
-  else if (next === undefined) lines.push("The backup has no later change of data.");
-  else lines.push(`Left out, from ${timeText(next)} on: ${next.text}`);
+  if (problem !== undefined) lines.push(`Later changes could not be read: ${problem}`);
+  else if (next === undefined) lines.push("The backup contains no later changes.");
+  else lines.push(`First change not restored, at ${timeText(next)}: ${next.text}`);
   if (atMs !== undefined && atMs > systemClock.wallMs()) {
-    lines.push(`${timeText({ atMs })} is in the future: a local time is written without the Z.`);
+    lines.push(`${timeText({ atMs })} is in the future: omit the Z to specify a local time.`);
   }
   if (revision > point.revision) {
-    lines.push(`Revisions go on after ${revision}, so that programs that watch read everything anew.`);
+    lines.push(`The revision was bumped to ${revision}, so that watch clients resynchronize.`);
   }
   return `${lines.join("\n")}\n`;
 }

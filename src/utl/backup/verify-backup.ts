@@ -34,7 +34,7 @@ export async function verifyBackup(
   const countBad = (message: string) => {
     found.files++;
     found.badFiles++;
-    report(`Damaged: ${message}`);
+    report(`Corrupt: ${message}`);
   };
   for (const { infoError } of catalog.timelines.values()) if (infoError !== undefined) countBad(infoError);
   const verify = (file: SnapshotFile | LogFile) => tryRead(target, () => verifyFile(target, file));

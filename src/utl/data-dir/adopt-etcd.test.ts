@@ -132,13 +132,13 @@ describe("an etcd data directory", () => {
         for (const [name, bytes] of before)
           assert.equal(after.get(name), bytes, `${name} after ${changes} changes`);
         ends.add("etcd's");
-      } else ends.add(done ? "done" : "ours");
+      } else ends.add(done ? "done" : "etclite");
       await adoptEtcdDataDir(dir, undefined, logger);
       await assertConverted(dir);
       assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
       rmSync(dir, { recursive: true });
     }
-    assert.deepEqual([...ends], ["etcd's", "ours", "done"]);
+    assert.deepEqual([...ends], ["etcd's", "etclite", "done"]);
   });
 
   it("has leftovers removed durably before the import marker", { timeout }, async () => {
@@ -177,7 +177,7 @@ describe("an etcd data directory", () => {
   });
 
   it("is rejected and unchanged if its WAL is corrupt", { timeout }, async () => {
-    const dir = await etcdDir("damaged");
+    const dir = await etcdDir("corrupt");
     const [name] = readdirSync(join(dir, "member", "wal"));
     writeFileSync(join(dir, "member", "wal", name!), new Uint8Array(100).fill(9));
     const before = filesIn(dir);

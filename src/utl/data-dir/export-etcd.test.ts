@@ -17,7 +17,7 @@ after(() => rmSync(dir, { recursive: true, force: true }));
 
 describe("an export to etcd", () => {
   it("is marked as incomplete if it fails", async () => {
-    const dataDir = join(dir, "ours");
+    const dataDir = join(dir, "etclite");
     const backend = await openBackend({ kind: "sqlite", dir: join(dataDir, "member", "store") });
     const history = new HistoryBuilder().put("a", "1").meta("meta", "confState", '{"voters":[42]}');
     await backend.write({ ...history.generation(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });

@@ -184,7 +184,7 @@ describe("importing an older etcd database", () => {
     const changed = await restored("changed", remove(0x2b), nothing, nothing);
     assert.equal(changed.confState, old);
     // Rejected changes are also in the log.
-    const refused = await restored("refused", remove(0x2e), nothing, nothing);
+    const refused = await restored("rejected", remove(0x2e), nothing, nothing);
     assert.equal(refused.confState, found.confState);
   });
 

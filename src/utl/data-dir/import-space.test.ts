@@ -10,7 +10,7 @@ import { createBackendFromFile } from "./create-backend.ts";
 import { checkDiskSpaceForImport, storeBytes } from "./import-space.ts";
 import { createEtcdDir } from "./testing/etcd-dir.ts";
 
-const root = mkdtempSync(join(tmpdir(), "etclite-room-"));
+const root = mkdtempSync(join(tmpdir(), "etclite-space-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
 /** Key counts, and key and value sizes in bytes. */

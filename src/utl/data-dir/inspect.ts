@@ -84,9 +84,10 @@ async function inspectLog(dir: string, problems: string[], notes: string[]): Pro
     const otherFiles = report.otherFiles.filter((name) => !expected.includes(name));
     if (tornTail) {
       const where = `${join(dir, tornTail.file)} at offset ${tornTail.offset}`;
-      notes.push(`${where}: ${tornTail.reason}, as a crash leaves it; the next start cuts it off`);
+      notes.push(`${where}: ${tornTail.reason}, as expected after a crash; the next start truncates it`);
     }
-    if (otherFiles.length > 0) notes.push(`${dir}: not part of the log: ${otherFiles.join(", ")}`);
+    if (otherFiles.length > 0)
+      notes.push(`${dir}: files that are not part of the WAL: ${otherFiles.join(", ")}`);
     return report;
   } catch (error) {
     problems.push((error as Error).message);
@@ -111,11 +112,11 @@ function compare(
   const { lastIndex, hardState, snapshot } = wal.state;
   if (wal.firstIndex > applied + 1) {
     problems.push(
-      `${log}: begins with entry ${wal.firstIndex}, but ${file} ends with entry ${applied}: what is between is lost`,
+      `${log}: starts at entry ${wal.firstIndex}, but ${file} ends with entry ${applied}: the entries in between are lost`,
     );
   } else if (snapshot && snapshot.index > applied) {
     problems.push(
-      `${file}: ends with entry ${applied}, but ${log} says that it was synced with all up to ${snapshot.index}`,
+      `${file}: ends with entry ${applied}, but ${log} records that it was synced up to entry ${snapshot.index}`,
     );
   }
   if (lastIndex < applied) {
@@ -124,17 +125,15 @@ function compare(
   }
   const inLog = applied >= wal.firstIndex ? wal.termAt(applied as RaftIndex) : undefined;
   if (inLog !== undefined && inLog !== term) {
-    problems.push(`${log}: entry ${applied} is of term ${inLog}, but ${file} has applied it in term ${term}`);
+    problems.push(`${log}: entry ${applied} has term ${inLog}, but ${file} applied it with term ${term}`);
   }
   if (applied > 0 && (hardState?.term ?? 0) < term) {
     problems.push(
-      `${log}: its term is ${hardState?.term ?? 0}, but ${file} has applied an entry of term ${term}`,
+      `${log}: the current term is ${hardState?.term ?? 0}, but ${file} applied an entry with term ${term}`,
     );
   }
   if (lastIndex > applied) {
-    notes.push(
-      `${lastIndex - applied} entries of the log are not in the store yet; the next start applies them`,
-    );
+    notes.push(`${lastIndex - applied} WAL entries have not been applied yet; the next start applies them`);
   }
 }
 
@@ -166,7 +165,7 @@ function inspectMetadata(
   read("the members", () => cluster.load(rows(members), rows(removed), rows(clusterBucket), confState));
   for (const { id, mismatch } of cluster.rowMismatches) {
     if (mismatch === rowMismatches.missing) problems.push(`${file}: ${formatId(id)} ${mismatch}`);
-    else notes.push(`${file}: ${formatId(id)} ${mismatch}; Raft's configuration counts`);
+    else notes.push(`${file}: ${formatId(id)} ${mismatch}; the Raft configuration takes precedence`);
   }
   read("the leases", () => finish(new Lessor({ minTtlSeconds: 1 }).load(rows(leaseBucket))));
   read("the alarms", () => new Alarms().load(rows(alarmBucket)));
@@ -175,7 +174,7 @@ function inspectMetadata(
   );
   const isKnown = cluster.member(localId) !== undefined || cluster.isRemoved(localId);
   if (wal && cluster.members().length > 0 && !isKnown) {
-    notes.push(`the store does not list this member, ${formatId(localId)}: it has only begun to join`);
+    notes.push(`the store does not list this member, ${formatId(localId)}: it has not finished joining`);
   }
 }
 
