@@ -250,8 +250,8 @@ describe("etcdutl snapshot restore", () => {
     await backend.close();
     const one = await utl("snapshot", "restore", "x", "--mark-compacted");
     const other = await utl("snapshot", "restore", "x", "--bump-revision", "3");
-    for (const { status: refused, err: reason } of [one, other]) {
-      assert.equal(refused, 128);
+    for (const { status: exitStatus, err: reason } of [one, other]) {
+      assert.equal(exitStatus, 128);
       assert.equal(reason, "Error: --mark-compacted required if --revision-bump > 0\n");
     }
   });

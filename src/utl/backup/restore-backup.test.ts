@@ -211,7 +211,7 @@ describe("a restore from a backup", () => {
       });
       revisions.push(revision);
       // Simulate the restored cluster backing up to the same target.
-      const moment = {
+      const point = {
         index: 9 as RaftIndex,
         revision: (revision + 300) as Revision,
         atMs: Date.UTC(2026, 11, 24),
@@ -219,7 +219,7 @@ describe("a restore from a backup", () => {
       const name = formatName({
         kind: "snapshot",
         timeline: `20261224T000000Z-0000000${clusterId}`,
-        ...moment,
+        ...point,
       });
       await server.target.create(name, [], 0);
     }

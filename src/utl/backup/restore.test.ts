@@ -110,9 +110,9 @@ describe("etclite utl restore", () => {
 
   it("gives the members of a cluster the same data", async () => {
     const cluster = "a=http://a:2380,b=http://b:2380";
-    const restoreMember = async (name: string, ...moment: string[]) => {
+    const restoreMember = async (name: string, ...goalArgs: string[]) => {
       const member = ["--name", name, "--initial-advertise-peer-urls", `http://${name}:2380`];
-      const { status, err, dir } = await restore(...member, "--initial-cluster", cluster, ...moment);
+      const { status, err, dir } = await restore(...member, "--initial-cluster", cluster, ...goalArgs);
       assert.equal(status, 0, err);
       return { hash: (await utl("hashkv", dir)).out, cluster: /"cluster-id": "(\w+)"/.exec(err)![1] };
     };
@@ -144,12 +144,12 @@ describe("etclite utl restore", () => {
   });
 
   it("restores up to a corrupt file and names the last restorable revision", async () => {
-    const branch = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
-    const last = readdirSync(branch)
+    const timelineDir = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
+    const last = readdirSync(timelineDir)
       .filter((name) => name.startsWith("entries"))
       .sort()
       .at(-1)!;
-    const path = join(branch, last);
+    const path = join(timelineDir, last);
     const intact = readFileSync(path);
     writeFileSync(path, intact.subarray(0, intact.length >> 1));
     try {
@@ -168,9 +168,9 @@ describe("etclite utl restore", () => {
   });
 
   it("reports a missing intermediate file", async () => {
-    const branch = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
-    const names = readdirSync(branch).filter((name) => name.startsWith("entries"));
-    const [first, last] = names.sort().map((name) => join(branch, name)) as [string, string];
+    const timelineDir = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
+    const names = readdirSync(timelineDir).filter((name) => name.startsWith("entries"));
+    const [first, last] = names.sort().map((name) => join(timelineDir, name)) as [string, string];
     renameSync(first, join(root, "lost"));
     try {
       const missing = `entries \\d+ to \\d+ are missing before .*/${basename(last)}`;
@@ -242,9 +242,9 @@ describe("etclite utl restore", () => {
     assert.deepEqual([json.windows.length, json.windows[0].to.revision, json.branches.length], [1, 4, 1]);
     assert.match((await utl("backups", "--from", from, "-w", "table")).out, / TIMELINE /);
 
-    const branch = join(from, json.branches[0].id);
-    for (const name of readdirSync(branch).filter((file) => file !== "branch.json")) {
-      const path = join(branch, name);
+    const timelineDir = join(from, json.branches[0].id);
+    for (const name of readdirSync(timelineDir).filter((file) => file !== "branch.json")) {
+      const path = join(timelineDir, name);
       const bytes = readFileSync(path);
       bytes[bytes.length >> 1]! ^= 1;
       writeFileSync(path, bytes);

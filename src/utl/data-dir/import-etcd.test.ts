@@ -184,8 +184,8 @@ describe("importing an older etcd database", () => {
     const changed = await restored("changed", remove(0x2b), nothing, nothing);
     assert.equal(changed.confState, old);
     // Rejected changes are also in the log.
-    const refused = await restored("rejected", remove(0x2e), nothing, nothing);
-    assert.equal(refused.confState, found.confState);
+    const rejected = await restored("rejected", remove(0x2e), nothing, nothing);
+    assert.equal(rejected.confState, found.confState);
   });
 
   it("accepts a joining member and rejects another member's database", { timeout }, async () => {

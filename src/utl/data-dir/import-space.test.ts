@@ -50,8 +50,8 @@ describe("the disk space estimate for an import", () => {
     const [store, log] = [join(root, "small", "store"), join(root, "logs", "log")];
     const where = join(root, "small");
     const wanted = { database, store, log };
-    const refused = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 5_000_000 : 1e9));
-    await assert.rejects(refused, {
+    const rejected = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 5_000_000 : 1e9));
+    await assert.rejects(rejected, {
       message:
         `not enough disk space to copy etcd's data: about 17 MB are needed in ${where}, and 5.0 MB are free there. ` +
         "Nothing was changed: etcd can still use its data",

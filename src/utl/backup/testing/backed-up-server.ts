@@ -123,12 +123,12 @@ export class BackedUpServer {
   second(): RecoveryPoint {
     const { server } = this.#test;
     const index = server.raftStatus().appliedIndex;
-    const moment = { index, revision: server.store.revision, atMs: startMs + this.states.length * 1000 };
-    this.states.push({ ...stateOf(server.store), ...moment });
+    const point = { index, revision: server.store.revision, atMs: startMs + this.states.length * 1000 };
+    this.states.push({ ...stateOf(server.store), ...point });
     for (const entry of this.#wal.entries.slice(this.#sent, index)) this.#writer.addEntry(entry);
-    if (index > this.#sent) this.#writer.addRecoveryPoint(moment);
+    if (index > this.#sent) this.#writer.addRecoveryPoint(point);
     this.#sent = index;
-    return moment;
+    return point;
   }
 
   async endFile(): Promise<void> {
@@ -147,9 +147,9 @@ export class BackedUpServer {
     const bytes = restOf(snapshot);
     snapshot.close();
     const hash = createHash("sha256").update(bytes).digest();
-    const moment = this.second();
-    assert.equal(snapshot.position.appliedIndex, moment.index);
-    const name = formatName({ kind: "snapshot", timeline: this.#timeline, ...moment });
+    const point = this.second();
+    assert.equal(snapshot.position.appliedIndex, point.index);
+    const name = formatName({ kind: "snapshot", timeline: this.#timeline, ...point });
     await this.target.create(name, [bytes, hash], bytes.length + hash.length);
   }
 }
