@@ -115,7 +115,7 @@ export class RawNode {
     if (this.raft.role === "leader") {
       const problem = checkConfChange(this.raft, entry);
       if (problem !== undefined) {
-        this.raft.config.logger.info(`${this.raft.name} refuses conf change: ${problem}`);
+        this.raft.config.logger.info(`${this.raft.name} rejected conf change: ${problem}`);
         return "conf change not possible now";
       }
     }

@@ -124,7 +124,7 @@ export class ReadyBuilder {
       return inFlight.add({
         lastIndex: entries.length > 0 ? raft.log.last : 0,
         snapshotIndex: snapshot?.metadata.index ?? 0,
-        promises: deferredMessages,
+        deferredMessages,
       });
     }
     if (deferredMessages.length === 0) return 0;

@@ -16,7 +16,7 @@ function setUp() {
     id: 7n as MemberId,
     term: 3 as Term,
     commitIndex: 10 as RaftIndex,
-    hearsLeader: true,
+    hasLeaderContact: true,
     readIndex: (context: Uint8Array) => {
       probes.push(context);
       return undefined;
@@ -95,9 +95,9 @@ describe("staleness", () => {
 
   it("detects lost contact with the leader and a change of term", () => {
     const partitioned = caughtUp();
-    partitioned.node.hearsLeader = false;
+    partitioned.node.hasLeaderContact = false;
     partitioned.pass(1_500);
-    partitioned.node.hearsLeader = true;
+    partitioned.node.hasLeaderContact = true;
     partitioned.pass(tickMs);
     assert.equal(partitioned.staleness.isBehind(), true);
 

@@ -14,7 +14,7 @@ const probeIntervalMs = staleMs / 2;
 const probeBytes = 16;
 
 export interface StalenessOptions {
-  readonly node: Pick<RawNode, "id" | "term" | "commitIndex" | "hearsLeader" | "readIndex">;
+  readonly node: Pick<RawNode, "id" | "term" | "commitIndex" | "hasLeaderContact" | "readIndex">;
   readonly applyLoop: Pick<ApplyLoop, "whenApplied">;
   /** Uses the wall clock, because the monotonic clock may stop while the host is suspended. */
   readonly clock: Pick<Clock, "wallMs">;
