@@ -14,8 +14,8 @@ export const autoFaultKinds = [
   "disk rollback",
   "disks not mounted",
   "address change",
-  "one more",
-  "one leaves",
+  "scale up",
+  "scale down",
   "duplicate name",
 ] as const;
 export type AutoFaultKind = (typeof autoFaultKinds)[number];
@@ -96,9 +96,9 @@ export class AutoFaults {
         return this.#unmount();
       case "address change":
         return this.#move();
-      case "one more":
+      case "scale up":
         return this.#grow();
-      case "one leaves":
+      case "scale down":
         return this.#leave();
       case "duplicate name":
         return this.#double();

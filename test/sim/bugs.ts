@@ -97,7 +97,7 @@ const acksBeforeSync: InjectedBug = {
 /** Expires leases five seconds early. */
 const endsLeasesEarly: InjectedBug = {
   name: "lease early",
-  found: /leases never end early/,
+  found: /leases never expire early/,
   faults: [],
   onServer: ({ lessor }) => {
     const { expired, isExpired } = lessor;
@@ -109,7 +109,7 @@ const endsLeasesEarly: InjectedBug = {
 /** A new leader neither extends leases nor accounts for earlier renewals. */
 const forgetsRenewals: InjectedBug = {
   name: "new leader forgets renewals",
-  found: /leases never end early/,
+  found: /leases never expire early/,
   faults: ["transfer", "kill"],
   onServer: ({ lessor }) => {
     const { promote } = lessor;
@@ -146,7 +146,7 @@ const keepsWatchingOldStore: InjectedBug = {
 /** Followers propose lease revocations themselves, based on their own clocks. */
 const followersEndLeases: InjectedBug = {
   name: "stale leader ends leases",
-  found: /leases never end early/,
+  found: /leases never expire early/,
   faults: ["transfer", "freeze"],
   onServer: (server: EtcdServer) => {
     const { lessor, leases } = server;
@@ -232,7 +232,7 @@ export const bugs: readonly InjectedBug[] = [
     nodeClass: AppliesBeforeCommit,
   },
   {
-    name: "believe in one's own log",
+    name: "trust own log",
     found: /state machine safety|corrupted or lost|conflicts/,
     faults: ["isolate leader", "partition", "kill"],
     nodeClass: BelievesItsLog,

@@ -81,7 +81,7 @@ export class LeaseCheck {
     const earliestMs = held.aliveFromMs + held.ttlMs * (1 - clockError) - clockAheadMs;
     if (endMs >= earliestMs) return;
     throw new Violation(
-      "leases never end early",
+      "leases never expire early",
       `lease ${held.id} of ${held.ttlMs} ms, alive at ${held.aliveFromMs}, ended at ${endMs}`,
     );
   }

@@ -13,7 +13,7 @@ export const detectableBugs: ReadonlyMap<string, DetectableBug> = new Map([
   ["vote twice", { seed: 2 }],
   ["respond before sync", { seed: 7, diskMaxMs: 60 }],
   ["commit without a quorum", { seed: 1 }],
-  ["believe in one's own log", { seed: 2 }],
+  ["trust own log", { seed: 2 }],
 ]);
 
 export const undetectableBugs: readonly string[] = [
