@@ -11,7 +11,7 @@ import type { SimMember } from "./world/sim-member.ts";
 
 export interface StartOptions {
   readonly seed: number;
-  readonly patchAuto?: (parts: AutoInputs) => AutoInputs;
+  readonly patchAuto?: (inputs: AutoInputs) => AutoInputs;
   readonly log?: (line: string) => void;
 }
 
@@ -155,7 +155,7 @@ async function disturb(
 }
 
 async function simulate(
-  { seed, patchAuto = (parts) => parts, log }: StartOptions,
+  { seed, patchAuto = (inputs) => inputs, log }: StartOptions,
   size: number,
   run: (cluster: SimCluster, random: Prng) => Promise<void>,
 ): Promise<void> {

@@ -28,7 +28,7 @@ export interface InjectedBug {
   /** Called when a store is opened, at startup or for a snapshot. */
   readonly onStore?: (store: DurableStore) => void;
   /** For members with `--initial-cluster-state auto`. */
-  readonly patchAuto?: (parts: AutoInputs) => AutoInputs;
+  readonly patchAuto?: (inputs: AutoInputs) => AutoInputs;
   readonly autoFaults?: readonly AutoFaultKind[];
   /** Mean simulated time between those faults. */
   readonly autoFaultEveryMs?: number;

@@ -119,7 +119,7 @@ export class Simulation {
           }),
         wrapWal: (wal, member) => bug?.wrapWal?.(wal, member) ?? wal,
         onStore: (store) => bug?.onStore?.(store),
-        patchAuto: (parts) => bug?.patchAuto?.(parts) ?? parts,
+        patchAuto: (inputs) => bug?.patchAuto?.(inputs) ?? inputs,
         onServer: (server, member) => bug?.onServer?.(server, member),
         onRemoved: (member) => {
           if (!options.isAuto || member.staysDown) return;

@@ -53,8 +53,8 @@ export class SimCall implements GrpcCall {
     this.end();
   }
 
-  respondParts(parts: readonly Uint8Array[]): void {
-    this.respond(Uint8Array.from(parts.flatMap((part) => [...part])));
+  respondParts(inputs: readonly Uint8Array[]): void {
+    this.respond(Uint8Array.from(inputs.flatMap((part) => [...part])));
   }
 
   sendHeaders(): void {}

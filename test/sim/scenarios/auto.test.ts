@@ -274,7 +274,10 @@ describe("members that each ran as a single-member cluster", { timeout: limitMs 
       size: 2,
       isAuto: true,
       hooks: {
-        patchAuto: (parts) => ({ ...parts, patchStart: (start) => ({ ...start, validate: async () => {} }) }),
+        patchAuto: (inputs) => ({
+          ...inputs,
+          patchStart: (start) => ({ ...start, validate: async () => {} }),
+        }),
       },
     });
     const [kept, stopped] = cluster.members as [SimMember, SimMember];

@@ -58,15 +58,15 @@ export class SimAutoHost {
       callers: () => this.#callers,
       patchStart: (start) => start,
     };
-    const parts = hooks.patchAuto?.(plain) ?? plain;
-    const { client, callers } = parts;
+    const inputs = hooks.patchAuto?.(plain) ?? plain;
+    const { client, callers } = inputs;
     const publish = (status: Unjoined | undefined) => {
       this.status = status;
     };
     publish(undefined);
     return runAutoBootstrap<BootstrapOptions, EtcdServer>(
       {
-        flags: parts.flags,
+        flags: inputs.flags,
         replacesData: true,
         forceNewCluster: false,
         record: new RecordFile(
@@ -95,7 +95,7 @@ export class SimAutoHost {
           client,
           joinExisting: () => Promise.reject(new Error("all members run with auto")),
         }),
-        start: (options, start) => this.#start(options, parts.patchStart(start), client),
+        start: (options, start) => this.#start(options, inputs.patchStart(start), client),
       },
       this.lost,
     );

@@ -60,7 +60,7 @@ export interface MemberHooks {
   onServer(server: EtcdServer, member: SimMember): void;
   onRemoved(member: SimMember): void;
   /** Overrides the inputs of the `auto` state machine. */
-  patchAuto?(parts: AutoInputs): AutoInputs;
+  patchAuto?(inputs: AutoInputs): AutoInputs;
   /** Called when the member's process fails. */
   onFatal(member: SimMember, error: Error): void;
   /** Finds a member that is up by its peer URL, for a joining member. */
