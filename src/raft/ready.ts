@@ -15,7 +15,7 @@ export interface SoftState {
 /**
  * One batch of work. The server starts these steps in order, without waiting between them:
  *
- * 1. Send `messages`.
+ *   1. Send `messages`.
  *   2. Write `snapshot`, `entries` and `hardState`, in Ready order. If `token` is not 0, call
  *      `persisted(token)`
  *      once they are durable. Further Readys may be taken in the meantime.

@@ -4,7 +4,7 @@
  * A joint configuration has two voter sets. Changes apply to the incoming set, `voters`; `votersOutgoing` is
  * its previous value. Every result is checked against these invariants:
  *
- * - no member is both a voter (in either set) and a learner;
+ *   - no member is both a voter (in either set) and a learner;
  *   - an outgoing voter that is being demoted to learner is listed in `learnersNext`;
  *   - outside a joint configuration, `votersOutgoing` and `learnersNext` are empty and `autoLeave` is false.
  */

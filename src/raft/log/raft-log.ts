@@ -1,11 +1,11 @@
 /**
  * The in-memory part of a member's log (Raft paper, 5.3):
  *
- * first                applied   applying    stable    persisting    last
+ *   first                applied   applying    stable    persisting    last
  *      |------------------------|----------|---------|-----------|---------|
  *      committed can be anywhere from applied to last
  *
- * applied    applied by the state machine       stable       durable on this member
+ *   applied    applied by the state machine       stable       durable on this member
  *   applying   passed to the state machine        persisting   passed to the WAL
  *
  * Invariants: applied <= applying <= min(committed, stable); stable <= persisting <= last; committed <= last;

@@ -2,7 +2,7 @@
  * The leader's view of one member's log (nextIndex and matchIndex in figure 2 of the Raft paper) and its
  * replication state:
  *
- * probe      the match point is unknown; one append is sent per response
+ *   probe      the match point is unknown; one append is sent per response
  *   replicate  entries are streamed without waiting for acknowledgments, within the in-flight window
  *   snapshot   the required entries are unavailable; no appends are sent until the snapshot succeeds or fails
  */
