@@ -116,7 +116,7 @@ describe("5.3 log replication", () => {
     cluster.elect(1);
     cluster.advance(2);
     assert.deepEqual(cluster.terms(2), cluster.terms(1));
-    assert.ok(rejections <= 4, `${rejections} refusals`);
+    assert.ok(rejections <= 4, `${rejections} rejections`);
   });
 
   it("a leader never removes or changes an entry of its own log", () => {

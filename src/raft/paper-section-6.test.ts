@@ -54,12 +54,12 @@ describe("6 cluster membership changes", () => {
   it("the leader holds a forwarded change until the previous one is applied", () => {
     const cluster = new Cluster({ size: 3 });
     cluster.elect(1);
-    for (const [id, what] of [
+    for (const [id, text] of [
       [1, "v4"],
       [2, "v5"],
       [3, "v6"],
     ] as const) {
-      assert.equal(cluster.node(id).proposeConfChange(change(what)), undefined);
+      assert.equal(cluster.node(id).proposeConfChange(change(text)), undefined);
     }
     cluster.settle();
     for (const id of [1, 2, 3]) {

@@ -17,8 +17,7 @@ export interface SoftState {
  *
  *   1. Send `messages`.
  *   2. Write `snapshot`, `entries` and `hardState`, in Ready order. If `token` is not 0, call
- *      `persisted(token)`
- *      once they are durable. Further Readys may be taken in the meantime.
+ *      `persisted(token)` once they are durable. Further Readys may be taken in the meantime.
  *   3. Apply `committedEntries` in order, calling `applyConfChange` for configuration changes, and then call
  *      `applied(index)`. These entries are already durable.
  *   4. Serve each of `readStates` once the state machine has applied its index.

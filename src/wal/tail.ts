@@ -5,10 +5,9 @@
  * - Only one write, of one frame, is in flight at a time, so only the last frame can be incomplete.
  * - A later frame that is flagged as durable proves that no earlier frame was torn.
  * - Unwritten space is zeros or past the end of the file. Disks write sectors atomically, and no sector of a
- *   frame is
- *   all zeros (mask.ts), so an incomplete frame is truncated or has a zero sector. A write interrupted above
- *   the disk
- *   (in a user-space file system, for example) can stop at any byte, in which case the frame ends in zeros.
+ *   frame is all zeros (mask.ts), so an incomplete frame is truncated or has a zero sector. A write
+ *   interrupted above the disk (in a user-space file system, for example) can stop at any byte, in which
+ *   case the frame ends in zeros.
  */
 import type { Clock } from "../lib/clock.ts";
 import type { FileWindow } from "./file-window.ts";

@@ -10,7 +10,13 @@ const [seed = 1, runs = 40, kills = 30] = process.argv.slice(2).map(Number);
 let crashes = 0;
 for (let run = 0; run < runs; run++) {
   // In every other run, the disk is intermittently full.
-  const trial = { seed: seed + run, batches: 60, step: 2, losses: 2, fullness: run % 2 === 0 ? 0 : 0.2 };
+  const trial = {
+    seed: seed + run,
+    batches: 60,
+    step: 2,
+    losses: 2,
+    diskFullProbability: run % 2 === 0 ? 0 : 0.2,
+  };
   crashes += (await crashTrial(trial)).crashes;
 }
 console.log(
