@@ -133,7 +133,7 @@ describe("etclite utl restore", () => {
     };
     await rejects(/mutually exclusive/, "--to-revision", "2", "--to-time", "2026-12-23");
     await rejects(/"yesterday" is not a time as/, "--to-time", "yesterday");
-    await rejects(/begins at 2026-12-23T12:00:00\.000Z/, "--to-time", "2026-12-23T11:59:59Z");
+    await rejects(/starts at 2026-12-23T12:00:00\.000Z/, "--to-time", "2026-12-23T11:59:59Z");
     await rejects(/revision 9 is not in the backup, which has revisions 1 to 4/, "--to-revision", "9");
     await rejects(/has no timeline x/, "--timeline", "x");
     await rejects(/has no timeline y/, "--branch", "y");
