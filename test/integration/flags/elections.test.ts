@@ -60,13 +60,13 @@ describe("--initial-election-tick-advance", () => {
   /** Returns the number of ticks by which a member with an active peer advances its first election. */
   function ticks(initialElectionTickAdvance: boolean): number {
     let count = 0;
-    const parts = {
+    const deps = {
       settings: { ...testSettings, initialElectionTickAdvance },
       cluster: { members: () => [{ id: 2n }] },
       peers: { activeSinceMs: () => 1 },
       node: { tick: () => count++ },
     } as unknown as LeadershipDependencies;
-    const leadership = new Leadership(parts);
+    const leadership = new Leadership(deps);
     leadership.start(0);
     leadership.fastForwardFirstElection(100);
     leadership.fastForwardFirstElection(200);

@@ -41,7 +41,7 @@ export class SimPeers implements Peers {
 
   sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
     const { chunks, message } = snapshot;
-    const inputs: Uint8Array[] = [];
+    const deps: Uint8Array[] = [];
     const clock = this.#local.clock!;
     const pull = () => {
       if (this.#isOver) return;
@@ -50,11 +50,11 @@ export class SimPeers implements Peers {
         while (bytes < snapshotBytesPerMs) {
           const { done: ended, value } = chunks.next();
           if (ended) {
-            this.#deliver(message, inputs, done);
+            this.#deliver(message, deps, done);
             return;
           }
           // The source may reuse a chunk's buffer.
-          if (!isPause(value)) inputs.push(value.slice());
+          if (!isPause(value)) deps.push(value.slice());
           bytes += isPause(value) ? 1000 : value.length;
         }
       } catch {
@@ -66,8 +66,8 @@ export class SimPeers implements Peers {
     clock.nextTurn(pull);
   }
 
-  #deliver(message: Message, inputs: readonly Uint8Array[], done: (ok: boolean) => void): void {
-    const response = this.#request(message.to, (to) => to.receiveSnapshot(message, joined(inputs)));
+  #deliver(message: Message, deps: readonly Uint8Array[], done: (ok: boolean) => void): void {
+    const response = this.#request(message.to, (to) => to.receiveSnapshot(message, joined(deps)));
     response.then(
       () => done(true),
       () => done(false),
@@ -152,10 +152,10 @@ export class SimPeers implements Peers {
 
 type LiveMember = SimMember & { readonly server: NonNullable<SimMember["server"]> };
 
-function joined(inputs: readonly Uint8Array[]): Uint8Array {
-  const buffer = new Uint8Array(inputs.reduce((sum, part) => sum + part.length, 0));
+function joined(deps: readonly Uint8Array[]): Uint8Array {
+  const buffer = new Uint8Array(deps.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
-  for (const part of inputs) {
+  for (const part of deps) {
     buffer.set(part, at);
     at += part.length;
   }
