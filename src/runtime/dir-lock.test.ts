@@ -77,7 +77,7 @@ describe("lockDir", () => {
   });
 
   it("rejects another process", async () => {
-    const dir = createDir("refuses");
+    const dir = createDir("rejects");
     const lock = await lockDir(dir);
     const { child, output } = await lockInAnotherProcess(dir);
     child.kill();

@@ -9,21 +9,21 @@ const entry = (head: string, { rss = 8, anonymous = 0, swap = 0 }) =>
 describe("the executable's mappings", () => {
   it("include only unmodified mappings of its file", () => {
     const smaps = [
-      entry("00200000-01a39000 r--p 00000000 fe:00 1038                           /bin/a program", {}),
-      entry("01a40000-0684a000 r-xp 01838000 fe:00 1038                           /bin/a program", {
+      entry("00200000-01a39000 r--p 00000000 fe:00 1038                           /bin/my server", {}),
+      entry("01a40000-0684a000 r-xp 01838000 fe:00 1038                           /bin/my server", {
         rss: 12,
       }),
-      entry("06867000-0767f000 rw-p 0665e000 fe:00 1038                           /bin/a program", {}),
-      entry("0767f000-07680000 r--p 0665e000 fe:00 1038                           /bin/a program", {
+      entry("06867000-0767f000 rw-p 0665e000 fe:00 1038                           /bin/my server", {}),
+      entry("0767f000-07680000 r--p 0665e000 fe:00 1038                           /bin/my server", {
         anonymous: 4,
       }),
-      entry("07680000-07681000 r--p 0665e000 fe:00 1038                           /bin/a program", {
+      entry("07680000-07681000 r--p 0665e000 fe:00 1038                           /bin/my server", {
         swap: 4,
       }),
       entry("277b7000000-277f7000000 r-xp 00000000 00:00 0 ", {}),
       entry("7f658bf2f000-7f658c085000 r-xp 00026000 fe:00 326269                 /lib/libc.so.6", {}),
     ].join("");
-    assert.deepEqual(cleanMappings(smaps, "/bin/a program"), [
+    assert.deepEqual(cleanMappings(smaps, "/bin/my server"), [
       { start: 0x200000, end: 0x1a39000, residentBytes: 8192 },
       { start: 0x1a40000, end: 0x684a000, residentBytes: 12_288 },
     ]);

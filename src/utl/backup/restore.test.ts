@@ -132,7 +132,7 @@ describe("etclite utl restore", () => {
       assert.match(remaining.sort().join(), /^(member\.restoring,member\.restoring.lock)?$/);
     };
     await rejects(/mutually exclusive/, "--to-revision", "2", "--to-time", "2026-12-23");
-    await rejects(/"yesterday" is not a time as/, "--to-time", "yesterday");
+    await rejects(/"yesterday" is not a timestamp such as/, "--to-time", "yesterday");
     await rejects(/starts at 2026-12-23T12:00:00\.000Z/, "--to-time", "2026-12-23T11:59:59Z");
     await rejects(/revision 9 is not in the backup, which has revisions 1 to 4/, "--to-revision", "9");
     await rejects(/has no timeline x/, "--timeline", "x");
