@@ -105,13 +105,13 @@ for (const driver of drivers) {
       const bytes = readFileSync(file);
       bytes.fill(0xff, 40 * 512, 60 * 512);
       writeFileSync(file, bytes);
-      const damaged = driver.open(file, { readOnly: false });
+      const corruptDb = driver.open(file, { readOnly: false });
       let rows = 0;
       const corrupt = thrown(() => {
-        for (const _ of damaged.prepare("SELECT * FROM t").iterate()) rows++;
+        for (const _ of corruptDb.prepare("SELECT * FROM t").iterate()) rows++;
       });
       assert.equal(sqliteCodeOf(corrupt), SqliteCode.corrupt, `${rows} rows and no error`);
-      damaged.close();
+      corruptDb.close();
 
       const other = newFile();
       writeFileSync(other, "not a database ".repeat(100));
