@@ -45,16 +45,16 @@ describe("PermissionTree", () => {
         );
       for (let query = 0; query < 30; query++) {
         const [from, end] = [random.pick(shortKeys.slice(1)), random.pick(shortKeys)];
-        const asked = keys.filter((key) => inRange(key, from, end));
-        if (asked.length === 0) continue;
+        const keysInRange = keys.filter((key) => inRange(key, from, end));
+        if (keysInRange.length === 0) continue;
         const covered = tree.covers(bytes(from), bytes(end));
         const context = `seed ${seed}: [${JSON.stringify(from)}, ${JSON.stringify(end)}) of ${JSON.stringify(
           permissions.map(({ type, key, rangeEnd }) => [type, toBinaryKey(key), toBinaryKey(rangeEnd)]),
         )}`;
         // A covered range must contain only allowed keys. The converse may fail for keys outside the
         // alphabet, so it is checked for single permissions only.
-        if (covered) assert.ok(asked.every(allowed), context);
-        else if (end !== "\0" && asked.every(allowed))
+        if (covered) assert.ok(keysInRange.every(allowed), context);
+        else if (end !== "\0" && keysInRange.every(allowed))
           assert.ok(!isCoveredBySingle(permissions, from, end), context);
       }
     }

@@ -79,7 +79,7 @@ describe("grant", () => {
 
   it("rejects a row with an invalid key, and raises loaded TTLs to the minimum", () => {
     const lessor = new Lessor({ minTtlSeconds: 5 });
-    assert.throws(() => finish(lessor.load([["short", new Uint8Array(0)]])), /a key of 5 bytes/);
+    assert.throws(() => finish(lessor.load([["short", new Uint8Array(0)]])), /key has 5 bytes/);
     finish(lessor.load([[leaseRowKey(id(7)), Uint8Array.of(0x08, 7, 0x10, 2)]]));
     assert.equal(lessor.timeToLive(id(7), 0)?.grantedTtlSeconds, 5);
   });

@@ -24,16 +24,16 @@ export async function withTokenServer(
   onMessage: (call: GrpcCall, message: Uint8Array, tokens: Tokens) => void,
   run: (client: Client, tokens: Tokens) => Promise<void>,
 ): Promise<void> {
-  const logins = new Tokens();
+  const tokens = new Tokens();
   const authenticate: GrpcHandler = {
     kind: "single",
     onRequest: (call) =>
-      call.respond(encode(AuthenticateResponseSchema, { token: `token.${++logins.issued}` })),
+      call.respond(encode(AuthenticateResponseSchema, { token: `token.${++tokens.issued}` })),
   };
   const stream: GrpcHandler = {
     kind: "stream",
     open: (call) => ({
-      onMessage: (message) => onMessage(call, message, logins),
+      onMessage: (message) => onMessage(call, message, tokens),
       onHalfClose: () => call.end(),
     }),
   };
@@ -45,7 +45,7 @@ export async function withTokenServer(
   const user = { name: "u", password: "p" };
   const client = await Client.connect({ endpoints: [`127.0.0.1:${server.port}`], user });
   try {
-    await run(client, logins);
+    await run(client, tokens);
   } finally {
     client.close();
     await server.stop();

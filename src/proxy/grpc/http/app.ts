@@ -49,15 +49,15 @@ export function createProxyHttp(options: ProxyHttpOptions): FetchHandler {
     "The total number of successful health checks",
   );
   const failures = metrics.counter("etcd_server_health_failures", "The total number of failed health checks");
-  const response = (reason: string): Response => {
+  const healthResponse = (reason: string): Response => {
     const body = JSON.stringify({ health: reason === "" ? "true" : "false", reason });
     (reason === "" ? success : failures).inc();
     if (reason === "") return textResponse(body);
     logger.warn("/health error", { output: body, "status-code": 503 });
     return textResponse(`${body}\n`, 503);
   };
-  app.get("/health", async () => response(await checkRead(client)));
-  app.get("/proxy/health", async () => response(await checkProxy(self)));
+  app.get("/health", async () => healthResponse(await checkRead(client)));
+  app.get("/proxy/health", async () => healthResponse(await checkProxy(self)));
   for (const path of ["/health", "/proxy/health"]) rejectOtherMethods(app, path);
   if (profiles !== undefined) addPprof(app, profiles);
   app.notFound(() => httpError("404 page not found\n", 404));
