@@ -53,8 +53,8 @@ export class SimCall implements GrpcCall {
     this.end();
   }
 
-  respondParts(inputs: readonly Uint8Array[]): void {
-    this.respond(Uint8Array.from(inputs.flatMap((part) => [...part])));
+  respondParts(chunks: readonly Uint8Array[]): void {
+    this.respond(Uint8Array.from(chunks.flatMap((chunk) => [...chunk])));
   }
 
   sendHeaders(): void {}
@@ -66,7 +66,7 @@ export class SimCall implements GrpcCall {
   }
 
   writeSharedPayload(head: Uint8Array, news: readonly Uint8Array[]): boolean {
-    return this.write(Uint8Array.from([head, ...news].flatMap((part) => [...part])));
+    return this.write(Uint8Array.from([head, ...news].flatMap((chunk) => [...chunk])));
   }
 
   onDrain(callback: () => void): void {

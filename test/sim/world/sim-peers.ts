@@ -66,8 +66,8 @@ export class SimPeers implements Peers {
     clock.nextTurn(pull);
   }
 
-  #deliver(message: Message, deps: readonly Uint8Array[], done: (ok: boolean) => void): void {
-    const response = this.#request(message.to, (to) => to.receiveSnapshot(message, joined(deps)));
+  #deliver(message: Message, chunks: readonly Uint8Array[], done: (ok: boolean) => void): void {
+    const response = this.#request(message.to, (to) => to.receiveSnapshot(message, joined(chunks)));
     response.then(
       () => done(true),
       () => done(false),
@@ -152,12 +152,12 @@ export class SimPeers implements Peers {
 
 type LiveMember = SimMember & { readonly server: NonNullable<SimMember["server"]> };
 
-function joined(deps: readonly Uint8Array[]): Uint8Array {
-  const buffer = new Uint8Array(deps.reduce((sum, part) => sum + part.length, 0));
+function joined(chunks: readonly Uint8Array[]): Uint8Array {
+  const buffer = new Uint8Array(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
   let at = 0;
-  for (const part of deps) {
-    buffer.set(part, at);
-    at += part.length;
+  for (const chunk of chunks) {
+    buffer.set(chunk, at);
+    at += chunk.length;
   }
   return buffer;
 }
