@@ -41,7 +41,7 @@ export class SimPeers implements Peers {
 
   sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
     const { chunks, message } = snapshot;
-    const deps: Uint8Array[] = [];
+    const received: Uint8Array[] = [];
     const clock = this.#local.clock!;
     const pull = () => {
       if (this.#isOver) return;
@@ -50,11 +50,11 @@ export class SimPeers implements Peers {
         while (bytes < snapshotBytesPerMs) {
           const { done: ended, value } = chunks.next();
           if (ended) {
-            this.#deliver(message, deps, done);
+            this.#deliver(message, received, done);
             return;
           }
           // The source may reuse a chunk's buffer.
-          if (!isPause(value)) deps.push(value.slice());
+          if (!isPause(value)) received.push(value.slice());
           bytes += isPause(value) ? 1000 : value.length;
         }
       } catch {
