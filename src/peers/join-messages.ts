@@ -8,7 +8,7 @@ import {
 } from "../gen/tables/etclitepb/join.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
-import type { BootstrapStatus, JoinRequest, JoinResponse } from "../server/members/auto/protocol.ts";
+import type { BootstrapStatus, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
 
 /** GET returns a member's bootstrap status. The caller's member ID follows, in hex. */
 export const statusPath = "/etclite/standing/";

@@ -8,10 +8,10 @@ import type { Message } from "../lib/raft-message.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import type { Member } from "../membership/member.ts";
-import type { Joined, JoinOrigin, JoinRequest, JoinResponse } from "../server/members/auto/protocol.ts";
+import type { Joined, JoinOrigin, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
+import type { IncomingSnapshot } from "../replication/raft/receive-snapshot.ts";
 import type { MemberReport } from "../server/members/member-report.ts";
 import type { LeaseTimes, PeerHash } from "../server/peers.ts";
-import type { IncomingSnapshot } from "../server/snapshot/receive-snapshot.ts";
 
 export interface LocalMember {
   readonly cluster: Pick<Cluster, "members" | "downgrade">;

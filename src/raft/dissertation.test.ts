@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { ConfChangeTransition, ConfChangeType } from "../codec/conf-change.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import { createMessage, MessageType } from "../lib/raft-message.ts";
-import { ConfChangeTransition, ConfChangeType } from "./confchange/types.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 const memberId = (id: number) => BigInt(id) as MemberId;

@@ -7,7 +7,7 @@
 import type { Message } from "../lib/raft-message.ts";
 import type { Raft } from "./raft.ts";
 
-/** Enough for the proposal windows of two followers (server/consensus/proposal-window.ts). */
+/** Enough for the proposal windows of two followers (replication/raft/proposal-window.ts). */
 const messagesMax = 4096;
 const bytesMax = 72 * 1024 * 1024;
 

@@ -1,11 +1,11 @@
 /** Section 6 of the Raft paper: cluster membership changes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { ConfChangeTransition, ConfChangeType, type ConfChangeV2 } from "../codec/conf-change.ts";
+import { encodeConfChangeV2 } from "../codec/conf-change-wire.ts";
 import type { MemberId, Term } from "../lib/ids.ts";
 import { EntryType } from "../lib/raft-entry.ts";
 import { createMessage, MessageType } from "../lib/raft-message.ts";
-import { ConfChangeTransition, ConfChangeType, type ConfChangeV2 } from "./confchange/types.ts";
-import { encodeConfChangeV2 } from "./confchange/wire.ts";
 import { Cluster } from "./testing/cluster.ts";
 import { createEntry } from "./testing/member.ts";
 import { memberId, plain } from "./testing/paper.ts";

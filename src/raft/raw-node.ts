@@ -2,13 +2,14 @@
  * The server's interface to one Raft member. It takes ticks, proposals and messages, and produces Readys. It
  * is passive and uses no clock, disk or network. DESIGN.md shows the loop that drives it.
  */
+
+import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
+import { encodeConfChange, encodeConfChangeV2 } from "../codec/conf-change-wire.ts";
 import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from "../lib/raft-entry.ts";
 import { createMessage, type Message, MessageType } from "../lib/raft-message.ts";
 import { acknowledgeSelf } from "./commit.ts";
-import type { ConfChange, ConfChangeV2 } from "./confchange/types.ts";
-import { encodeConfChange, encodeConfChangeV2 } from "./confchange/wire.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
 import { hup } from "./election.ts";
 import { finishLogRead, type LogRead, type LogReadResult } from "./leader/catch-up.ts";

@@ -3,12 +3,13 @@
  * appended. etcd waits until it is committed and applied, which is equally safe because only one change can
  * be pending.
  */
+
+import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
 import { noMember } from "../lib/ids.ts";
 import { type ConfState, EntryType } from "../lib/raft-entry.ts";
 import { noBytes } from "../lib/raft-message.ts";
 import { maybeCommit } from "./commit.ts";
 import { applyChange } from "./confchange/changer.ts";
-import type { ConfChange, ConfChangeV2 } from "./confchange/types.ts";
 import { appendProposals } from "./leader/propose.ts";
 import type { Raft } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";

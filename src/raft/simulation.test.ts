@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { ConfChangeTransition, ConfChangeType } from "../codec/conf-change.ts";
 import type { MemberId } from "../lib/ids.ts";
-import { ConfChangeTransition, ConfChangeType } from "./confchange/types.ts";
 import * as bugs from "./testing/bugs.ts";
 import { Checker } from "./testing/checker.ts";
 import { Cluster } from "./testing/cluster.ts";

@@ -20,10 +20,10 @@ import type { MemberStates } from "../server/members/member-states.ts";
 import type { ReadTimes } from "../server/metrics/read-times.ts";
 import type { SlowTraces } from "../server/metrics/slow-traces.ts";
 import type { WriteSender } from "../server/propose/large-writes.ts";
-import type { Gate } from "../server/reads/cooperative-scheduler.ts";
 import type { BackupProgress } from "../server/server-options.ts";
-import type { DatabaseSnapshot, SnapshotReader } from "../server/snapshot/database-snapshot.ts";
-import type { RevisionAtTime, TimeOfRevision } from "../server/store/revision-times.ts";
+import type { Gate } from "../state/cooperative-scheduler.ts";
+import type { DatabaseSnapshot, SnapshotReader } from "../state/snapshot/database-snapshot.ts";
+import type { RevisionAtTime, TimeOfRevision } from "../state/store/revision-times.ts";
 
 /** The current Raft status of this member. */
 export interface RaftStatus {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { newWal, startTestServer, testSettings } from "../../test/support/test-server.ts";
 import type { Generation } from "../backend/backend.ts";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { HistoryBuilder } from "../backend/testing/history-builder.ts";
@@ -10,11 +11,10 @@ import type { LeaseId, RaftIndex } from "../lib/ids.ts";
 import type { Entry, HardState } from "../lib/raft-entry.ts";
 import { settle } from "../lib/testing/fake-clock.ts";
 import { RawNode } from "../raft/raw-node.ts";
+import type { BootstrapOptions } from "../replication/raft/bootstrap.ts";
 import { requestKinds } from "../requests/all-kinds.ts";
 import { MemoryWal } from "../wal/memory-wal.ts";
 import type { Wal, WalContents } from "../wal/wal.ts";
-import type { BootstrapOptions } from "./bootstrap.ts";
-import { newWal, startTestServer, testSettings } from "./testing/test-server.ts";
 
 /** A WAL whose writes stall while `isHeld` is set. */
 class HeldWal {

@@ -28,21 +28,23 @@ import type { DiskSteps, Steps } from "../lib/steps.ts";
 import { etcdVersion, type MemberVersions, storageVersionIn } from "../lib/versions.ts";
 import { membershipBuckets } from "../membership/cluster.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
-import { alarmChange } from "../requests/alarm/alarm.ts";
-import { alarmBucket } from "../requests/alarm/alarms.ts";
-import { compaction } from "../requests/kv/compaction.ts";
-import type { ProposedRequest } from "../requests/request-kind.ts";
-import type { AuditLog } from "./audit/audit-log.ts";
-import { currentLines } from "./audit/timelines.ts";
-import type { NearQuotaOptions } from "./auto-compaction/near-quota.ts";
-import { CorruptionChecks } from "./corruption/corruption-checks.ts";
 import {
   type Joined,
   type JoinOrigin,
   type JoinRequest,
   type JoinResponse,
   statusHeader,
-} from "./members/auto/protocol.ts";
+} from "../replication/raft/auto/protocol.ts";
+import { alarmChange } from "../requests/alarm/alarm.ts";
+import { alarmBucket } from "../requests/alarm/alarms.ts";
+import { compaction } from "../requests/kv/compaction.ts";
+import type { ProposedRequest } from "../requests/request-kind.ts";
+import type { DatabaseSnapshot, SnapshotReader } from "../state/snapshot/database-snapshot.ts";
+import type { RevisionAtTime, TimeOfRevision } from "../state/store/revision-times.ts";
+import type { AuditLog } from "./audit/audit-log.ts";
+import { currentLines } from "./audit/timelines.ts";
+import type { NearQuotaOptions } from "./auto-compaction/near-quota.ts";
+import { CorruptionChecks } from "./corruption/corruption-checks.ts";
 import { Downgrades } from "./members/downgrade.ts";
 import { type MemberReport, statusFields } from "./members/member-report.ts";
 import { MemberStates } from "./members/member-states.ts";
@@ -56,8 +58,6 @@ import {
   quotaBytes,
   requestTimeoutMs,
 } from "./server-options.ts";
-import type { DatabaseSnapshot, SnapshotReader } from "./snapshot/database-snapshot.ts";
-import type { RevisionAtTime, TimeOfRevision } from "./store/revision-times.ts";
 
 export type { EtcdServerDependencies, EtcdServerSettings } from "./server-options.ts";
 

@@ -7,7 +7,7 @@ import type { Message } from "../lib/raft-message.ts";
 import type { Pause } from "../lib/steps.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import type { Member } from "../membership/member.ts";
-import type { JoinOrigin, JoinRequest, JoinResponse } from "./members/auto/protocol.ts";
+import type { JoinOrigin, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
 import type { MemberReport } from "./members/member-report.ts";
 
 /** A snapshot to send to a peer: the Raft message, and the store in etcd's database file format. */

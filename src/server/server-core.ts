@@ -14,25 +14,31 @@ import { TurnClock } from "../lib/turn-clock.ts";
 import { etcdVersion } from "../lib/versions.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import { formatId } from "../membership/member.ts";
+import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { MvccStore } from "../mvcc/store.ts";
 import { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { SoftState } from "../raft/ready.ts";
+import { type ClusterComponents, createClusterComponents } from "../replication/raft/cluster-components.ts";
+import { reportLateHeartbeats } from "../replication/raft/late-heartbeats.ts";
+import { Leadership } from "../replication/raft/leadership.ts";
+import { LinearizableReads } from "../replication/raft/linearizable-reads.ts";
+import type { MemberChanges } from "../replication/raft/member-changes.ts";
+import { RaftLoop } from "../replication/raft/raft-loop.ts";
+import type { IncomingSnapshot } from "../replication/raft/receive-snapshot.ts";
 import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
-import { Applier, isPermitted } from "./apply/applier.ts";
-import type { ApplyContext } from "./apply/apply-context.ts";
-import { ApplyLoop } from "./apply/apply-loop.ts";
-import { ApplyTimer } from "./apply/apply-timer.ts";
+import { Applier, isPermitted } from "../state/apply/applier.ts";
+import type { ApplyContext } from "../state/apply/apply-context.ts";
+import { ApplyLoop } from "../state/apply/apply-loop.ts";
+import { ApplyTimer } from "../state/apply/apply-timer.ts";
+import type { Proposals } from "../state/apply/proposal.ts";
+import { CooperativeScheduler, type Gate } from "../state/cooperative-scheduler.ts";
+import { MemberStorage } from "../state/state-machine.ts";
+import { WatchDriver } from "../state/watch-driver.ts";
 import { Authentication } from "./auth/authentication.ts";
-import { reportLateHeartbeats } from "./consensus/late-heartbeats.ts";
-import { Leadership } from "./consensus/leadership.ts";
-import { RaftLoop } from "./consensus/raft-loop.ts";
 import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
 import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseManager } from "./leases/lease-manager.ts";
-import { type ClusterComponents, createClusterComponents } from "./members/cluster-components.ts";
-import type { MemberChanges } from "./members/member-changes.ts";
 import { publish } from "./members/publisher.ts";
-import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import { SlowTraces } from "./metrics/slow-traces.ts";
 import {
   type LargeWrite,
@@ -40,14 +46,8 @@ import {
   smallWriteBytesMax,
   type WriteSender,
 } from "./propose/large-writes.ts";
-import type { Proposals } from "./propose/proposal.ts";
 import { createProposals, Proposer } from "./propose/proposer.ts";
-import { CooperativeScheduler, type Gate } from "./reads/cooperative-scheduler.ts";
-import { LinearizableReads } from "./reads/linearizable-reads.ts";
-import { WatchDriver } from "./reads/watch-driver.ts";
 import { type EtcdServerDependencies, electionTimeoutMs, requestTimeoutMs } from "./server-options.ts";
-import type { IncomingSnapshot } from "./snapshot/receive-snapshot.ts";
-import { MemberStorage } from "./store/member-storage.ts";
 
 const ignore = () => {};
 const never = () => false;
@@ -214,7 +214,7 @@ export class ServerCore {
   #createRaftLoop(): RaftLoop {
     const { settings, clock, logger, node, wal } = this.deps;
     return new RaftLoop({
-      logger: logger.at("server/consensus/raft-loop.ts"),
+      logger: logger.at("replication/raft/raft-loop.ts"),
       node,
       wal,
       clock,

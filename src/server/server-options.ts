@@ -5,20 +5,20 @@ import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import type { Member, Sha1 } from "../membership/member.ts";
+import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { MvccStore } from "../mvcc/store.ts";
 import type { RawNode } from "../raft/raw-node.ts";
+import type { AutoFlags, BootstrapDecision } from "../replication/raft/auto/protocol.ts";
 import type { Alarms } from "../requests/alarm/alarms.ts";
+import type { StoreSlots } from "../state/snapshot/store-slots.ts";
+import type { CompactionPaceSettings } from "../state/store/compaction-runner.ts";
+import type { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
+import type { StoreWriterLimits } from "../state/store/store-writer.ts";
 import type { LogHold, Wal } from "../wal/wal.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import type { AuthenticationOptions } from "./auth/authentication.ts";
 import type { CorruptionSettings } from "./corruption/corruption-checks.ts";
-import type { DiskSpaceMonitor } from "./disk/disk-space-monitor.ts";
-import type { AutoFlags, BootstrapDecision } from "./members/auto/protocol.ts";
-import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import type { Peers } from "./peers.ts";
-import type { StoreSlots } from "./snapshot/store-slots.ts";
-import type { CompactionPaceSettings } from "./store/compaction-runner.ts";
-import type { StoreWriterLimits } from "./store/store-writer.ts";
 
 export interface EtcdServerSettings {
   readonly name: string;

@@ -14,9 +14,9 @@ import { toBinaryKey } from "../lib/binary-key.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import type { Disk } from "../lib/disk.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
-import { keyBucket } from "../server/snapshot/etcd-buckets.ts";
-import { readPosition } from "../server/snapshot/file-position.ts";
-import { decodeRevisionKey } from "../server/snapshot/revision-key.ts";
+import { keyBucket } from "../state/snapshot/etcd-buckets.ts";
+import { readPosition } from "../state/snapshot/file-position.ts";
+import { decodeRevisionKey } from "../state/snapshot/revision-key.ts";
 import { LiveKeys } from "./live-keys.ts";
 
 export interface HashKv {

@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { startTestServer } from "../../test/support/test-server.ts";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { openBackend } from "../backend/open.ts";
 import { HistoryBuilder } from "../backend/testing/history-builder.ts";
@@ -12,8 +13,7 @@ import type { LeaseId, RaftIndex } from "../lib/ids.ts";
 import { finish } from "../lib/steps.ts";
 import { formatId } from "../membership/member.ts";
 import { MvccStore } from "../mvcc/store.ts";
-import { snapshotOf } from "../server/snapshot/testing/snapshot-file.ts";
-import { startTestServer } from "../server/testing/test-server.ts";
+import { snapshotOf } from "../state/snapshot/testing/snapshot-file.ts";
 import { openWal } from "../wal/open.ts";
 import { runUtl } from "./main.ts";
 

@@ -1,10 +1,10 @@
 /**
  * Disables each safety rule of `--initial-cluster-state auto` in turn, to check that a simulation then fails.
- * See src/server/members/auto/DESIGN.md.
+ * See src/replication/raft/auto/DESIGN.md.
  */
 
+import { type BootstrapStatus, statusHeader, tokenDigest } from "../../src/replication/raft/auto/protocol.ts";
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
-import { type BootstrapStatus, statusHeader, tokenDigest } from "../../src/server/members/auto/protocol.ts";
 import type { Peers } from "../../src/server/peers.ts";
 import { foreignCluster, type StartSimulation, simultaneousStarts, unmountedDisks } from "./auto-starts.ts";
 import type { InjectedBug } from "./injected-bug.ts";

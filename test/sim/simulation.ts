@@ -6,8 +6,8 @@
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
+import { isLostData } from "../../src/replication/raft/auto/lost-data.ts";
 import type { EtcdServer, EtcdServerSettings } from "../../src/server/etcd-server.ts";
-import { isLostData } from "../../src/server/members/auto/lost-data.ts";
 import { WalIoError } from "../../src/wal/wal.ts";
 import { History } from "../support/linearizability/history.ts";
 import { checkLinearizable } from "../support/linearizability/linearizability.ts";

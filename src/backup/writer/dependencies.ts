@@ -5,7 +5,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
-import type { DatabaseSnapshot, SnapshotReader } from "../../server/snapshot/database-snapshot.ts";
+import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
 import type { LogPosition } from "../../wal/entry-runs.ts";
 import type { FollowedLog } from "../../wal/log-follower.ts";
 import type { IsRejected } from "../redact-entries.ts";

@@ -1,7 +1,7 @@
 /** Streams a snapshot of the running store as an etcd database file followed by its SHA-256. */
 import { createHash } from "node:crypto";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
-import type { DatabaseSnapshot } from "../../server/snapshot/database-snapshot.ts";
+import type { DatabaseSnapshot } from "../../state/snapshot/database-snapshot.ts";
 import type { BackedUpServer } from "./dependencies.ts";
 
 /** Bytes produced per batch. */

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
+import { newWal, startTestServer } from "../../../test/support/test-server.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import {
   HealthCheckResponseSchema,
@@ -9,8 +10,7 @@ import {
 import { Metrics } from "../../lib/metrics.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
-import { newWal, startTestServer } from "../../server/testing/test-server.ts";
+import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
 import { createClientHandlers } from "./client-handlers.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { diskSpace } from "../../runtime/disk-space.ts";
 import { existingDir } from "../../runtime/exists.ts";
 import { preallocate } from "../../runtime/preallocate.ts";
-import type { DataDisk } from "../../server/disk/disk-space-monitor.ts";
+import type { DataDisk } from "../../state/store/disk-space-monitor.ts";
 import type { DataPaths } from "../../utl/data-dir/data-paths.ts";
 
 export const reserveName = "reserve";

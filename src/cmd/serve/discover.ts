@@ -15,10 +15,10 @@ import { type Config, ConfigError } from "../../config/config.ts";
 import { HostNames } from "../../lib/host-names.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { computeMemberId, formatId } from "../../membership/member.ts";
+import { sha1 } from "../../replication/initial-members.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
 import { lookupSrv } from "../../runtime/lookup-srv.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { sha1 } from "../../server/members/initial-members.ts";
 import { clusterFromDns } from "./dns-discovery.ts";
 
 /** Returns the cluster token. With a discovery service, this is the discovery token. */

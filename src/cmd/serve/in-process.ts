@@ -1,7 +1,7 @@
 /** Runs a server embedded in another process. Used by the library, `etclite run` and `etclite dev`. */
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { AutoStart } from "../../server/members/auto/auto-bootstrap.ts";
+import type { AutoStart } from "../../replication/raft/auto/auto-bootstrap.ts";
 import { type DataDir, openData } from "./open-data.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
 

@@ -11,8 +11,8 @@ import { type DirLock, lockDir } from "../../runtime/dir-lock.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
-import { MemorySlots, type StoreSlots } from "../../server/snapshot/store-slots.ts";
+import { MemorySlots, type StoreSlots } from "../../state/snapshot/store-slots.ts";
+import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 import { type DataPaths, resolveDataPaths } from "../../utl/data-dir/data-paths.ts";
 import {
   databaseIn,
@@ -78,7 +78,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
     await writeGuardFileOrWarn(join(dir, "member"), logger);
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
-    diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("server/disk/disk-space-monitor.ts"), disks);
+    diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("state/store/disk-space-monitor.ts"), disks);
     await diskMonitor.start();
     const stores = await openStoreSlots(paths.stores, (storeDir, isBulkLoad) =>
       openBackend({

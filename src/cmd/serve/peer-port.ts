@@ -11,12 +11,12 @@ import { PeerTransport } from "../../peers/peer-transport.ts";
 import { clusterFinder } from "../../peers/requests/cluster-finder.ts";
 import { createPeerRoutes } from "../../peers/routes.ts";
 import { SnapshotDir } from "../../peers/snapshot/snapshot-dir.ts";
+import type { AutoClient } from "../../replication/raft/auto/protocol.ts";
+import type { ClusterFinder } from "../../replication/raft/join-cluster.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
-import type { AutoClient } from "../../server/members/auto/protocol.ts";
-import type { ClusterFinder } from "../../server/members/join-cluster.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 
 export interface PeerPortOptions {

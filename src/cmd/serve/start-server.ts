@@ -8,15 +8,15 @@ import type { Config } from "../../config/config.ts";
 import { minLeaseTtlSeconds } from "../../lease/lessor.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
+import { createServerMetrics, type ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { AutoStart } from "../../replication/raft/auto/auto-bootstrap.ts";
+import { SplitBrainMonitor } from "../../replication/raft/auto/validate-local-state.ts";
+import { type BootstrapOptions, bootstrap } from "../../replication/raft/bootstrap.ts";
+import type { ClusterFinder } from "../../replication/raft/join-cluster.ts";
 import { registerTransportMetrics } from "../../rpc/transport-metrics.ts";
 import { randomU64 } from "../../runtime/random.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { type BootstrapOptions, bootstrap } from "../../server/bootstrap.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
-import type { AutoStart } from "../../server/members/auto/auto-bootstrap.ts";
-import { SplitBrainMonitor } from "../../server/members/auto/validate-local-state.ts";
-import type { ClusterFinder } from "../../server/members/join-cluster.ts";
-import { createServerMetrics, type ServerMetrics } from "../../server/metrics/server-metrics.ts";
 import { noPeers } from "../../server/peers.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
@@ -201,7 +201,7 @@ function startMonitor(
     flags: auto.settings,
     client: peerPort.finder,
     clock: systemClock,
-    logger: logger.at("server/members/auto/validate-local-state.ts"),
+    logger: logger.at("replication/raft/auto/validate-local-state.ts"),
     onFatal: exitHandlers.onFatal,
   });
 }

@@ -9,7 +9,7 @@ import { BackendClosedError } from "../../backend/errors.ts";
 import type { DiskFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
-import type { StoreSlots } from "../../server/snapshot/store-slots.ts";
+import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 
 const names = ["store", "store.2"] as const;
 type Name = (typeof names)[number];

@@ -1,10 +1,11 @@
 /** A complete in-memory server on the system clock, serving HTTP on a loopback port. */
+
+import { newWal, startTestServer } from "../../../test/support/test-server.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { HealthStatus } from "../../rpc/health/health-status.ts";
 import { authenticateCall, createRoutes, services } from "../../rpc/services.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { newWal, startTestServer } from "../../server/testing/test-server.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";

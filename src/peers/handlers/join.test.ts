@@ -9,7 +9,7 @@ import {
   type Joined,
   type JoinRequest,
   type JoinResponse,
-} from "../../server/members/auto/protocol.ts";
+} from "../../replication/raft/auto/protocol.ts";
 import { joinPath, statusPath } from "../join-messages.ts";
 import { fetchStatus, requestJoin } from "../requests/join.ts";
 import { requestOptions, TestMember } from "../testing/test-member.ts";

@@ -1,7 +1,7 @@
 /** The endpoints of `--initial-cluster-state auto`. A member that runs without it responds with 404. */
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import type { BootstrapStatus } from "../../server/members/auto/protocol.ts";
+import type { BootstrapStatus } from "../../replication/raft/auto/protocol.ts";
 import { parseId } from "../cluster-headers.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import {

@@ -8,7 +8,7 @@ import {
   type JoinOrigin,
   type JoinRequest,
   type JoinResponse,
-} from "../../server/members/auto/protocol.ts";
+} from "../../replication/raft/auto/protocol.ts";
 import type { HttpRequest } from "../http1/messages.ts";
 import {
   decodeJoinResponse,

@@ -8,9 +8,7 @@
  *   - an outgoing voter that is being demoted to learner is listed in `learnersNext`;
  *   - outside a joint configuration, `votersOutgoing` and `learnersNext` are empty and `autoLeave` is false.
  */
-import type { MemberId } from "../../lib/ids.ts";
-import type { ConfState } from "../../lib/raft-entry.ts";
-import { sortIds } from "../tracker/tracker.ts";
+
 import {
   asV2,
   type ConfChange,
@@ -20,7 +18,10 @@ import {
   entersJoint,
   isCancelled,
   leavesJoint,
-} from "./types.ts";
+} from "../../codec/conf-change.ts";
+import type { MemberId } from "../../lib/ids.ts";
+import type { ConfState } from "../../lib/raft-entry.ts";
+import { sortIds } from "../tracker/tracker.ts";
 
 /** The change is invalid for the current configuration. */
 export class ConfChangeError extends Error {

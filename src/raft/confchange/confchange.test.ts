@@ -1,19 +1,24 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import {
+  type ConfChangeSingle,
+  ConfChangeTransition,
+  type ConfChangeType,
+  describeConfChange,
+} from "../../codec/conf-change.ts";
+import {
+  decodeConfChange,
+  decodeConfChangeV2,
+  encodeConfChange,
+  encodeConfChangeV2,
+} from "../../codec/conf-change-wire.ts";
 import { ConfChangeSchema, ConfChangeV2Schema } from "../../gen/raftpb/raft_pb.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { describeConfig } from "../reconfigure.ts";
 import { applyChange, ConfChangeError, checkConfig, enterJoint, leaveJoint, simple } from "./changer.ts";
-import {
-  type ConfChangeSingle,
-  ConfChangeTransition,
-  type ConfChangeType,
-  describeConfChange,
-} from "./types.ts";
-import { decodeConfChange, decodeConfChangeV2, encodeConfChange, encodeConfChangeV2 } from "./wire.ts";
 
 const types = { v: 0, r: 1, u: 2, l: 3 } as const;
 

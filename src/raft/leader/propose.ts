@@ -1,9 +1,10 @@
 /** Appends proposals to the leader's log (Raft paper, 5.3). */
+
+import { ConfChangeType, type ConfChangeV2, leavesJoint } from "../../codec/conf-change.ts";
+import { confChangeOf } from "../../codec/conf-change-wire.ts";
 import { noMember, type RaftIndex } from "../../lib/ids.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { type Message, noBytes } from "../../lib/raft-message.ts";
-import { ConfChangeType, type ConfChangeV2, leavesJoint } from "../confchange/types.ts";
-import { confChangeOf } from "../confchange/wire.ts";
 import { holdProposal } from "../held-proposals.ts";
 import type { Raft } from "../raft.ts";
 

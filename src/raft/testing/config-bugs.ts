@@ -3,10 +3,11 @@
  * when it is applied. Each omits a rule that this approach needs to be safe. They do not support joint
  * configurations.
  */
+
+import { confChangeOf } from "../../codec/conf-change-wire.ts";
 import { type ConfState, type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { type Message, MessageType } from "../../lib/raft-message.ts";
 import { applyChange } from "../confchange/changer.ts";
-import { confChangeOf } from "../confchange/wire.ts";
 import type { RaftConfig } from "../config.ts";
 import type { RaftStart } from "../log/start.ts";
 import { TestNode } from "./member.ts";

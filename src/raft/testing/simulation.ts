@@ -4,7 +4,7 @@
  * read, membership changes, leadership is transferred and logs are compacted, all observed by a Checker.
  * Finally, the faults stop and the cluster must converge on identical logs.
  */
-import { ConfChangeTransition, type ConfChangeType } from "../confchange/types.ts";
+import { ConfChangeTransition, type ConfChangeType } from "../../codec/conf-change.ts";
 import { Violation } from "./checker.ts";
 import { toBytes } from "./machine.ts";
 import type { TestMember } from "./member.ts";

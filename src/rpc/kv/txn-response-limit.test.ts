@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import { newWal, startTestServer } from "../../../test/support/test-server.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import type { PlainInit } from "../../codec/plain-init.ts";
 import { GrpcCode } from "../../errors/etcd-error.ts";
 import type { TxnRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
 import { TxnRequestSchema, TxnResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { newWal, startTestServer } from "../../server/testing/test-server.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";

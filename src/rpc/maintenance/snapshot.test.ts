@@ -9,7 +9,7 @@ import { type SnapshotResponse, SnapshotResponseSchema } from "../../gen/etcdser
 import { silentLogger } from "../../lib/logger.ts";
 import { finish, type Steps } from "../../lib/steps.ts";
 import { OpenStreams } from "../../server/auth/open-streams.ts";
-import type { DatabaseSnapshot, SnapshotReader } from "../../server/snapshot/database-snapshot.ts";
+import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
 import type { ServiceDependencies } from "../method.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";

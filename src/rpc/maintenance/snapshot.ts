@@ -11,7 +11,7 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
-import type { DatabaseSnapshot } from "../../server/snapshot/database-snapshot.ts";
+import type { DatabaseSnapshot } from "../../state/snapshot/database-snapshot.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { withCaller } from "../caller.ts";
 import { parse, serverStreaming, statusOf } from "../handler.ts";

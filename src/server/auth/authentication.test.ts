@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
+import { startTestServer, type TestServer } from "../../../test/support/test-server.ts";
 import type { Caller } from "../../auth/caller.ts";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { encodeLeaseId } from "../../codec/lease.ts";
@@ -15,7 +16,6 @@ import {
 import type { LeaseId } from "../../lib/ids.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
-import { startTestServer, type TestServer } from "../testing/test-server.ts";
 import { enableAuthAtStartup, RootWithoutPasswordError } from "./enable-at-startup.ts";
 import { FakeTokens, fakeAuthentication } from "./testing/fake-tokens.ts";
 

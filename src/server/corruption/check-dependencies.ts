@@ -3,7 +3,7 @@
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
-import type { CompactionHash } from "./compaction-hashes.ts";
+import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
 import type { PeerHashResult } from "./peer-hashes.ts";
 
 export interface CheckDependencies {

@@ -6,8 +6,8 @@
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { compareIds, formatId } from "../../membership/member.ts";
+import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
 import type { CheckDependencies } from "./check-dependencies.ts";
-import type { CompactionHash } from "./compaction-hashes.ts";
 import { type ComparedHashes, compareHashes } from "./compare-hashes.ts";
 import type { PeerHashResult } from "./peer-hashes.ts";
 

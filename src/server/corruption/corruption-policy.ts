@@ -13,7 +13,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { Pause } from "../../lib/steps.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { MvccStore } from "../../mvcc/store.ts";
-import type { EntryRejections } from "../apply/apply-context.ts";
+import type { EntryRejections } from "../../state/apply/apply-context.ts";
 
 /** Clients retry, and their retries must not flood the server log. */
 const logIntervalMs = 60_000;

@@ -6,7 +6,7 @@ import type { Steps } from "../../lib/steps.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import type { Member } from "../../membership/member.ts";
 import type { MvccStore } from "../../mvcc/store.ts";
-import type { LeaderCalls } from "../consensus/leader-calls.ts";
+import type { LeaderCalls } from "../../replication/leader-calls.ts";
 import { type LeaseTimes, renewalBatchMax } from "../peers.ts";
 import type { EtcdServerDependencies } from "../server-options.ts";
 import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";

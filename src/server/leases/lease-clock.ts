@@ -6,7 +6,7 @@
  * irrelevant.
  */
 import type { Clock } from "../../lib/clock.ts";
-import type { WalStallMonitor } from "../members/wal-stall-monitor.ts";
+import type { WalStallMonitor } from "../../replication/raft/wal-stall-monitor.ts";
 
 /** A process that misses more ticks than this is considered to have been paused. */
 const ticksMissedMax = 3;

@@ -12,11 +12,11 @@ import type { LeaseId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
+import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { WalStallMonitor } from "../../replication/raft/wal-stall-monitor.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
 import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
-import type { WalStallMonitor } from "../members/wal-stall-monitor.ts";
-import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { type EtcdServerSettings, electionTimeoutMs } from "../server-options.ts";
 import { LeaseClock } from "./lease-clock.ts";
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { startTestServer } from "../../../test/support/test-server.ts";
 import { AuthState } from "../../auth/auth-state.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
@@ -10,8 +11,7 @@ import { Alarms } from "../../requests/alarm/alarms.ts";
 import { detectDowngrade } from "../../requests/cluster/detect-downgrade.ts";
 import { clusterVersionSet } from "../../requests/cluster/version-set.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
-import { loadState } from "../load-state.ts";
-import { startTestServer } from "../testing/test-server.ts";
+import { loadState } from "../../state/load-state.ts";
 
 const tooOld = /^invalid downgrade; server version is lower than determined cluster version/;
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { startTestServer, testSettings } from "../../../test/support/test-server.ts";
 import { errors } from "../../errors/table.ts";
 import type { EtcdServerSettings } from "../etcd-server.ts";
-import { startTestServer, testSettings } from "../testing/test-server.ts";
 
 async function started(settings: Partial<EtcdServerSettings> = {}) {
   const test = await startTestServer({ settings: { ...testSettings, ...settings } });

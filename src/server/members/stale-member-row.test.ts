@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { startTestServer } from "../../../test/support/test-server.ts";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
+import { decodeConfChange } from "../../codec/conf-change-wire.ts";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { EntryType, emptyConfState } from "../../lib/raft-entry.ts";
 import { finish } from "../../lib/steps.ts";
 import { type RecordedLine, recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { fromUtf8 } from "../../membership/member.ts";
-import { decodeConfChange } from "../../raft/confchange/wire.ts";
 import type { Wal, WalBatch } from "../../wal/wal.ts";
-import { startTestServer } from "../testing/test-server.ts";
 
 const localId = 10n as MemberId;
 const row = (isLearner: boolean) =>

@@ -8,9 +8,9 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Counter, Histogram } from "../../lib/metrics.ts";
 import type { TurnClock } from "../../lib/turn-clock.ts";
+import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import { range, rangeText } from "../../requests/kv/range.ts";
 import { countTxn, txnText } from "../../requests/kv/txn.ts";
-import type { ServerMetrics } from "./server-metrics.ts";
 import { type SlowTraces, traceAfterMs } from "./slow-traces.ts";
 
 export interface ReadTimesOptions {

@@ -4,14 +4,14 @@ import { errors } from "../../errors/table.ts";
 import { isBefore, parseVersion } from "../../lib/minor-version.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
 import type { TurnClock } from "../../lib/turn-clock.ts";
+import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { Leadership } from "../../replication/raft/leadership.ts";
+import type { RaftLoop } from "../../replication/raft/raft-loop.ts";
 import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
-import type { Leadership } from "../consensus/leadership.ts";
-import type { RaftLoop } from "../consensus/raft-loop.ts";
-import type { ServerMetrics } from "../metrics/server-metrics.ts";
+import { type Done, type Proposal, Proposals } from "../../state/apply/proposal.ts";
 import { type SlowTraces, traceAfterMs } from "../metrics/slow-traces.ts";
 import { type EtcdServerDependencies, requestTimeoutMs } from "../server-options.ts";
-import { type Done, type Proposal, Proposals } from "./proposal.ts";
 
 /** Maximum number of pending proposals. Further ones are rejected, as etcd does when apply falls behind. */
 const pendingProposalsMax = 100_000;

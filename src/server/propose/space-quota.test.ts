@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
+import { startTestServer, type TestServer, testSettings } from "../../../test/support/test-server.ts";
 import type { PutRequest, TxnRequest } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
 import {
@@ -12,7 +13,6 @@ import {
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
-import { startTestServer, type TestServer, testSettings } from "../testing/test-server.ts";
 import { SpaceQuota } from "./space-quota.ts";
 
 const withQuota = (quotaBackendBytes: number) =>

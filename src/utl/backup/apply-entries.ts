@@ -16,11 +16,11 @@ import { type BackupTarget, BackupTargetError, readAll } from "../../backup/targ
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
+import type { Replay } from "../../replication/raft/replay.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
 import { textOf } from "../../requests/describe.ts";
 import type { RequestKind } from "../../requests/request-kind.ts";
 import { collectNow } from "../../runtime/release-memory.ts";
-import type { Replay } from "../../server/apply/replay.ts";
 
 const garbageBytesMax = 32 * 1024 * 1024;
 

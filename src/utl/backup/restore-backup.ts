@@ -21,10 +21,10 @@ import { leaseBucket } from "../../lease/lessor.ts";
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
+import { Replay } from "../../replication/raft/replay.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { Replay } from "../../server/apply/replay.ts";
-import { bumpedTo } from "../../server/snapshot/file-rows.ts";
+import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import { createBackendFromFile, syncFiles } from "../data-dir/create-backend.ts";
 import {
   clusterRows,

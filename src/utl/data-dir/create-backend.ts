@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { openBackend } from "../../backend/open.ts";
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
-import { type Imported, type ImportOptions, importDatabase } from "../../server/snapshot/import-database.ts";
+import { type Imported, type ImportOptions, importDatabase } from "../../state/snapshot/import-database.ts";
 
 /** Creates `dir` and imports `file`. The result is durable when this resolves. */
 export async function createBackendFromFile(

@@ -9,7 +9,7 @@ import { humanBytes } from "../../lib/human-bytes.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { diskSpace } from "../../runtime/disk-space.ts";
 import { existingDir } from "../../runtime/exists.ts";
-import { keyBucket } from "../../server/snapshot/etcd-buckets.ts";
+import { keyBucket } from "../../state/snapshot/etcd-buckets.ts";
 
 /** Headroom required on each disk for the first WAL entries and for running a server. */
 export const spareBytes = 16 * 1024 * 1024;

@@ -8,7 +8,7 @@ import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import { computeClusterId, formatId, type Member, memberToJson, utf8 } from "../../membership/member.ts";
-import { initialMembers, sha1 } from "../../server/members/initial-members.ts";
+import { initialMembers, sha1 } from "../../replication/initial-members.ts";
 import { createWal } from "./create-wal.ts";
 import { type MemberDirs, stageMember } from "./staging.ts";
 

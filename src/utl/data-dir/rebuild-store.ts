@@ -12,12 +12,12 @@ import { finish } from "../../lib/steps.ts";
 import { tombstone } from "../../mvcc/overlay/generation.ts";
 import { keyCountBucket } from "../../mvcc/read/key-count.ts";
 import { MvccStore } from "../../mvcc/store.ts";
+import { Replay } from "../../replication/raft/replay.ts";
 import { alarmBucket } from "../../requests/alarm/alarms.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { Replay } from "../../server/apply/replay.ts";
-import { plainBuckets } from "../../server/snapshot/etcd-buckets.ts";
-import { timesBucket } from "../../server/store/revision-times.ts";
+import { plainBuckets } from "../../state/snapshot/etcd-buckets.ts";
+import { timesBucket } from "../../state/store/revision-times.ts";
 
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;

@@ -19,9 +19,9 @@ import { confStateRow } from "../../membership/conf-state-row.ts";
 import { applyChange } from "../../raft/confchange/changer.ts";
 import { clusterMemberAttrSet } from "../../requests/cluster/member-attr-set.ts";
 import { fromV2 } from "../../requests/from-v2.ts";
-import { applyConfChange } from "../../server/apply/apply-conf-change.ts";
-import type { MembershipContext } from "../../server/apply/apply-context.ts";
-import { loadRaftData } from "../../server/snapshot/raft-data.ts";
+import { applyConfChange } from "../../state/apply/apply-conf-change.ts";
+import type { MembershipContext } from "../../state/apply/apply-context.ts";
+import { loadRaftData } from "../../state/snapshot/raft-data.ts";
 
 export interface ReplayedMembers {
   readonly confState: ConfState;

@@ -20,11 +20,11 @@ import type { AuditLog } from "../../../src/server/audit/audit-log.ts";
 import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import { FakeTokens, fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
-import { newWal, startTestServer } from "../../../src/server/testing/test-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { MemoryWal } from "../../../src/wal/memory-wal.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
+import { newWal, startTestServer } from "../../support/test-server.ts";
 
 const callTimeoutMs = 60_000;
 

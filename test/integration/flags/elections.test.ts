@@ -9,9 +9,9 @@ import { loadValid } from "../../../src/config/testing/load.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
-import { Leadership, type LeadershipDependencies } from "../../../src/server/consensus/leadership.ts";
-import { testSettings } from "../../../src/server/testing/test-server.ts";
+import { Leadership, type LeadershipDependencies } from "../../../src/replication/raft/leadership.ts";
 import { freePort } from "../../support/ports.ts";
+import { testSettings } from "../../support/test-server.ts";
 
 /** Starts a member whose only peer is absent and returns the role in which it first campaigns. */
 async function firstRole(flag: string): Promise<string> {

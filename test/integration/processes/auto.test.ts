@@ -11,7 +11,7 @@ import { gunzipSync } from "node:zlib";
 import type { ClusterId } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { encodeJoinRequest } from "../../../src/peers/join-messages.ts";
-import { tokenDigest } from "../../../src/server/members/auto/protocol.ts";
+import { tokenDigest } from "../../../src/replication/raft/auto/protocol.ts";
 import { restoreDataDir } from "../../../src/utl/restore-data-dir.ts";
 import { freePort } from "../../support/ports.ts";
 import { flagsOf, leaderOf, MemberProcess, until } from "./member-process.ts";

@@ -8,11 +8,11 @@ import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes } from "../../../src/rpc/services.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
-import { newWal, startTestServer } from "../../../src/server/testing/test-server.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { MemoryWal } from "../../../src/wal/memory-wal.ts";
+import { newWal, startTestServer } from "../../support/test-server.ts";
 
 const KiB = 1024;
 

@@ -3,11 +3,12 @@
  * and internal calls. Product code is not instrumented. test/suites/specification/DESIGN.md lists the
  * differences from the specification.
  */
+
+import { ConfChangeType } from "../../../src/codec/conf-change.ts";
+import { confChangeOf } from "../../../src/codec/conf-change-wire.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { type Entry, EntryType } from "../../../src/lib/raft-entry.ts";
 import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
-import { ConfChangeType } from "../../../src/raft/confchange/types.ts";
-import { confChangeOf } from "../../../src/raft/confchange/wire.ts";
 import { messageName } from "../../../src/raft/message.ts";
 import type { Raft, Role } from "../../../src/raft/raft.ts";
 import type { Ready } from "../../../src/raft/ready.ts";

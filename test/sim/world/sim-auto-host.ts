@@ -1,12 +1,12 @@
 /** Runs the state machine of `--initial-cluster-state auto` on a simulated disk and network. */
 import type { Logger } from "../../../src/lib/logger.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
-import { type BootstrapOptions, bootstrap } from "../../../src/server/bootstrap.ts";
+import { type AutoStart, runAutoBootstrap } from "../../../src/replication/raft/auto/auto-bootstrap.ts";
+import { RecordFile } from "../../../src/replication/raft/auto/bootstrap-record.ts";
+import type { AutoClient, AutoFlags, Unjoined } from "../../../src/replication/raft/auto/protocol.ts";
+import { SplitBrainMonitor } from "../../../src/replication/raft/auto/validate-local-state.ts";
+import { type BootstrapOptions, bootstrap } from "../../../src/replication/raft/bootstrap.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
-import { type AutoStart, runAutoBootstrap } from "../../../src/server/members/auto/auto-bootstrap.ts";
-import { RecordFile } from "../../../src/server/members/auto/bootstrap-record.ts";
-import type { AutoClient, AutoFlags, Unjoined } from "../../../src/server/members/auto/protocol.ts";
-import { SplitBrainMonitor } from "../../../src/server/members/auto/validate-local-state.ts";
 import type { Network } from "./network.ts";
 import type { MemberHooks, SimMember } from "./sim-member.ts";
 

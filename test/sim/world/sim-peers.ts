@@ -5,7 +5,7 @@ import type { Message } from "../../../src/lib/raft-message.ts";
 import { isPause } from "../../../src/lib/steps.ts";
 import type { MemberVersions } from "../../../src/lib/versions.ts";
 import type { Member } from "../../../src/membership/member.ts";
-import type { JoinOrigin, JoinRequest, JoinResponse } from "../../../src/server/members/auto/protocol.ts";
+import type { JoinOrigin, JoinRequest, JoinResponse } from "../../../src/replication/raft/auto/protocol.ts";
 import type { MemberReport } from "../../../src/server/members/member-report.ts";
 import type { LeaseTimes, OutgoingSnapshot, PeerHash, Peers } from "../../../src/server/peers.ts";
 import type { Network } from "./network.ts";

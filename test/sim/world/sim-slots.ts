@@ -1,7 +1,7 @@
 /** An in-memory equivalent of `cmd/serve/store-slots.ts` for a simulated member's stores. */
 import type { Backend } from "../../../src/backend/backend.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
-import type { StoreSlots } from "../../../src/server/snapshot/store-slots.ts";
+import type { StoreSlots } from "../../../src/state/snapshot/store-slots.ts";
 import {
   type Delay,
   type DurableStore,

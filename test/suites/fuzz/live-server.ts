@@ -9,11 +9,11 @@ import { testHttpOptions } from "../../../src/http/testing/test-app.ts";
 import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes, extensionServices, services } from "../../../src/rpc/services.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
-import { newWal, startTestServer, type TestServer } from "../../../src/server/testing/test-server.ts";
 import type { FetchHandler, GrpcRoutes, Peer } from "../../../src/transport/grpc.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
 import { MemoryWal } from "../../../src/wal/memory-wal.ts";
 import { withTimeout } from "../../support/report.ts";
+import { newWal, startTestServer, type TestServer } from "../../support/test-server.ts";
 
 /** Restart after this many requests, because all written data stays in memory. */
 const requestsMax = 20_000;

@@ -5,6 +5,8 @@
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
+import { ConfChangeType } from "../../../src/codec/conf-change.ts";
+import { decodeConfChange, decodeConfChangeV2 } from "../../../src/codec/conf-change-wire.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../../../src/codec/raft-internal.ts";
 import { ClusterMemberAttrSetRequestSchema } from "../../../src/gen/membershippb/membership_pb.ts";
 import { HostNames } from "../../../src/lib/host-names.ts";
@@ -21,8 +23,6 @@ import { clusterFinder } from "../../../src/peers/requests/cluster-finder.ts";
 import { createPeerRoutes } from "../../../src/peers/routes.ts";
 import { SnapshotDir } from "../../../src/peers/snapshot/snapshot-dir.ts";
 import { stubMember } from "../../../src/peers/testing/stub-member.ts";
-import { ConfChangeType } from "../../../src/raft/confchange/types.ts";
-import { decodeConfChange, decodeConfChangeV2 } from "../../../src/raft/confchange/wire.ts";
 import type { RaftLogger } from "../../../src/raft/config.ts";
 import { freshStart } from "../../../src/raft/log/start.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";

@@ -4,17 +4,17 @@ import { join, resolve } from "node:path";
 import { parseInitialCluster } from "../../../config/bootstrap.ts";
 import type { Config } from "../../../config/config.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { nodeDisk } from "../../../runtime/disk.ts";
-import { systemClock } from "../../../runtime/system-clock.ts";
 import {
   type AutoHost,
   type AutoStart,
   runAutoBootstrap,
-} from "../../../server/members/auto/auto-bootstrap.ts";
-import { memoryRecord, RecordFile } from "../../../server/members/auto/bootstrap-record.ts";
-import { isLostData } from "../../../server/members/auto/lost-data.ts";
-import type { UrlsByName } from "../../../server/members/auto/protocol.ts";
-import { joinCluster } from "../../../server/members/join-cluster.ts";
+} from "../../../replication/raft/auto/auto-bootstrap.ts";
+import { memoryRecord, RecordFile } from "../../../replication/raft/auto/bootstrap-record.ts";
+import { isLostData } from "../../../replication/raft/auto/lost-data.ts";
+import type { UrlsByName } from "../../../replication/raft/auto/protocol.ts";
+import { joinCluster } from "../../../replication/raft/join-cluster.ts";
+import { nodeDisk } from "../../../runtime/disk.ts";
+import { systemClock } from "../../../runtime/system-clock.ts";
 import { requestTimeoutMs } from "../../../server/server-options.ts";
 import { walExists } from "../../../wal/open.ts";
 import { initialClusterOf } from "../discover.ts";
@@ -40,7 +40,7 @@ export interface AutoOptions<T> {
  * unusable, the member rejoins under a new ID and `start` is called again.
  */
 export function startAuto<T>({ config, logger, isStopped, start }: AutoOptions<T>): Promise<T | undefined> {
-  const log = logger.at("server/members/auto/auto-bootstrap.ts");
+  const log = logger.at("replication/raft/auto/auto-bootstrap.ts");
   const createNonce = () => randomBytes(16).toString("hex");
   return runAutoBootstrap<DataDir, T>({
     flags: {

@@ -1,7 +1,12 @@
 /** The commands available in transcripts. Each returns its output lines. */
+
+import {
+  type ConfChangeSingle,
+  ConfChangeTransition,
+  type ConfChangeType,
+} from "../../../codec/conf-change.ts";
 import type { MemberId, RaftIndex } from "../../../lib/ids.ts";
 import type { Message } from "../../../lib/raft-message.ts";
-import { type ConfChangeSingle, ConfChangeTransition, type ConfChangeType } from "../../confchange/types.ts";
 import type { RaftConfig } from "../../config.ts";
 import { messageName } from "../../message.ts";
 import { describeConfig } from "../../reconfigure.ts";

@@ -1,8 +1,9 @@
 /** Formats messages, entries, Readys and members for transcripts. */
+
+import { describeConfChange } from "../../../codec/conf-change.ts";
+import { confChangeOf } from "../../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../../lib/raft-entry.ts";
 import { type Message, MessageType } from "../../../lib/raft-message.ts";
-import { describeConfChange } from "../../confchange/types.ts";
-import { confChangeOf } from "../../confchange/wire.ts";
 import { messageName } from "../../message.ts";
 import type { Ready } from "../../ready.ts";
 import { describeConfig } from "../../reconfigure.ts";

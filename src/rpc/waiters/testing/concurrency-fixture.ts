@@ -8,6 +8,11 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 import {
+  startTestServer,
+  type TestServer,
+  type TestServerOptions,
+} from "../../../../test/support/test-server.ts";
+import {
   CampaignRequestSchema,
   CampaignResponseSchema,
   Election,
@@ -21,11 +26,6 @@ import {
   UnlockRequestSchema,
   UnlockResponseSchema,
 } from "../../../gen/v3lockpb/v3lock_pb.ts";
-import {
-  startTestServer,
-  type TestServer,
-  type TestServerOptions,
-} from "../../../server/testing/test-server.ts";
 import type { GrpcHandler } from "../../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../../transport/local/local-call.ts";
 import { HealthStatus } from "../../health/health-status.ts";

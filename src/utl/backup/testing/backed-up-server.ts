@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { newWal, startTestServer, type TestServer } from "../../../../test/support/test-server.ts";
 import { authBuckets } from "../../../auth/auth-state.ts";
 import { EntriesWriter } from "../../../backup/entries-file.ts";
 import { formatName, type RecoveryPoint, timelineId } from "../../../backup/names.ts";
@@ -18,10 +19,8 @@ import type { Entry } from "../../../lib/raft-entry.ts";
 import { finish } from "../../../lib/steps.ts";
 import type { KeyValueStore } from "../../../mvcc/types.ts";
 import { alarmBucket } from "../../../requests/alarm/alarms.ts";
-
 import type { ProposedRequest, RequestKind } from "../../../requests/request-kind.ts";
-import { restOf } from "../../../server/snapshot/testing/snapshot-file.ts";
-import { newWal, startTestServer, type TestServer } from "../../../server/testing/test-server.ts";
+import { restOf } from "../../../state/snapshot/testing/snapshot-file.ts";
 import type { Wal, WalBatch } from "../../../wal/wal.ts";
 
 /** Records all entries. With a single member, every entry is committed. */

@@ -20,11 +20,11 @@ import {
 } from "../../../../src/gen/tables/etcdserverpb/rpc.ts";
 import type { LeaseId } from "../../../../src/lib/ids.ts";
 import { silentLogger } from "../../../../src/lib/testing/silent-logger.ts";
+import { Replay } from "../../../../src/replication/raft/replay.ts";
 import { requestKinds } from "../../../../src/requests/all-kinds.ts";
 import { systemClock } from "../../../../src/runtime/system-clock.ts";
-import { Replay } from "../../../../src/server/apply/replay.ts";
-import { importDatabase } from "../../../../src/server/snapshot/import-database.ts";
-import { openBytes } from "../../../../src/server/snapshot/testing/snapshot-file.ts";
+import { importDatabase } from "../../../../src/state/snapshot/import-database.ts";
+import { openBytes } from "../../../../src/state/snapshot/testing/snapshot-file.ts";
 import { applyEntries } from "../../../../src/utl/backup/apply-entries.ts";
 import { BackedUpServer } from "../../../../src/utl/backup/testing/backed-up-server.ts";
 import { verifyBackup } from "../../../../src/utl/backup/verify-backup.ts";

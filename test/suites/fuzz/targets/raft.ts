@@ -1,5 +1,6 @@
 /** Raft messages that a follower receives on a peer stream. */
 import assert from "node:assert/strict";
+import { confChangeOf } from "../../../../src/codec/conf-change-wire.ts";
 import { DecodeError } from "../../../../src/codec/protowire-read.ts";
 import { encodeMessage } from "../../../../src/codec/raft-message.ts";
 import { AssertionError } from "../../../../src/lib/assert.ts";
@@ -9,7 +10,6 @@ import { createMessage, type Message, MessageType } from "../../../../src/lib/ra
 import { FrameError } from "../../../../src/peers/frames/frame.ts";
 import { MessageDecoder, MessageEncoder } from "../../../../src/peers/frames/message-frames.ts";
 import { ConfChangeError } from "../../../../src/raft/confchange/changer.ts";
-import { confChangeOf } from "../../../../src/raft/confchange/wire.ts";
 import { freshStart, type RaftStart } from "../../../../src/raft/log/start.ts";
 import { RawNode } from "../../../../src/raft/raw-node.ts";
 import { catchExpected, type Target } from "../target.ts";

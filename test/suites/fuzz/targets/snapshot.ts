@@ -4,8 +4,8 @@ import { MemoryBackend } from "../../../../src/backend/memory/memory-backend.ts"
 import { HistoryBuilder } from "../../../../src/backend/testing/history-builder.ts";
 import { BboltCorruptError } from "../../../../src/bbolt/corrupt-error.ts";
 import type { RaftIndex, Revision, Term } from "../../../../src/lib/ids.ts";
-import { importDatabase } from "../../../../src/server/snapshot/import-database.ts";
-import { openBytes, snapshotOf } from "../../../../src/server/snapshot/testing/snapshot-file.ts";
+import { importDatabase } from "../../../../src/state/snapshot/import-database.ts";
+import { openBytes, snapshotOf } from "../../../../src/state/snapshot/testing/snapshot-file.ts";
 import { repairMetaPages } from "../repair-meta-pages.ts";
 import type { Target } from "../target.ts";
 

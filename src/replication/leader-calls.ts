@@ -1,0 +1,98 @@
+/** Sends a request that only the leader can serve to the current leader, and retries until the request timeout. */
+import { EtcdError } from "../errors/etcd-error.ts";
+import { errors } from "../errors/table.ts";
+import type { Clock } from "../lib/clock.ts";
+import type { MemberId } from "../lib/ids.ts";
+import type { Cluster } from "../membership/cluster.ts";
+import type { Member } from "../membership/member.ts";
+
+/** Delay between two attempts, as in etcd. */
+const retryMs = 50;
+
+export interface LeaderCallsOptions {
+  readonly cluster: Cluster;
+  readonly clock: Clock;
+  readonly leader: () => MemberId;
+  readonly timeoutMs: number;
+}
+
+/** One attempt. `signal` is aborted when its result is no longer awaited. */
+type Attempt<T> = (leader: Member, signal: AbortSignal) => Promise<T>;
+/** Errors that are the leader's response, and are therefore not retried. */
+type FinalErrors = readonly { readonly text: string }[];
+
+export class LeaderCalls {
+  readonly #options: LeaderCallsOptions;
+  /** For each idempotent attempt in flight, the function that abandons it and the member that it was sent to. */
+  readonly #abandonable = new Map<(error: EtcdError) => void, MemberId>();
+  #stopped = false;
+
+  constructor(options: LeaderCallsOptions) {
+    this.#options = options;
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  /** Call when a leader has been elected. */
+  leaderChanged(): void {
+    const leader = this.#options.leader();
+    const error = errors.notLeader();
+    for (const [abandon, target] of this.#abandonable) if (target !== leader) abandon(error);
+  }
+
+  /**
+   * Runs `attempt` until it succeeds or fails with one of `finalErrors`.
+   * @throws EtcdError one of `finalErrors`, `timeout`, `noLeader` or `stopped`.
+   */
+  call<T>(attempt: Attempt<T>, finalErrors: FinalErrors): Promise<T> {
+    return this.#retry(attempt, finalErrors, false);
+  }
+
+  /**
+   * As `call`, for an idempotent request: after an election it goes to the new leader without waiting for the
+   * old one.
+   */
+  query<T>(attempt: Attempt<T>, finalErrors: FinalErrors): Promise<T> {
+    return this.#retry(attempt, finalErrors, true);
+  }
+
+  async #retry<T>(attempt: Attempt<T>, finalErrors: FinalErrors, isIdempotent: boolean): Promise<T> {
+    const { cluster, clock, leader, timeoutMs } = this.#options;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    for (;;) {
+      const member = cluster.member(leader());
+      if (member !== undefined) {
+        try {
+          return await this.#run(attempt, member, deadlineMs, isIdempotent);
+        } catch (error) {
+          if (error instanceof EtcdError && finalErrors.some(({ text }) => text === error.message))
+            throw error;
+        }
+      }
+      if (this.#stopped) throw errors.stopped();
+      if (clock.monotonicMs() >= deadlineMs) throw member ? errors.timeout() : errors.noLeader();
+      await new Promise<void>((resolve) => clock.after(retryMs, resolve));
+    }
+  }
+
+  async #run<T>(attempt: Attempt<T>, leader: Member, deadlineMs: number, isIdempotent: boolean): Promise<T> {
+    const { clock } = this.#options;
+    const controller = new AbortController();
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    const abandon = (error: EtcdError) => {
+      controller.abort(error);
+      reject(error);
+    };
+    const timer = clock.after(deadlineMs - clock.monotonicMs(), () => abandon(errors.timeout()));
+    if (isIdempotent) this.#abandonable.set(abandon, leader.id);
+    try {
+      attempt(leader, controller.signal).then(resolve, reject);
+      return await promise;
+    } finally {
+      timer.cancel();
+      this.#abandonable.delete(abandon);
+    }
+  }
+}

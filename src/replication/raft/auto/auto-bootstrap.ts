@@ -1,0 +1,164 @@
+/** The state machine of `--initial-cluster-state auto`, shared by the server and the simulation. DESIGN.md has the diagram. */
+import type { Clock } from "../../../lib/clock.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import type { AutoSettings } from "../../../server/server-options.ts";
+import type { Identity } from "../identity.ts";
+import { clusterOf, type RecordStore } from "./bootstrap-record.ts";
+import { isLostData } from "./lost-data.ts";
+import { type AutoClient, type AutoFlags, type Claim, statusHeader, type UrlsByName } from "./protocol.ts";
+import { type BootstrapListener, type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
+import { type LocalState, ShutdownRequestedError, validateLocalState } from "./validate-local-state.ts";
+
+/** What the state machine passes to the server that it starts. */
+export interface AutoStart {
+  /** Undefined if the data directory has an identity. */
+  readonly identity: Identity | undefined;
+  readonly settings: AutoSettings;
+  /** Replaces `--initial-cluster` and `--initial-cluster-token` if this member took part in the bootstrap decision. */
+  readonly initialCluster: { readonly urlsByName: UrlsByName; readonly token: string } | undefined;
+  /** Must be called before Raft starts on existing data. See `validateLocalState`. */
+  readonly validate: (local: LocalState, client: AutoClient) => Promise<void>;
+}
+
+/** The disk, network and server of one member. `Data` is an open data directory. */
+export interface AutoHost<Data, Server> {
+  readonly flags: AutoFlags;
+  /** `--replace-damaged-data`. */
+  readonly replacesData: boolean;
+  readonly forceNewCluster: boolean;
+  readonly record: RecordStore;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly isStopped: () => boolean;
+  open(): Promise<Data>;
+  isEmpty(data: Data): Promise<boolean>;
+  /** Closes a data directory that was not passed to `start`. */
+  close(data: Data): Promise<void>;
+  /** Rejects if the data directory cannot take a copy of the cluster's data beside the unusable data. */
+  prepareReplacement(): Promise<void>;
+  /** Moves the unusable data out of the way. */
+  quarantine(): Promise<void>;
+  listen(): Promise<BootstrapListener>;
+  /** Resolves `--initial-cluster`, which may wait for DNS, and returns the means to call its members. */
+  discover(): Promise<Pick<ResolveOptions, "client" | "joinExisting"> & { readonly urlsByName: UrlsByName }>;
+  /** Takes ownership of `data`, also if it rejects. */
+  start(data: Data, start: AutoStart): Promise<Server>;
+}
+
+type State<Data, Server> =
+  /** Opens the data directory. `identity` is set after its data was quarantined. */
+  | { readonly name: "opening"; readonly identity?: Identity }
+  /** The data directory is empty: bootstrap a cluster or join one. */
+  | { readonly name: "unjoined"; readonly data: Data }
+  /** The data is unusable: join under a new ID, then quarantine it. */
+  | { readonly name: "replacing"; readonly cause: Error }
+  /** Validates existing data against the peers, and starts the server. */
+  | { readonly name: "starting"; readonly data: Data; readonly identity?: Identity | undefined }
+  | { readonly name: "started"; readonly server: Server }
+  | { readonly name: "stopped" };
+
+/**
+ * Resolves with the result of `host.start`, or with undefined if the member is stopped first.
+ * @param lost Why the data is unusable, if that is already known.
+ * @throws any error of the host, except lost data while `replacesData` is set.
+ */
+export async function runAutoBootstrap<Data, Server>(
+  host: AutoHost<Data, Server>,
+  lost?: Error,
+): Promise<Server | undefined> {
+  let state: State<Data, Server> = lost ? { name: "replacing", cause: lost } : { name: "opening" };
+  while (state.name !== "started" && state.name !== "stopped") {
+    host.logger.debug("auto bootstrap state", { state: state.name });
+    try {
+      state = await step(host, state);
+    } catch (error) {
+      if (error instanceof ShutdownRequestedError) state = { name: "stopped" };
+      else if (isLostData(error) && host.replacesData) state = { name: "replacing", cause: error };
+      else throw error;
+    }
+  }
+  return state.name === "started" ? state.server : undefined;
+}
+
+async function step<Data, Server>(
+  host: AutoHost<Data, Server>,
+  state: Exclude<State<Data, Server>, { name: "started" | "stopped" }>,
+): Promise<State<Data, Server>> {
+  switch (state.name) {
+    case "opening": {
+      const { identity } = state;
+      const data = await host.open();
+      const needsIdentity = identity === undefined && (await host.isEmpty(data));
+      return needsIdentity ? { name: "unjoined", data } : { name: "starting", data, identity };
+    }
+    case "unjoined": {
+      const { data } = state;
+      return { name: "starting", data, identity: await closingOnError(host, data, resolve(host, false)) };
+    }
+    case "replacing": {
+      host.logger.error("this member cannot use its data, and requests a copy from its peers", {
+        error: state.cause.message,
+      });
+      await host.prepareReplacement();
+      const identity = await resolve(host, true);
+      await host.quarantine();
+      return { name: "opening", identity };
+    }
+    case "starting": {
+      const { data, identity } = state;
+      const decision = (await closingOnError(host, data, host.record.read()))?.decision;
+      const server = await host.start(data, {
+        identity,
+        settings: { ...host.flags, replacesCorruptData: host.replacesData, decision },
+        initialCluster: decision && clusterOf(decision, host.flags.token),
+        validate: (local, client) => validate(host, local, client),
+      });
+      return { name: "started", server };
+    }
+  }
+}
+
+async function closingOnError<Data, T>(
+  host: AutoHost<Data, unknown>,
+  data: Data,
+  work: Promise<T>,
+): Promise<T> {
+  try {
+    return await work;
+  } catch (error) {
+    await host.close(data);
+    throw error;
+  }
+}
+
+async function resolve<Data>(host: AutoHost<Data, unknown>, hasData: boolean): Promise<Identity> {
+  const { urlsByName, ...network } = await host.discover();
+  const listener = await host.listen();
+  try {
+    const flags = { ...host.flags, urlsByName };
+    const identity = await resolveIdentity({ ...host, ...network, flags, listener, hasData });
+    if (identity === undefined) throw new ShutdownRequestedError();
+    return identity;
+  } finally {
+    await listener.close();
+  }
+}
+
+/** The listener opens only when there is a claim to publish, so an ordinary restart binds the peer port once. */
+async function validate<Data>(
+  host: AutoHost<Data, unknown>,
+  local: LocalState,
+  client: AutoClient,
+): Promise<void> {
+  let listener: BootstrapListener | undefined;
+  const publish = async (claim: Claim) => {
+    listener ??= await host.listen();
+    const header = statusHeader(host.flags);
+    listener.publish({ kind: "unjoined", ...header, nonce: "", hasData: true, decision: undefined, claim });
+  };
+  try {
+    await validateLocalState(local, { ...host, client, publish });
+  } finally {
+    await listener?.close();
+  }
+}

@@ -1,0 +1,108 @@
+/** What `--initial-cluster-state auto` stores in a data directory, and the identities that derive from a bootstrap decision. */
+import type { Disk } from "../../../lib/disk.ts";
+import { computeClusterId, type Member } from "../../../membership/member.ts";
+import { initialMembers, sha1 } from "../../initial-members.ts";
+import type { BootstrapDecision, UrlsByName } from "./protocol.ts";
+
+export interface BootstrapRecord {
+  /** Random text that identifies this data directory. */
+  readonly nonce: string;
+  readonly decision?: BootstrapDecision | undefined;
+  /** Why the cluster rejected this data. Stored because the member that knew may be down at the next start. */
+  readonly rejection?: string | undefined;
+  /** Whether this member has seen a peer serve other data, and has waited for it. */
+  readonly hasYielded?: boolean | undefined;
+}
+
+export interface RecordStore {
+  /** Undefined until the first `update`. */
+  read(): Promise<BootstrapRecord | undefined>;
+  /** Creates the record if there is none. Resolves with the result once it is durable. */
+  update(changes: Partial<BootstrapRecord>): Promise<BootstrapRecord>;
+}
+
+const fileName = "founding";
+
+/** The file's JSON. Its keys are part of the data directory format. */
+interface StoredRecord {
+  readonly ticket: string;
+  readonly founding?: readonly { name: string; ticket: string; peerUrls: readonly string[] }[] | undefined;
+  readonly refusal?: string | undefined;
+  readonly yielded?: boolean | undefined;
+}
+
+export class RecordFile implements RecordStore {
+  readonly #disk: () => Disk;
+  readonly #dir: string;
+  readonly #createNonce: () => string;
+
+  /** `dir` must exist when a method is called. `createNonce` returns globally unique text. */
+  constructor(disk: () => Disk, dir: string, createNonce: () => string) {
+    this.#disk = disk;
+    this.#dir = dir;
+    this.#createNonce = createNonce;
+  }
+
+  async read(): Promise<BootstrapRecord | undefined> {
+    const disk = this.#disk();
+    if (!(await disk.list(this.#dir)).includes(fileName)) return undefined;
+    const file = await disk.open(`${this.#dir}/${fileName}`, "read");
+    try {
+      const bytes = new Uint8Array(await file.size());
+      await file.read(bytes, 0);
+      const stored = JSON.parse(new TextDecoder().decode(bytes)) as StoredRecord;
+      return {
+        nonce: stored.ticket,
+        decision: stored.founding?.map(({ name, ticket, peerUrls }) => ({ name, nonce: ticket, peerUrls })),
+        rejection: stored.refusal,
+        hasYielded: stored.yielded,
+      };
+    } finally {
+      await file.close();
+    }
+  }
+
+  async update(changes: Partial<BootstrapRecord>): Promise<BootstrapRecord> {
+    const disk = this.#disk();
+    const record = { ...((await this.read()) ?? { nonce: this.#createNonce() }), ...changes };
+    const stored: StoredRecord = {
+      ticket: record.nonce,
+      founding: record.decision?.map(({ name, nonce, peerUrls }) => ({ name, ticket: nonce, peerUrls })),
+      refusal: record.rejection,
+      yielded: record.hasYielded,
+    };
+    const path = `${this.#dir}/${fileName}`;
+    const file = await disk.open(`${path}.tmp`, "create");
+    try {
+      await file.writeDurably(new TextEncoder().encode(`${JSON.stringify(stored)}\n`), 0);
+    } finally {
+      await file.close();
+    }
+    await disk.rename(`${path}.tmp`, path);
+    await disk.syncDir(this.#dir);
+    return record;
+  }
+}
+
+/** For a member without a data directory. */
+export function memoryRecord(nonce: string): RecordStore {
+  let record: BootstrapRecord = { nonce };
+  return {
+    read: async () => record,
+    update: async (changes) => {
+      record = { ...record, ...changes };
+      return record;
+    },
+  };
+}
+
+/** The cluster that a decision creates. Its token includes the nonces, so no two bootstraps give the same IDs. */
+export function clusterOf(decision: BootstrapDecision, initialClusterToken: string) {
+  const nonces = decision.map(({ name, nonce }) => `${name}=${nonce}`).sort();
+  const digest = sha1(new TextEncoder().encode(nonces.join("\n")));
+  const token = `${initialClusterToken} ${[...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+  const urlsByName: UrlsByName = new Map(decision.map(({ name, peerUrls }) => [name, peerUrls]));
+  const members: readonly Member[] = initialMembers(urlsByName, token);
+  const ids = members.map(({ id }) => id);
+  return { token, urlsByName, members, clusterId: computeClusterId(sha1, ids) };
+}

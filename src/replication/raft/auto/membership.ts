@@ -1,0 +1,283 @@
+/**
+ * The membership changes that running members make under `--initial-cluster-state auto`: the leader admits members, and each member
+ * keeps its own entry up to date. All of them are written to the audit log.
+ */
+import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
+import { errors } from "../../../errors/table.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import type { Cluster } from "../../../membership/cluster.ts";
+import { formatId, type Member } from "../../../membership/member.ts";
+import type { RequestOrigin } from "../../../requests/request-kind.ts";
+import type { AuditLog } from "../../../server/audit/audit-log.ts";
+import type { Peers } from "../../../server/peers.ts";
+import type { LeaderCalls } from "../../leader-calls.ts";
+import type { MemberChanges } from "../member-changes.ts";
+import {
+  AutoUnsupportedError,
+  type JoinOrigin,
+  type JoinRequest,
+  type JoinResponse,
+  tokenDigest,
+} from "./protocol.ts";
+
+/** Ticks between two attempts of the reconciler. */
+const reconcileTicks = 5;
+
+export interface AdmissionOptions {
+  readonly cluster: Cluster;
+  readonly peers: Peers;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly audit: AuditLog | undefined;
+  readonly changes: MemberChanges;
+  readonly leaderCalls: LeaderCalls;
+  readonly isLeader: () => boolean;
+  /** Resolves when a quorum has confirmed this leader and everything committed until then is applied. */
+  readonly linearize: () => Promise<void>;
+  /** `--initial-cluster-token`. */
+  readonly token: string;
+  readonly tickMs: number;
+  readonly electionTimeoutMs: number;
+}
+
+/** Adds members as learners, one at a time. A returning member has lost its disk, so its old ID is removed first. */
+export class Admission {
+  readonly #options: AdmissionOptions;
+  #isBusy = false;
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Handles a join request, on the leader if that is another member.
+   * @throws EtcdError `noLeader`, `timeout` or `stopped`.
+   */
+  async join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
+    const { leaderCalls, cluster } = this.#options;
+    const attempt = (leader: Member) =>
+      leader.id === cluster.localId ? this.joinHere(request, origin) : this.#forward(leader, request, origin);
+    return this.#rejectForeign(request, origin) ?? leaderCalls.call(attempt, []);
+  }
+
+  /**
+   * Handles a join request without forwarding it.
+   * @throws EtcdError `notLeader` on a follower, or the error of a failed membership change.
+   */
+  async joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
+    const foreign = this.#rejectForeign(request, origin);
+    if (foreign !== undefined) return foreign;
+    this.#requireLeader();
+    if (this.#isBusy) return rejected("the cluster is adding another member");
+    this.#isBusy = true;
+    try {
+      await this.#options.linearize();
+      return await this.#admit(request, callOf(origin));
+    } catch (error) {
+      if (isStrictCheckError(error)) return rejected((error as Error).message + this.#adviceOnInactive());
+      throw error;
+    } finally {
+      this.#isBusy = false;
+    }
+  }
+
+  #rejectForeign(request: JoinRequest, origin: JoinOrigin): JoinResponse | undefined {
+    const { cluster, token, audit } = this.#options;
+    let reason: string;
+    if (request.tokenDigest === "")
+      reason = "the join request has no cluster token: upgrade the joining member";
+    else if (request.tokenDigest !== tokenDigest("join", token)) reason = "--initial-cluster-token mismatch";
+    else if (request.clusterId !== cluster.id) reason = "cluster ID mismatch";
+    else return undefined;
+    audit?.recordDenial(callOf(origin), undefined, new EtcdError(GrpcCode.permissionDenied, reason));
+    return rejected(reason);
+  }
+
+  async #forward(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
+    const { peers, cluster } = this.#options;
+    try {
+      return await peers.join(leader, request, origin);
+    } catch (error) {
+      if (!(error instanceof AutoUnsupportedError)) throw error;
+      return rejected(
+        `${nameOf(leader)} is the leader and runs without --initial-cluster-state auto, so it adds no members. Transfer leadership: ` +
+          `etclite ctl move-leader ${formatId(cluster.localId)} --endpoints=${leader.clientUrls.join()}`,
+      );
+    }
+  }
+
+  async #admit({ name, peerUrls }: JoinRequest, call: RequestOrigin): Promise<JoinResponse> {
+    const { cluster, changes, logger, audit } = this.#options;
+    const members = cluster.members();
+    const old =
+      members.find((member) => member.name === name) ??
+      members.find((member) => member.peerUrls.some((url) => peerUrls.includes(url)));
+    // With two voters missing, the next failure could cost the quorum.
+    const learner = members.find(({ id, isLearner }) => isLearner && id !== old?.id);
+    if (learner !== undefined) return rejected(learnerPending(learner));
+    if (old !== undefined) {
+      if (old.id === cluster.localId || !(await this.#isLost(old))) {
+        return rejected(
+          `${nameOf(old)} is running at ${old.peerUrls.join()}: two members must not share a name or address`,
+        );
+      }
+      this.#requireLeader();
+      logger.info("removing a member that has lost its data", {
+        "member-id": formatId(old.id),
+        name: old.name,
+      });
+      await audited(audit, call, "remove", old, changes.remove(old.id));
+    }
+    this.#requireLeader();
+    // The name lets the leader recognize the member if it loses its disk or moves before it has started.
+    const added = await audited(audit, call, "add", { name, peerUrls }, changes.add(peerUrls, true, name));
+    logger.info("added a member as a learner", {
+      "member-id": formatId(added.member.id),
+      name,
+      "peer-urls": peerUrls,
+    });
+    return { kind: "added", id: added.member.id, clusterId: cluster.id, members: added.members };
+  }
+
+  /**
+   * Whether a member may be removed. It must stay inactive for two election timeouts, since it may be slow or share its name with the
+   * caller. A quorum must exist too: otherwise the removal would wait in the log and hit a member that has got its disk back.
+   */
+  async #isLost({ id }: Member): Promise<boolean> {
+    const { linearize, peers, clock, tickMs, electionTimeoutMs } = this.#options;
+    const endMs = clock.monotonicMs() + 2 * electionTimeoutMs;
+    while (peers.activeSinceMs(id) === undefined) {
+      if (clock.monotonicMs() >= endMs) {
+        await linearize();
+        return peers.activeSinceMs(id) === undefined;
+      }
+      await new Promise<void>((resolve) => clock.after(tickMs, resolve));
+    }
+    return false;
+  }
+
+  #adviceOnInactive(): string {
+    const { cluster, peers } = this.#options;
+    const commands = cluster
+      .members()
+      .filter(({ id }) => id !== cluster.localId && peers.activeSinceMs(id) === undefined)
+      .map((member) => `${nameOf(member)} (etclite ctl member remove ${formatId(member.id)})`);
+    if (commands.length === 0) return "";
+    return `: start the members that do not respond, or remove those that are permanently gone: ${commands.join(", ")}`;
+  }
+
+  /** A former leader's proposal would go to the next leader, which may have admitted another member meanwhile. */
+  #requireLeader(): void {
+    if (!this.#options.isLeader()) throw errors.notLeader();
+  }
+}
+
+export interface ReconcilerOptions {
+  readonly cluster: Cluster;
+  readonly changes: Pick<MemberChanges, "update" | "promote">;
+  readonly logger: Logger;
+  readonly audit: AuditLog | undefined;
+  readonly hasLeader: () => boolean;
+  /** `--initial-advertise-peer-urls`. */
+  readonly peerUrls: readonly string[];
+}
+
+/** Records this member's current peer URLs in the cluster, and promotes it once it has caught up. */
+export class MembershipReconciler {
+  readonly #options: ReconcilerOptions;
+  readonly #reconciled = Promise.withResolvers<void>();
+  #ticks = 0;
+  #isBusy = false;
+
+  constructor(options: ReconcilerOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves when this member is a voter and the cluster has its current peer URLs. */
+  get reconciled(): Promise<void> {
+    return this.#reconciled.promise;
+  }
+
+  /** Must be called on every Raft tick. */
+  tick(): void {
+    const { cluster, hasLeader, logger, peerUrls, changes, audit } = this.#options;
+    if (this.#isBusy || this.#ticks++ % reconcileTicks !== 0) return;
+    const local = cluster.member(cluster.localId);
+    if (local === undefined || !hasLeader()) return;
+    const hasMoved = !sameUrls(local.peerUrls, peerUrls);
+    if (!hasMoved && !local.isLearner) {
+      this.#reconciled.resolve();
+      return;
+    }
+    this.#isBusy = true;
+    (hasMoved ? this.#move(local) : audited(audit, undefined, "promote", local, changes.promote(local.id)))
+      .catch((error: Error) => logger.debug("membership change failed; will retry", { error: error.message }))
+      .finally(() => {
+        this.#isBusy = false;
+      });
+  }
+
+  /**
+   * Members that swapped addresses each find their new URL taken. Each then first registers an equivalent spelling, with a zero before
+   * the port, which frees its old URL.
+   */
+  async #move(local: Member): Promise<void> {
+    const { changes, peerUrls, logger, audit } = this.#options;
+    logger.info("updating the peer URLs of this member", {
+      "member-id": formatId(local.id),
+      "old-peer-urls": local.peerUrls,
+      "new-peer-urls": peerUrls,
+    });
+    const update = (urls: readonly string[]) =>
+      audited(audit, undefined, "update", { ...local, peerUrls: urls }, changes.update(local.id, urls));
+    try {
+      await update(peerUrls);
+    } catch (error) {
+      if (!(error instanceof EtcdError) || error.message !== errors.peerUrlExist.text) throw error;
+      const respelled = peerUrls.map((url) => url.replace(/:(\d+)$/, ":0$1"));
+      if (!sameUrls(local.peerUrls, respelled)) await update(respelled);
+    }
+  }
+}
+
+/** Records a change that succeeded, or that timed out and so may still be committed. */
+async function audited<T>(
+  audit: AuditLog | undefined,
+  call: RequestOrigin | undefined,
+  action: "add" | "remove" | "promote" | "update",
+  { id, name, peerUrls }: Pick<Member, "name" | "peerUrls"> & Partial<Pick<Member, "id">>,
+  change: Promise<T>,
+): Promise<T> {
+  const facts = { action, ID: id === undefined ? undefined : formatId(id), name, peerURLs: peerUrls };
+  try {
+    const result = await change;
+    audit?.memberChanged(call, facts);
+    return result;
+  } catch (error) {
+    const isUncertain = error instanceof EtcdError && error.code === GrpcCode.unavailable;
+    if (isUncertain && !isStrictCheckError(error)) audit?.memberChanged(call, facts, error);
+    throw error;
+  }
+}
+
+const callOf = ({ address, forwardedFor }: JoinOrigin): RequestOrigin => ({
+  path: "/etclite/join",
+  peer: { address },
+  metadata: { get: (name) => (name === "x-forwarded-for" ? forwardedFor : undefined) },
+});
+
+/** Whether `--strict-reconfig-check` requires more members to be connected, or for longer. */
+const isStrictCheckError = (error: unknown): boolean =>
+  error instanceof EtcdError &&
+  [errors.unhealthy, errors.memberNotEnoughStarted].some(({ text }) => text === error.message);
+
+const rejected = (reason: string): JoinResponse => ({ kind: "rejected", reason });
+
+const nameOf = ({ name, id }: Member): string => (name === "" ? `member ${formatId(id)}` : name);
+
+const learnerPending = (learner: Member): string =>
+  `${nameOf(learner)} does not vote yet; if it never will, remove it: etclite ctl member remove ${formatId(learner.id)}`;
+
+const sameUrls = (a: readonly string[], b: readonly string[]): boolean =>
+  a.toSorted().join() === b.toSorted().join();

@@ -1,0 +1,140 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import type { ClusterId, MemberId, RaftIndex, Term } from "../../../lib/ids.ts";
+import { FakeClock } from "../../../lib/testing/fake-clock.ts";
+import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
+import { initialMembers } from "../../initial-members.ts";
+import type { Identity } from "../identity.ts";
+import { clusterOf, memoryRecord } from "./bootstrap-record.ts";
+import { type AutoFlags, AutoUnsupportedError, type Joined, statusHeader } from "./protocol.ts";
+import { type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
+
+class QuickClock extends FakeClock {
+  override after(_delayMs: number, callback: () => void) {
+    setImmediate(callback);
+    return { cancel() {} };
+  }
+}
+
+const flagsOf = (...names: string[]): AutoFlags => ({
+  name: "b",
+  peerUrls: ["http://b:2380"],
+  urlsByName: new Map(names.map((name) => [name, [`http://${name}:2380`]])),
+  token: "token",
+});
+
+const leader = (flags: AutoFlags, changes: Partial<Joined> = {}): Joined => ({
+  kind: "joined",
+  ...statusHeader({ ...flags, name: "a" }),
+  decision: undefined,
+  clusterId: 1n as ClusterId,
+  memberId: 1n as MemberId,
+  leaderId: 1n as MemberId,
+  hasLeader: true,
+  members: [{ id: 1n as MemberId, name: "a", peerUrls: ["http://a:2380"], clientUrls: [], isLearner: false }],
+  last: { term: 1 as Term, index: 1 as RaftIndex },
+  caller: { isRemoved: false, isConnected: false, matchIndex: 0 as RaftIndex },
+  ...changes,
+});
+
+/** Runs for at most five rounds. Every join request is granted, by the cluster `joinedId`. */
+function resolve(
+  flags: AutoFlags,
+  status: ResolveOptions["client"]["status"],
+  { joinedId, ...changes }: Partial<ResolveOptions> & { joinedId?: ClusterId } = {},
+): Promise<Identity | undefined> {
+  let rounds = 0;
+  return resolveIdentity({
+    flags,
+    record: memoryRecord("nonce"),
+    hasData: false,
+    client: {
+      status,
+      join: async (_, { clusterId }) => ({
+        kind: "added",
+        id: 5n as MemberId,
+        clusterId: joinedId ?? clusterId,
+        members: [],
+      }),
+    },
+    listener: { publish() {}, callers: () => [] },
+    clock: new QuickClock(),
+    logger: recordingLogger(),
+    isStopped: () => rounds++ >= 5,
+    joinExisting: () => Promise.reject(new Error("member count is unequal")),
+    ...changes,
+  });
+}
+
+it("a member that has lost its data does not reuse its ID among members without auto", async () => {
+  const existing = (id: bigint, clientUrls: string[]): Identity => {
+    const local = { id: id as MemberId, peerUrls: ["http://b:2380"], isLearner: false, name: "", clientUrls };
+    return { localId: local.id, clusterId: 1n as ClusterId, initialMembers: [], remotes: [local] };
+  };
+  const logger = recordingLogger();
+  const found = [existing(10n, ["http://b:2379"]), existing(11n, [])];
+  const identity = await resolve(flagsOf("a", "b"), () => Promise.reject(new AutoUnsupportedError()), {
+    logger,
+    joinExisting: async () => found.shift()!,
+  });
+  assert.equal(identity?.localId, 11n);
+  assert.match(
+    String(logger.lines[0]?.fields.why),
+    /^member a has lost its data.* etclite ctl member remove a, then/,
+  );
+});
+
+it("a cluster without auto is joined only if its names and token match", async () => {
+  const flags = flagsOf("a", "b");
+  const join = ([a, b]: string[], token: string) => {
+    const remotes = initialMembers(flags.urlsByName, token).map((member) => ({
+      ...member,
+      name: member.name === "a" ? a! : b!,
+    }));
+    const localId = remotes.find(({ name }) => name === b)!.id;
+    return resolve(flags, () => Promise.reject(new AutoUnsupportedError()), {
+      joinExisting: async () => ({ localId, clusterId: 1n as ClusterId, initialMembers: [], remotes }),
+    });
+  };
+  assert.ok(await join(["a", "b"], "token"));
+  assert.ok(await join(["a", ""], "other"), "added with `member add`");
+  assert.equal(await join(["a", "b"], "other"), undefined);
+  assert.equal(await join(["x", "b"], "token"), undefined);
+  assert.equal(await join(["a", "x"], "token"), undefined);
+});
+
+it("an unrelated server that responds with 404 does not keep a member from joining", async () => {
+  const flags = flagsOf("a", "b", "web");
+  const status = async ([url]: readonly string[]) => {
+    if (url === "http://web:2380") throw new AutoUnsupportedError();
+    return leader(flags);
+  };
+  assert.equal((await resolve(flags, status))?.localId, 5n);
+});
+
+it("a join response from a different cluster is ignored", async () => {
+  const flags = flagsOf("a", "b");
+  assert.equal(await resolve(flags, async () => leader(flags), { joinedId: 2n as ClusterId }), undefined);
+});
+
+it("the token of a version that sends no digest is verified through its cluster ID", async () => {
+  const flags = flagsOf("a", "b");
+  const decision = [{ name: "a", nonce: "n", peerUrls: ["http://a:2380"] }];
+  const older = (token: string) => async () =>
+    leader(flags, { name: "", tokenDigest: "", decision, clusterId: clusterOf(decision, token).clusterId });
+  assert.equal((await resolve(flags, older("token")))?.localId, 5n);
+  assert.equal(await resolve(flags, older("other")), undefined);
+});
+
+it("a caller delays the bootstrap unless it has a different token", async () => {
+  const flags = flagsOf("b");
+  const beside = (token: string) => {
+    const clock = new QuickClock();
+    let nowMs = 0;
+    clock.monotonicMs = () => (nowMs += 1_000);
+    const listener = { publish() {}, callers: () => ["http://a:2380"] };
+    return resolve(flags, async () => leader({ ...flags, token }), { clock, listener });
+  };
+  assert.equal(await beside("token"), undefined);
+  assert.equal((await beside("other"))?.initialMembers.length, 1);
+});

@@ -1,0 +1,282 @@
+/** A member without usable data polls its peers until it can bootstrap a cluster with them or join theirs. */
+import type { Clock } from "../../../lib/clock.ts";
+import { noMember } from "../../../lib/ids.ts";
+import type { LogFields, Logger } from "../../../lib/logger.ts";
+import { computeMemberId, formatId } from "../../../membership/member.ts";
+import { sha1 } from "../../initial-members.ts";
+import type { Identity } from "../identity.ts";
+import { type BootstrapRecord, clusterOf, type RecordStore } from "./bootstrap-record.ts";
+import {
+  hasOtherToken,
+  type JoinedPeer,
+  joinedPeers,
+  missingFields,
+  type PolledPeer,
+  PollPacer,
+  pollPeers,
+  statusTimeoutMs,
+} from "./poll-peers.ts";
+import {
+  type AutoClient,
+  type AutoFlags,
+  type BootstrapDecision,
+  formatCluster,
+  type InitialMember,
+  isNewer,
+  statusHeader,
+  tokenDigest,
+  type Unjoined,
+} from "./protocol.ts";
+
+/** Running members redial an absent one at least once a second (`redialMaxMs`). No cluster is bootstrapped before they could. */
+const listenMs = 1_200;
+/** The leader waits two election timeouts before it replaces a member. */
+const joinTimeoutMs = 30_000;
+
+/** The peer port of a member that is not running Raft yet. */
+export interface BootstrapListener {
+  /** Sets the response to status requests. */
+  publish(status: Unjoined): void;
+  /** The peer URLs of running members that have dialed this one. */
+  callers(): readonly string[];
+  /** Resolves when the port is free. */
+  close(): Promise<void>;
+}
+
+export interface ResolveOptions {
+  readonly flags: AutoFlags;
+  readonly record: RecordStore;
+  /** Whether the data directory holds unusable data. */
+  readonly hasData: boolean;
+  readonly client: AutoClient;
+  readonly listener: Pick<BootstrapListener, "publish" | "callers">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly isStopped: () => boolean;
+  /**
+   * Finds this member in the cluster of the servers at `peerUrls`, as `--initial-cluster-state existing` does.
+   * @throws unless that cluster has exactly the peer URLs of `--initial-cluster`.
+   */
+  readonly joinExisting: (peerUrls: readonly string[]) => Promise<Identity>;
+}
+
+/** The result of one round: an identity, or log fields that explain the wait. */
+type Outcome = { readonly identity: Identity } | { readonly wait: LogFields };
+
+/** Resolves with the member's new identity, or with undefined if it is stopped first. */
+export async function resolveIdentity(options: ResolveOptions): Promise<Identity | undefined> {
+  const { flags, client, listener, clock, logger, hasData } = options;
+  const pacer = new PollPacer(clock, logger);
+  const openedMs = clock.monotonicMs();
+  const record = (await options.record.read()) ?? (await options.record.update({}));
+  const { nonce, decision } = record;
+  listener.publish({ kind: "unjoined", ...statusHeader(flags), nonce, hasData, decision, claim: undefined });
+  while (!options.isStopped()) {
+    const peers = await pollPeers(flags, client);
+    const callers = await unlistedCallers(options);
+    const mayDecide = clock.monotonicMs() - openedMs >= listenMs && callers.length === 0;
+    const identity = hasData ? undefined : await tryBootstrap(options, record, peers, mayDecide);
+    if (identity !== undefined) return identity;
+    const outcome = (await tryJoinExisting(options, peers)) ?? (await tryJoin(options, peers));
+    if (outcome !== undefined && "identity" in outcome) return outcome.identity;
+    await pacer.wait(
+      "waiting to be part of a cluster",
+      outcome?.wait ?? bootstrapWaitFields(options, peers, callers),
+    );
+  }
+  return undefined;
+}
+
+/** Callers outside `--initial-cluster`. They may have joined later and hold all the data, unless their token differs. */
+async function unlistedCallers({ flags, client, listener }: ResolveOptions): Promise<string[]> {
+  const listed = new Set([...flags.urlsByName.values()].flat());
+  const callers = listener.callers().filter((url) => !listed.has(url));
+  const isForeign = await Promise.all(
+    callers.map((url) =>
+      client
+        .status([url], noMember, statusTimeoutMs)
+        .then((status) => hasOtherToken(flags, status))
+        .catch(() => false),
+    ),
+  );
+  return callers.filter((_, at) => !isForeign[at]);
+}
+
+async function tryBootstrap(
+  options: ResolveOptions,
+  record: BootstrapRecord,
+  peers: readonly PolledPeer[],
+  mayDecide: boolean,
+): Promise<Identity | undefined> {
+  const { flags } = options;
+  const isOwn = ({ name, nonce }: InitialMember) => name === flags.name && nonce === record.nonce;
+  const decision =
+    record.decision ??
+    peers.map(({ status }) => status?.decision).find((found) => found?.some(isOwn)) ??
+    (mayDecide ? decide(flags, record.nonce, peers) : undefined);
+  if (decision === undefined) return undefined;
+  const { members, clusterId } = clusterOf(decision, flags.token);
+  const local = members.find(({ name }) => name === flags.name);
+  if (local === undefined)
+    throw new Error(`${flags.name} is not an initial member of this data directory's cluster`);
+  const identity = { localId: local.id, clusterId, initialMembers: members, remotes: [] };
+  if (await hasParticipated(options, identity)) return undefined;
+  if (record.decision === undefined) await options.record.update({ decision });
+  return identity;
+}
+
+/** Only the member whose name sorts first decides, and only when every peer reports an empty data directory. */
+function decide(
+  flags: AutoFlags,
+  nonce: string,
+  peers: readonly PolledPeer[],
+): BootstrapDecision | undefined {
+  const decision: InitialMember[] = [
+    { name: flags.name, nonce, peerUrls: flags.urlsByName.get(flags.name)! },
+  ];
+  for (const { name, urls, status } of peers) {
+    if (name < flags.name || status?.kind !== "unjoined") return undefined;
+    if (status.hasData || status.decision !== undefined) return undefined;
+    if (status.initialCluster !== formatCluster(flags.urlsByName)) return undefined;
+    decision.push({ name, nonce: status.nonce, peerUrls: urls });
+  }
+  return decision;
+}
+
+/** Whether this identity has run before. If so, its disk was lost and it must not vote again. */
+async function hasParticipated({ flags, client }: ResolveOptions, identity: Identity): Promise<boolean> {
+  return joinedPeers(await pollPeers(flags, client, identity)).some(({ status }) => {
+    if (status.clusterId !== identity.clusterId) return true;
+    const row = status.members.find(({ id }) => id === identity.localId);
+    const { isRemoved, isConnected, matchIndex } = status.caller;
+    return isRemoved || isConnected || matchIndex > 0 || row === undefined || row.clientUrls.length > 0;
+  });
+}
+
+/** For peers without `auto`. Undefined if there are none, or if their cluster is unrelated or does not list this member. */
+async function tryJoinExisting(
+  options: ResolveOptions,
+  peers: readonly PolledPeer[],
+): Promise<Outcome | undefined> {
+  const urls = peers.filter(({ lacksAuto }) => lacksAuto).flatMap((peer) => peer.urls);
+  if (urls.length === 0) return undefined;
+  const identity = await options.joinExisting(urls).catch((error: Error) => {
+    options.logger.debug("cannot join as an existing member", { error: error.message });
+    return undefined;
+  });
+  if (identity === undefined || !isExpectedCluster(options.flags, identity)) return undefined;
+  const local = identity.remotes.find(({ id }) => id === identity.localId);
+  if (local === undefined || local.clientUrls.length === 0) return { identity };
+  // This ID has run before, and its votes are lost.
+  const id = formatId(identity.localId);
+  const why =
+    `member ${id} has lost its data, and the cluster has members that run without --initial-cluster-state auto: ` +
+    `replace it by hand: etclite ctl member remove ${id}, then etclite ctl member add ${options.flags.name} --peer-urls=...`;
+  return { wait: { why } };
+}
+
+/**
+ * Servers without `auto` do not report their token, so their member list is checked: every name must be in `--initial-cluster`, and the
+ * ID of an initial member that has never started must derive from the token. `member add` creates neither a name nor such an ID.
+ */
+function isExpectedCluster(flags: AutoFlags, { localId, remotes }: Identity): boolean {
+  return remotes.every(({ id, name, peerUrls, clientUrls }) => {
+    if (name === "") return true;
+    if (id !== localId) return flags.urlsByName.has(name);
+    return (
+      name === flags.name && (clientUrls.length > 0 || id === computeMemberId(sha1, peerUrls, flags.token))
+    );
+  });
+}
+
+/** Undefined if no peer is a running member. */
+async function tryJoin(
+  { flags, client }: ResolveOptions,
+  peers: readonly PolledPeer[],
+): Promise<Outcome | undefined> {
+  const running = joinedPeers(peers);
+  if (running.length === 0) return undefined;
+  const expected = running.filter((peer) => hasExpectedMembers(flags, peer));
+  if (expected.length === 0) {
+    const { name, status } = running[0]!;
+    const why = `the cluster of ${name} has members that are not in --initial-cluster: list them there to join it`;
+    return { wait: { why, members: status.members.map((member) => member.name) } };
+  }
+  const led = expected.filter(({ status }) => status.hasLeader);
+  if (led.length === 0) return { wait: withoutLeader(expected) };
+  const { urls, status } = led[0]!;
+  const { clusterId } = status;
+  if (led.some((peer) => peer.status.clusterId !== clusterId)) {
+    const clusters = led.map((peer) => `${peer.name}=${formatId(peer.status.clusterId)}`);
+    return { wait: { why: "split brain: the peers serve different clusters", clusters } };
+  }
+  const peerUrls = flags.urlsByName.get(flags.name)!;
+  const request = { name: flags.name, peerUrls, clusterId, tokenDigest: tokenDigest("join", flags.token) };
+  const response = await client
+    .join(urls, request, joinTimeoutMs)
+    .catch((error: Error) => ({ kind: "rejected", reason: error.message }) as const);
+  if (response.kind === "added" && response.clusterId === clusterId) {
+    return { identity: { localId: response.id, clusterId, initialMembers: [], remotes: response.members } };
+  }
+  const why =
+    response.kind === "rejected" ? response.reason : "a different cluster responded to the join request";
+  return { wait: { why, "cluster-id": formatId(clusterId) } };
+}
+
+/** Whether the peer's cluster lists this member, or `--initial-cluster` names most of its members. The flag may be out of date. */
+function hasExpectedMembers(flags: AutoFlags, { status }: JoinedPeer): boolean {
+  const names = status.members.map(({ name }) => name).filter((name) => name !== "");
+  const listed = names.filter((name) => flags.urlsByName.has(name));
+  return names.length === 0 || names.includes(flags.name) || listed.length > names.length / 2;
+}
+
+function withoutLeader(peers: readonly JoinedPeer[]): LogFields {
+  const latest = peers.reduce((a, b) => (isNewer(b.status.last, a.status.last) ? b : a));
+  return {
+    why:
+      "the cluster has no leader: too many of its members are down or have lost their disks. Start the members that have data. " +
+      `If their data is lost permanently, start ${latest.name}, which has the latest data, once with --force-new-cluster (force-new-cluster: true in a configuration file)`,
+    "cluster-id": formatId(latest.status.clusterId),
+    "members-with-data": peers.map(({ name }) => name),
+  };
+}
+
+function bootstrapWaitFields(
+  { flags, hasData }: ResolveOptions,
+  peers: readonly PolledPeer[],
+  callers: readonly string[],
+): LogFields {
+  if (callers.length > 0) {
+    const why =
+      "members of a running cluster dial this one but are not in its --initial-cluster: list them there to join them. " +
+      "If they are unrelated, start this member once with --initial-cluster-state new";
+    return { why, callers };
+  }
+  if (peers.some(({ lacksAuto }) => lacksAuto)) {
+    const why =
+      "a server in --initial-cluster runs without --initial-cluster-state auto. If its cluster is the right one, " +
+      "check that the member names and --initial-cluster-token match, or add this member " +
+      `by hand: etclite ctl member add ${flags.name} --peer-urls=...`;
+    return { why, ...missingFields(peers) };
+  }
+  if (peers.some(({ status }) => status === undefined)) {
+    return {
+      why: "a new cluster is bootstrapped only when all its members respond",
+      ...missingFields(peers),
+    };
+  }
+  const unjoined = peers.flatMap(({ status }) => (status?.kind === "unjoined" ? [status] : []));
+  const starting = unjoined.find(({ claim }) => claim !== undefined);
+  if (starting) return { why: `${starting.name} has data and has not started yet` };
+  const here = formatCluster(flags.urlsByName);
+  const other = unjoined.find(({ initialCluster }) => initialCluster !== here);
+  if (other)
+    return { why: `${other.name} has a different --initial-cluster`, here, there: other.initialCluster };
+  const corrupt = unjoined.filter((status) => status.hasData).map(({ name }) => name);
+  if (hasData) corrupt.push(flags.name);
+  if (corrupt.length === 0) return { why: "the members are agreeing on a new cluster" };
+  const why =
+    "no member has usable data, and some have corrupt data: restore a backup, or run `etclite utl repair` on a single member. " +
+    "To bootstrap an empty cluster instead, remove these members' data directories";
+  return { why, corrupt };
+}

@@ -1,0 +1,137 @@
+/** Transfers leadership: on request, before shutdown, and when the leader's disk stalls or is full. */
+
+import { errors } from "../../errors/table.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { formatGoDuration } from "../../lib/go-duration.ts";
+import type { MemberId } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { Cluster } from "../../membership/cluster.ts";
+import { formatId } from "../../membership/member.ts";
+import type { Peers } from "../../server/peers.ts";
+import { longestConnected } from "./connectivity.ts";
+
+export interface LeaderTransferOptions {
+  readonly cluster: Cluster;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly peers: Peers;
+  readonly tickMs: number;
+  readonly leader: () => MemberId;
+  /** The leader's match index for a member. */
+  readonly matchOf: (id: MemberId) => number;
+  /** Starts the transfer in Raft. */
+  readonly transfer: (target: MemberId) => void;
+}
+
+export class LeaderTransfer {
+  readonly #options: LeaderTransferOptions;
+
+  constructor(options: LeaderTransferOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Resolves when `target` is the leader.
+   * @throws EtcdError `notLeader`, `badLeaderTransferee` or `timeoutLeaderTransfer`.
+   */
+  async moveTo(target: MemberId, timeoutMs: number): Promise<void> {
+    const { cluster, clock, logger, leader, transfer, tickMs } = this.#options;
+    if (leader() !== cluster.localId) throw errors.notLeader();
+    const member = cluster.member(target);
+    if (member === undefined || member.isLearner) throw errors.badLeaderTransferee();
+    const ids = { "local-member-id": formatId(cluster.localId), "transferee-member-id": formatId(target) };
+    logger.info("leadership transfer starting", ids);
+    const startMs = clock.monotonicMs();
+    transfer(target);
+    while (leader() !== target) {
+      if (clock.monotonicMs() - startMs >= timeoutMs) throw errors.timeoutLeaderTransfer();
+      await new Promise<void>((resolve) => clock.after(tickMs / 4, resolve));
+    }
+    logger.info("leadership transfer finished", {
+      ...ids,
+      took: formatGoDuration(clock.monotonicMs() - startMs),
+    });
+  }
+
+  /**
+   * Before shutdown, transfers leadership to the voter with the longest log; ties go to the longest-connected
+   * one. Never rejects.
+   */
+  async beforeStop(timeoutMs: number): Promise<void> {
+    const { cluster, leader, logger } = this.#options;
+    const ids = {
+      "local-member-id": formatId(cluster.localId),
+      "current-leader-member-id": formatId(leader()),
+    };
+    if (leader() !== cluster.localId) {
+      logger.info("skipped leadership transfer; local server is not leader", ids);
+      return;
+    }
+    const voters = cluster.members().filter(({ isLearner }) => !isLearner);
+    if (voters.length <= 1) {
+      logger.info("skipped leadership transfer for single voting member cluster", ids);
+      return;
+    }
+    await this.#transferToBestVoter(
+      voters.map(({ id }) => id),
+      ids,
+      timeoutMs,
+    );
+  }
+
+  /**
+   * For a leader whose WAL has been stalled for `stalledMs` while a quorum of peers wrote theirs. Never
+   * rejects.
+   */
+  async onWalStalled(stalledMs: number, timeoutMs: number): Promise<void> {
+    const { cluster, logger } = this.#options;
+    const ids = { "local-member-id": formatId(cluster.localId) };
+    logger.warn("leader's WAL is stalled; transferring leadership", {
+      ...ids,
+      took: formatGoDuration(stalledMs),
+    });
+    const voters = cluster.members().filter(({ isLearner }) => !isLearner);
+    await this.#transferToBestVoter(
+      voters.map(({ id }) => id),
+      ids,
+      timeoutMs,
+    );
+  }
+
+  /** For a leader whose disk is full. Never rejects. */
+  async onDiskFull(timeoutMs: number): Promise<void> {
+    const { cluster, leader, logger } = this.#options;
+    const voters = cluster.members().filter(({ isLearner }) => !isLearner);
+    if (leader() !== cluster.localId || voters.length <= 1) return;
+    const ids = { "local-member-id": formatId(cluster.localId) };
+    logger.warn("leader's disk is full; transferring leadership", ids);
+    await this.#transferToBestVoter(
+      voters.map(({ id }) => id),
+      ids,
+      timeoutMs,
+    );
+  }
+
+  async #transferToBestVoter(
+    voters: readonly MemberId[],
+    ids: Record<string, string>,
+    timeoutMs: number,
+  ): Promise<void> {
+    const { logger, peers } = this.#options;
+    const target = longestConnected(peers, this.#mostUpToDate(voters));
+    try {
+      if (target === undefined) throw errors.unhealthy();
+      await this.moveTo(target, timeoutMs);
+    } catch (error) {
+      logger.warn("leadership transfer failed", { ...ids, error: (error as Error).message });
+    }
+  }
+
+  /** The connected voters with the highest match index. */
+  #mostUpToDate(voters: readonly MemberId[]): MemberId[] {
+    const { cluster, peers, matchOf } = this.#options;
+    const connected = voters.filter((id) => id !== cluster.localId && peers.activeSinceMs(id) !== undefined);
+    const furthest = Math.max(...connected.map(matchOf));
+    return connected.filter((id) => matchOf(id) === furthest);
+  }
+}

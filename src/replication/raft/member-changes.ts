@@ -1,0 +1,236 @@
+/**
+ * Membership changes: validated, proposed as ConfChange entries, and completed once they are applied locally.
+ * A leader accepts one at a time, so later changes are queued.
+ */
+
+import type { ConfChange } from "../../codec/conf-change.ts";
+import type { EtcdError } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { MemberId } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { clusterVersion } from "../../lib/versions.ts";
+import { type Cluster, ConfChangeType } from "../../membership/cluster.ts";
+import {
+  computeMemberId,
+  formatId,
+  type Member,
+  memberToJson,
+  type Sha1,
+  utf8,
+} from "../../membership/member.ts";
+import { rowMismatches } from "../../membership/raft-members.ts";
+import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { Peers } from "../../server/peers.ts";
+import type { Proposal, Proposals } from "../../state/apply/proposal.ts";
+import type { LeaderCalls } from "../leader-calls.ts";
+import type { Departure } from "./departure.ts";
+import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
+
+/** A learner is ready to vote once it has this fraction of the leader's log. */
+const readyRatio = 0.9;
+/** Maximum number of queued changes. */
+const waitingMax = 1000;
+
+export interface MemberChangesOptions {
+  readonly cluster: Cluster;
+  readonly node: RawNode;
+  readonly peers: Peers;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly proposals: Proposals;
+  readonly sha1: Sha1;
+  readonly metrics: Pick<ServerMetrics, "learnersPromoted" | "promotionFailed">;
+  /** `--strict-reconfig-check`. */
+  readonly strict: boolean;
+  readonly leaderCalls: LeaderCalls;
+  readonly departure: Departure;
+  /** Resolves when everything committed so far is applied. */
+  readonly caughtUp: () => Promise<void>;
+  /** Makes the Raft loop process pending work. */
+  readonly process: () => void;
+}
+
+interface WaitingChange {
+  readonly change: ConfChange;
+  readonly proposal: Proposal;
+}
+
+export class MemberChanges {
+  readonly #options: MemberChangesOptions;
+  #waiting: WaitingChange[] = [];
+  /** Members whose promotion this member has proposed again. */
+  readonly #repeated = new Set<MemberId>();
+
+  constructor(options: MemberChangesOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Adds a member at `peerUrls`. Unless `name` is given, the member publishes its name when it starts. Like
+   * the other methods, rejects with etcd's errors.
+   */
+  async add(
+    peerUrls: readonly string[],
+    isLearner: boolean,
+    name = "",
+  ): Promise<{ member: Member; members: Member[] }> {
+    const { clock, sha1 } = this.#options;
+    const id = computeMemberId(sha1, peerUrls, "", Math.floor(clock.wallMs() / 1000));
+    const member: Member = { id, peerUrls, isLearner, name, clientUrls: [] };
+    this.#checkStrictly("member add", id, (context) => checkAdd(context, isLearner));
+    const type = isLearner ? ConfChangeType.addLearnerNode : ConfChangeType.addNode;
+    return { member, members: await this.#configure(type, id, memberToJson(member)) };
+  }
+
+  async remove(id: MemberId): Promise<Member[]> {
+    this.#checkStrictly("member remove", id, (context) => checkRemove(context, id));
+    const { cluster, departure } = this.#options;
+    if (id !== cluster.localId) return this.#configure(ConfChangeType.removeNode, id, "");
+    await departure.check();
+    // A leader that is also leaving may not tell this member that its removal is committed; another peer then
+    // reports it.
+    await Promise.race([this.#configure(ConfChangeType.removeNode, id, ""), departure.removed]);
+    // A client that removes this member through this member is likely to shut it down next.
+    await departure.waitForPropagation();
+    return cluster.members().filter((member) => member.id !== id);
+  }
+
+  async update(id: MemberId, peerUrls: readonly string[]): Promise<Member[]> {
+    const member: Member = { id, peerUrls, isLearner: false, name: "", clientUrls: [] };
+    return this.#configure(ConfChangeType.updateNode, id, memberToJson(member));
+  }
+
+  /** Promotes a learner. Only the leader knows whether it is ready, so a follower forwards the request with the caller's `token`. */
+  async promote(id: MemberId, token?: string): Promise<Member[]> {
+    const { leaderCalls, cluster, peers } = this.#options;
+    const finalErrors = [
+      errors.learnerNotReady,
+      errors.memberNotFound,
+      errors.memberNotLearner,
+      errors.memberNotEnoughStarted,
+    ];
+    return leaderCalls.call(async (leader) => {
+      return leader.id === cluster.localId ? this.promoteHere(id) : peers.promote(leader, id, token);
+    }, finalErrors);
+  }
+
+  /**
+   * Promotes a learner without forwarding.
+   * @throws EtcdError `notLeader` on a follower.
+   */
+  async promoteHere(id: MemberId): Promise<Member[]> {
+    const { caughtUp, node, metrics } = this.#options;
+    await caughtUp();
+    if (node.role !== "leader") throw errors.notLeader();
+    try {
+      this.#checkReady(id);
+      this.#checkStrictly("member promote", id, checkPromote);
+      const members = await this.#promote(id);
+      metrics.learnersPromoted.inc();
+      return members;
+    } catch (error) {
+      metrics.promotionFailed((error as Error).message);
+      throw error;
+    }
+  }
+
+  /**
+   * Called on a new leader: promotes again the voters whose rows listed them as learners. The local rows are
+   * correct by now, but the peers' rows may have the same error, and etcd 3.7 reads the voters from its rows.
+   * A member with correct rows rejects the promotion, and Raft ignores it. Nothing is proposed if any member
+   * is older than 3.7, because those versions do not read the voters from the rows.
+   */
+  repeatPromotions(): void {
+    const { cluster, logger } = this.#options;
+    if (cluster.version !== clusterVersion) return;
+    for (const { id, mismatch } of cluster.rowMismatches) {
+      if (mismatch !== rowMismatches.notPromoted || this.#repeated.has(id)) continue;
+      this.#repeated.add(id);
+      logger.info("repeating the promotion of a voter for members that did not record it", {
+        "member-id": formatId(id),
+      });
+      this.#promote(id).catch(() => {});
+    }
+  }
+
+  #promote(id: MemberId): Promise<Member[]> {
+    const promoted: Member = { id, peerUrls: [], isLearner: false, name: "", clientUrls: [] };
+    return this.#configure(ConfChangeType.addNode, id, memberToJson(promoted, true));
+  }
+
+  /**
+   * Proposes queued changes. Must be called on every tick, when a leader is elected, and after a change is
+   * applied.
+   */
+  retry(): void {
+    if (this.#waiting.length > 0) this.#proposeWaiting();
+  }
+
+  #checkReady(id: MemberId): void {
+    const { node, logger, cluster } = this.#options;
+    const { progress } = node.status();
+    const learner = progress.get(id);
+    if (learner === undefined) throw errors.memberNotFound();
+    const own = progress.get(cluster.localId);
+    if (own === undefined || learner.match >= own.match * readyRatio) return;
+    logger.warn("rejecting promote learner: learner is not ready", {
+      "member-id": formatId(id),
+      "learner-ready-percent": learner.match / own.match,
+      "ready-percent-threshold": readyRatio,
+    });
+    throw errors.learnerNotReady();
+  }
+
+  #checkStrictly(
+    operation: string,
+    id: MemberId,
+    check: (context: { cluster: Cluster; peers: Peers; nowMs: number }) => void,
+  ): void {
+    const { strict, cluster, peers, clock, logger } = this.#options;
+    if (!strict) return;
+    try {
+      check({ cluster, peers, nowMs: clock.monotonicMs() });
+    } catch (error) {
+      logger.warn(`rejecting ${operation} request`, {
+        "local-member-id": formatId(cluster.localId),
+        "requested-member-id": formatId(id),
+        error: (error as Error).message,
+      });
+      throw error;
+    }
+  }
+
+  #configure(type: ConfChange["type"], nodeId: MemberId, context: string): Promise<Member[]> {
+    const { proposals, clock } = this.#options;
+    if (this.#waiting.length >= waitingMax) return Promise.reject(errors.tooManyRequests());
+    return new Promise((resolve, reject) => {
+      const done = (error: EtcdError | undefined, members: unknown) =>
+        error ? reject(error) : resolve(members as Member[]);
+      const { id, proposal } = proposals.register(clock.monotonicMs(), done);
+      this.#waiting.push({ change: { id, type, nodeId, context: utf8(context) }, proposal });
+      this.#proposeWaiting();
+    });
+  }
+
+  #proposeWaiting(): void {
+    const { node, proposals, process } = this.#options;
+    while (this.#waiting.length > 0) {
+      const { change, proposal } = this.#waiting[0]!;
+      if (proposals.isPending(proposal)) {
+        const rejection = node.proposeConfChange(change);
+        if (
+          rejection === "no leader" ||
+          rejection === "transferring" ||
+          rejection === "conf change not possible now"
+        )
+          break;
+        if (rejection === undefined) proposal.sentTerm = node.term;
+        else proposals.finish(proposal, errors.stopped());
+      }
+      this.#waiting.shift();
+    }
+    process();
+  }
+}

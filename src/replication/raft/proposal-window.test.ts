@@ -1,0 +1,115 @@
+/** Tests flow control on a follower whose leader is slower than its clients. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { startTestServer } from "../../../test/support/test-server.ts";
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
+import { type Entry, EntryType, emptyConfState } from "../../lib/raft-entry.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
+import { FakeClock } from "../../lib/testing/fake-clock.ts";
+import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { freshStart } from "../../raft/log/start.ts";
+import { RawNode } from "../../raft/raw-node.ts";
+import type { ApplyLoop } from "../../state/apply/apply-loop.ts";
+import { type Proposal, Proposals } from "../../state/apply/proposal.ts";
+import type { Wal } from "../../wal/wal.ts";
+import { windowBytesMax } from "./proposal-window.ts";
+import { RaftLoop } from "./raft-loop.ts";
+
+const MiB = 1024 * 1024;
+const [follower, leader] = [1n, 2n] as [MemberId, MemberId];
+
+function startFollower() {
+  const config = { id: follower, electionTicks: 10, heartbeatTicks: 1, logger: silentLogger };
+  const confState = { ...emptyConfState, voters: [follower, leader] };
+  const node = new RawNode({ ...config, randomBelow: () => 0 }, { ...freshStart, confState });
+  const clock = new FakeClock();
+  const proposals = new Proposals(follower, 0n);
+  const forwarded: Message[] = [];
+  const ignore = () => {};
+  const loop = new RaftLoop({
+    logger: silentLogger,
+    node,
+    clock,
+    proposals,
+    wal: { save: ignore } as unknown as Wal,
+    applyLoop: { push: ignore } as unknown as ApplyLoop,
+    tickMs: 100,
+    admit: (entries) => entries.length,
+    send: (messages) => forwarded.push(...messages.filter(({ type }) => type === MessageType.prop)),
+    onReadState: ignore,
+    onSoftState: ignore,
+    onTick: ignore,
+    onSnapshot: ignore,
+    install: async () => {},
+    onRejected: () => assert.fail("rejected"),
+    onFatal: (error) => assert.fail(error),
+  });
+  loop.receive(createMessage({ type: MessageType.heartbeat, from: leader, to: follower, term: 1 as Term }));
+  clock.turn();
+  const propose = (data: Uint8Array): Entry => {
+    const decoded = proposals.register(0, ignore).proposal;
+    const entry = { type: EntryType.normal, term: 0 as Term, index: 0 as RaftIndex, data, decoded };
+    loop.propose(entry);
+    return entry;
+  };
+  /** Completes everything that was forwarded, and returns it. */
+  const complete = (): Entry[] => {
+    const entries = forwarded.splice(0).flatMap((message) => message.entries);
+    for (const { decoded } of entries) proposals.finish(decoded as Proposal, undefined);
+    loop.flush();
+    return entries;
+  };
+  return { loop, clock, forwarded, propose, complete };
+}
+
+const bytesOf = ({ entries }: Message): number => entries.reduce((sum, { data }) => sum + data.length, 0);
+
+describe("forwarded proposals", () => {
+  it("are sent in order, in size-limited batches, and wait for earlier ones", () => {
+    const { clock, forwarded, propose, complete } = startFollower();
+    const data = new Uint8Array(300_000);
+    const proposed = Array.from({ length: 1000 }, () => propose(data));
+    clock.turn();
+    const completed: Entry[] = [];
+    while (forwarded.length > 0) {
+      assert.ok(forwarded.every((message) => bytesOf(message) <= MiB));
+      assert.ok(forwarded.reduce((sum, message) => sum + bytesOf(message), 0) <= windowBytesMax + MiB);
+      completed.push(...complete());
+    }
+    assert.equal(completed.length, proposed.length);
+    assert.ok(completed.every(({ decoded }, index) => decoded === proposed[index]!.decoded));
+  });
+
+  it("never fill the 4,096 slots of an etcd leader's receive queue", () => {
+    const { clock, forwarded, propose, complete } = startFollower();
+    for (let count = 0; count < 5000; count++) {
+      propose(Uint8Array.of(1));
+      clock.turn();
+    }
+    assert.ok(forwarded.length < 4096, `${forwarded.length} messages`);
+    assert.equal(complete().length + complete().length, 5000);
+  });
+
+  it("do not wait for proposals that were lost with a connection", () => {
+    const { loop, clock, forwarded, propose } = startFollower();
+    propose(new Uint8Array(windowBytesMax));
+    propose(Uint8Array.of(1));
+    clock.turn();
+    assert.equal(forwarded.length, 1);
+    loop.reportUnreachable(leader);
+    clock.turn();
+    assert.equal(forwarded.length, 2);
+  });
+});
+
+describe("a leader's own proposals", () => {
+  it("wait while too many bytes are uncommitted", async () => {
+    const test = await startTestServer({
+      createNode: (config, start) => new RawNode({ ...config, maxUncommittedBytes: 100 }, start),
+    });
+    const puts = ["a", "b", "c"].map((key) => test.put(key, "v".repeat(600_000)));
+    await test.pass(1000);
+    await Promise.all(puts);
+    assert.equal(test.get("c")?.length, 600_000);
+  });
+});

@@ -1,0 +1,331 @@
+/**
+ * Drives the Raft core. Batches the proposals and messages of one event-loop iteration, dispatches each Ready
+ * to the WAL, the peers and the apply loop, and notifies the core once the WAL write is durable. Several
+ * Readys may be in flight to disk at once.
+ */
+
+import type { Clock, Timer } from "../../lib/clock.ts";
+import type { MemberId, RaftIndex } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { ConfState, Entry } from "../../lib/raft-entry.ts";
+import type { Message, Snapshot } from "../../lib/raft-message.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { Ready, SoftState } from "../../raft/ready.ts";
+import type { ApplyLoop } from "../../state/apply/apply-loop.ts";
+import type { Proposals } from "../../state/apply/proposal.ts";
+import type { Wal } from "../../wal/wal.ts";
+import { LogReads } from "./log-reads.ts";
+import { ProposalWindow } from "./proposal-window.ts";
+import { Staleness } from "./staleness.ts";
+
+export interface RaftLoopOptions {
+  readonly node: RawNode;
+  readonly wal: Wal;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** `--heartbeat-interval`: the duration of one tick. */
+  readonly tickMs: number;
+  /**
+   * Returns how many leading entries may be proposed now. The rest wait for the store or for watch delivery.
+   */
+  readonly admit: (entries: readonly Entry[]) => number;
+  readonly applyLoop: ApplyLoop;
+  /** The pending proposals. */
+  readonly proposals: Proposals;
+  readonly onReadState: (index: RaftIndex, context: Uint8Array) => void;
+  readonly onSoftState: (state: SoftState) => void;
+  /** Raft rejected these entries because this member was removed from the cluster. */
+  readonly onRejected: (entries: readonly Entry[]) => void;
+  readonly onTick: () => void;
+  readonly send: (messages: readonly Message[]) => void;
+  /** Called before the snapshot record of a leader's snapshot is written to the WAL. */
+  readonly onSnapshot: (snapshot: Snapshot) => void;
+  /**
+   * Installs a leader's snapshot once its snapshot record is durable. No entries are applied in the meantime.
+   */
+  readonly install: (snapshot: Snapshot) => Promise<void>;
+  readonly onFatal: (error: Error) => void;
+}
+
+/** Delay before throttled proposals are retried. */
+const paceMs = 5;
+
+export class RaftLoop {
+  readonly staleness: Staleness;
+  readonly #options: RaftLoopOptions;
+  readonly #logReads: LogReads;
+  #batch: Entry[] = [];
+  readonly #window: ProposalWindow;
+  /** The queued entries wait for a leader or for earlier proposals to complete. */
+  #isBlocked = false;
+  #turnScheduled = false;
+  /** Retries throttled proposals. */
+  #paceTimer: Timer | undefined;
+  #processing = false;
+  #needsRerun = false;
+  #timer: Timer | undefined;
+  #stopped = false;
+  /**
+   * Set while a snapshot is being installed. WAL writes that complete in the meantime are reported to Raft
+   * afterwards.
+   */
+  #installing = false;
+  #durableToken = 0;
+
+  constructor(options: RaftLoopOptions) {
+    this.#options = options;
+    this.staleness = new Staleness(options);
+    this.#window = new ProposalWindow(options.proposals);
+    this.#logReads = new LogReads(options.wal, options.logger);
+  }
+
+  /** Starts the election and heartbeat ticks. */
+  start(): void {
+    this.#scheduleTick();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    this.#paceTimer?.cancel();
+  }
+
+  /** Adds an entry to the batch of this event-loop iteration. */
+  propose(entry: Entry): void {
+    this.#batch.push(entry);
+    if (!this.#isBlocked) this.#runSoon();
+  }
+
+  /**
+   * Proposes immediately if this member is the leader; the entry is never forwarded. Returns false if it was
+   * not accepted.
+   */
+  proposeHere(entry: Entry): boolean {
+    const { node, proposals } = this.#options;
+    if (this.#stopped || node.role !== "leader" || node.propose([entry]) !== undefined) return false;
+    proposals.sent([entry], node.term);
+    this.#runSoon();
+    return true;
+  }
+
+  /**
+   * Steps a message from a peer. The resulting work is batched with the rest of this event-loop iteration.
+   */
+  receive(message: Message): void {
+    this.withNode((node) => node.step(message));
+  }
+
+  /** Messages to the member `id` were lost. */
+  reportUnreachable(id: MemberId): void {
+    if (id === this.#options.node.leader) this.#window.reset();
+    this.withNode((node) => node.reportUnreachable(id));
+  }
+
+  /**
+   * Runs `action` on the Raft node. The resulting work is batched with the rest of this event-loop iteration.
+   */
+  withNode(action: (node: RawNode) => void): void {
+    if (this.#stopped) return;
+    try {
+      action(this.#options.node);
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
+    this.#runSoon();
+  }
+
+  #runSoon(): void {
+    if (this.#turnScheduled) return;
+    this.#turnScheduled = true;
+    this.#options.clock.nextTurn(() => this.flush());
+  }
+
+  /** Number of entries waiting to be proposed. */
+  get waiting(): number {
+    return this.#batch.length;
+  }
+
+  /** Proposes the queued entries, as far as flow control allows, and processes the resulting work. */
+  flush(): void {
+    this.#turnScheduled = false;
+    if (this.#stopped) return;
+    try {
+      if (this.#batch.length > 0) this.#proposeAdmitted();
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
+    this.process();
+  }
+
+  /** Proposes queued entries in batches until the window, the store or Raft accepts no more. The rest stay queued. */
+  #proposeAdmitted(): void {
+    if (this.#paceTimer !== undefined) return;
+    const { node, proposals, admit, onRejected } = this.#options;
+    const queued = this.#batch;
+    this.#batch = [];
+    this.#isBlocked = false;
+    // Proposals expire in order. An expired one must not be proposed: its client may have retried.
+    let start = 0;
+    while (start < queued.length && !proposals.isWanted(queued[start]!)) start++;
+    while (start < queued.length && this.#paceTimer === undefined) {
+      const length = this.#window.nextBatchLength(queued, start);
+      this.#isBlocked = length === 0;
+      if (this.#isBlocked) break;
+      const batch = queued.slice(start, start + length);
+      batch.length = admit(batch);
+      if (batch.length < length) this.#flushAfterPace();
+      const dropReason = node.propose(batch);
+      this.#isBlocked = dropReason !== undefined && dropReason !== "removed";
+      if (this.#isBlocked) break;
+      start += batch.length;
+      if (dropReason === undefined) {
+        proposals.sent(batch, node.term);
+        this.#window.add(batch);
+      } else onRejected(batch);
+    }
+    if (start === queued.length) return;
+    // `onRejected` runs callbacks, which may have queued more.
+    queued.splice(0, start);
+    this.#batch = this.#batch.length === 0 ? queued : queued.concat(this.#batch);
+  }
+
+  #flushAfterPace(): void {
+    this.#paceTimer = this.#options.clock.after(paceMs, () => {
+      this.#paceTimer = undefined;
+      this.flush();
+    });
+  }
+
+  /** Handles every pending Ready. Call after any input to the Raft node. */
+  process(): void {
+    if (this.#processing) {
+      this.#needsRerun = true;
+      return;
+    }
+    this.#processing = true;
+    try {
+      do {
+        this.#needsRerun = false;
+        while (!this.#stopped && this.#options.node.hasReady()) this.#handleReady();
+      } while (this.#needsRerun);
+    } catch (error) {
+      this.#fail(error);
+    } finally {
+      this.#processing = false;
+    }
+  }
+
+  #fail(error: unknown): void {
+    this.#stopped = true;
+    this.#options.onFatal(error instanceof Error ? error : new Error(String(error)));
+  }
+
+  #handleReady(): void {
+    const { node, applyLoop, send, onSoftState, onReadState } = this.#options;
+    const ready = node.ready();
+    if (ready.softState) {
+      onSoftState(ready.softState);
+      this.#window.reset();
+      if (this.#isBlocked) this.#runSoon();
+    }
+    if (ready.messages.length > 0) send(ready.messages);
+    if (ready.snapshot) {
+      // Raft has already adopted the snapshot's configuration, so older configuration changes must not be
+      // applied on top of it.
+      applyLoop.pause();
+      this.#options.onSnapshot(ready.snapshot);
+    }
+    if (ready.hardState || ready.entries.length > 0 || ready.snapshot) this.#save(ready);
+    applyLoop.push(ready.committedEntries);
+    for (const read of ready.logReads) {
+      void this.#logReads.read(read).then((result) => this.withNode(() => node.logRead(read, result)));
+    }
+    for (const { index, context } of ready.readStates) {
+      if (!this.staleness.handleReadState(index, context)) onReadState(index, context);
+    }
+  }
+
+  #save({ entries, hardState, snapshot, mustSync, token }: Ready): void {
+    const { wal, onFatal } = this.#options;
+    wal.save({ entries, hardState, snapshot: snapshot?.metadata, mustSync }, (error) => {
+      if (this.#stopped) return;
+      if (error) onFatal(error);
+      else if (token !== 0) this.#persisted(token, snapshot);
+    });
+  }
+
+  #persisted(token: number, snapshot: Snapshot | undefined): void {
+    this.#durableToken = token;
+    if (snapshot !== undefined) this.#install(snapshot);
+    else if (!this.#installing) this.#report();
+  }
+
+  #report(): void {
+    try {
+      this.#options.node.persisted(this.#durableToken);
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
+    this.process();
+  }
+
+  #install(snapshot: Snapshot): void {
+    this.#installing = true;
+    this.#options.install(snapshot).then(
+      () => {
+        this.#installing = false;
+        if (!this.#stopped) this.#report();
+      },
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  /**
+   * Applies a configuration change and syncs the commit index immediately, instead of with the next entries.
+   * A removed member exits soon. If the last remaining member then crashed and restarted without knowing that
+   * the removal was committed, it would wait forever for the removed member's vote.
+   */
+  applyConfChange(change: Parameters<RawNode["applyConfChange"]>[0]): ConfState {
+    const { node, wal, onFatal } = this.#options;
+    wal.save({ entries: [], mustSync: true }, (error) => {
+      if (error && !this.#stopped) onFatal(error);
+    });
+    return node.applyConfChange(change);
+  }
+
+  /** Reports that the state machine has applied all entries up to `index`. */
+  applied(index: RaftIndex): void {
+    if (this.#stopped) return;
+    try {
+      this.#options.node.applied(index);
+    } catch (error) {
+      this.#fail(error);
+      return;
+    }
+    if (this.#isBlocked) this.#runSoon();
+    this.process();
+  }
+
+  #scheduleTick(): void {
+    const { clock, tickMs, node, onTick } = this.#options;
+    this.#timer = clock.after(tickMs, () => {
+      if (this.#stopped) return;
+      try {
+        node.tick();
+        this.staleness.tick();
+        this.#logReads.tick();
+        onTick();
+      } catch (error) {
+        this.#fail(error);
+        return;
+      }
+      // A leader may have been elected, or blocked proposals may have expired.
+      if (this.#isBlocked) this.flush();
+      else this.process();
+      this.#scheduleTick();
+    });
+  }
+}

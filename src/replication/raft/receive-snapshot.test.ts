@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
+import type { RaftIndex, Term } from "../../lib/ids.ts";
+import { emptyConfState } from "../../lib/raft-entry.ts";
+import { createMessage, MessageType } from "../../lib/raft-message.ts";
+import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { MvccStore } from "../../mvcc/store.ts";
+import { indexes, putRequest, term } from "../../mvcc/testing/requests.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import { MemorySlots } from "../../state/snapshot/store-slots.ts";
+import { openBytes, snapshotOf } from "../../state/snapshot/testing/snapshot-file.ts";
+import { RevisionTimes } from "../../state/store/revision-times.ts";
+import { SnapshotReceiver } from "./receive-snapshot.ts";
+
+const secondMs = 1000;
+const startMs = Date.UTC(2026, 0, 1);
+
+/** A member's store with a revision time index, written every two seconds. */
+function member(clock: { nowMs: number }) {
+  const backend = new MemoryBackend();
+  const storeOf = () => new MvccStore({ backend, leases: { has: () => false } });
+  const store = storeOf();
+  const times = new RevisionTimes(store, { wallMs: () => clock.nowMs }, () => false);
+  const next = indexes();
+  return {
+    backend,
+    put: async (count: number) => {
+      for (let i = 0; i < count; i++) {
+        clock.nowMs += 2 * secondMs;
+        store.applyPut(putRequest("k", String(i)), next(), term);
+        times.record();
+      }
+      await backend.write(store.seal()!);
+      store.dropSealed();
+    },
+  };
+}
+
+describe("a leader's snapshot", () => {
+  it("preserves the member's revision times and flags the snapshot's revisions as uncertain", async () => {
+    const clock = { nowMs: startMs };
+    const own = member(clock);
+    await own.put(1500);
+    const leaderClock = { nowMs: startMs };
+    const leader = member(leaderClock);
+    await leader.put(1600);
+    clock.nowMs += 1000 * secondMs;
+
+    const stores = new MemorySlots(() => new MemoryBackend(), own.backend);
+    const metadata = { index: 5000 as RaftIndex, term: 1 as Term, confState: emptyConfState };
+    const receiver: SnapshotReceiver = new SnapshotReceiver({
+      stores,
+      node: { commitIndex: 0 } as RawNode,
+      logger: silentLogger,
+      clock: { monotonicMs: () => 0, wallMs: () => clock.nowMs },
+      holdTrimmer: async () => () => {},
+      step: () => receiver.accept(metadata),
+    });
+    const snapshot = { metadata, data: new Uint8Array(0) };
+    const message = createMessage({ type: MessageType.snap, snapshot });
+    await receiver.receive({ message, open: () => openBytes(snapshotOf(leader.backend)) });
+    stores.useNext();
+
+    const installedMs = clock.nowMs;
+    clock.nowMs += 10 * secondMs;
+    const store = new MvccStore({ backend: stores.current, leases: { has: () => false } });
+    const times = new RevisionTimes(store, { wallMs: () => clock.nowMs }, () => false);
+    const at = (ms: number) => {
+      const { revision, isUncertain } = times.at(ms);
+      return { revision, isUncertain };
+    };
+    // The first put creates revision 2.
+    assert.deepEqual(at(startMs + 2 * secondMs), { revision: 2, isUncertain: false });
+    assert.deepEqual(at(startMs + 2999 * secondMs), { revision: 1500, isUncertain: false });
+    assert.deepEqual(at(installedMs - secondMs), { revision: 1501, isUncertain: true });
+    assert.deepEqual(at(installedMs + secondMs), { revision: 1601, isUncertain: false });
+  });
+});

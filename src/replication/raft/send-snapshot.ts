@@ -1,0 +1,84 @@
+/**
+ * Sends a snapshot to a member that needs compacted log entries. Raft chooses the recipient and is notified
+ * of the result of every attempt.
+ */
+import type { Clock } from "../../lib/clock.ts";
+import { formatGoDuration } from "../../lib/go-duration.ts";
+import type { MemberId } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { Message } from "../../lib/raft-message.ts";
+import { formatId } from "../../membership/member.ts";
+import type { Peers } from "../../server/peers.ts";
+import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
+
+export interface SnapshotSenderOptions {
+  readonly open: (reader: SnapshotReader) => Promise<DatabaseSnapshot>;
+  readonly peers: Pick<Peers, "sendSnapshot">;
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly report: (to: MemberId, ok: boolean) => void;
+}
+
+/**
+ * Exponential backoff: from the second consecutive failure on, the report to Raft is delayed. Otherwise a
+ * member without disk space for a snapshot would be sent one after another.
+ */
+const reportDelayMs = 1_000;
+const reportDelayMaxMs = 30_000;
+
+export class SnapshotSender {
+  readonly #options: SnapshotSenderOptions;
+  /** Consecutive failures per member. */
+  readonly #failures = new Map<MemberId, number>();
+
+  constructor(options: SnapshotSenderOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * `message` is Raft's MsgSnap. The current store is sent, which may be newer than the message's snapshot
+   * metadata.
+   */
+  send(message: Message): void {
+    void this.#send(message);
+  }
+
+  async #send(message: Message): Promise<void> {
+    const { open, peers, logger, clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    const reader = { isCancelled: () => false, onAborted: () => {}, keepsLeaseTimes: true };
+    let snapshot: DatabaseSnapshot;
+    try {
+      snapshot = await open(reader);
+    } catch (error) {
+      logger.warn("failed to take a snapshot for a member", {
+        to: formatId(message.to),
+        error: (error as Error).message,
+      });
+      this.#report(message.to, false);
+      return;
+    }
+    const { position, confState, raftData, totalBytes, chunks, close } = snapshot;
+    const metadata = { index: position.appliedIndex, term: position.appliedTerm, confState };
+    const fields = { to: formatId(message.to), bytes: totalBytes, "snapshot-index": metadata.index };
+    logger.info("sending merged snapshot", fields);
+    const merged = { ...message, snapshot: { metadata, data: raftData } };
+    // An aborted snapshot throws on its next chunk, which ends the transfer.
+    peers.sendSnapshot({ message: merged, totalBytes, chunks }, (ok) => {
+      close();
+      const took = formatGoDuration(clock.monotonicMs() - startMs);
+      if (ok) logger.info("sent merged snapshot", { ...fields, took });
+      else logger.warn("failed to send snapshot", { ...fields, took });
+      this.#report(message.to, ok);
+    });
+  }
+
+  #report(to: MemberId, ok: boolean): void {
+    const { clock, report } = this.#options;
+    const failures = ok ? 0 : (this.#failures.get(to) ?? 0) + 1;
+    this.#failures.set(to, failures);
+    if (failures < 2) report(to, ok);
+    else
+      clock.after(Math.min(reportDelayMs * 2 ** (failures - 2), reportDelayMaxMs), () => report(to, false));
+  }
+}

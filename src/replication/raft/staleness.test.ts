@@ -1,0 +1,145 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { startTestServer } from "../../../test/support/test-server.ts";
+import type { MemberId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { finish } from "../../lib/steps.ts";
+import { Staleness } from "./staleness.ts";
+
+const tickMs = 100;
+
+/** A member whose ReadIndex probes are answered by the test. */
+function setUp() {
+  let nowMs = 1_000_000;
+  const probes: Uint8Array[] = [];
+  let waiting: { index: number; run: () => void }[] = [];
+  const node = {
+    id: 7n as MemberId,
+    term: 3 as Term,
+    commitIndex: 10 as RaftIndex,
+    hasLeaderContact: true,
+    readIndex: (context: Uint8Array) => {
+      probes.push(context);
+      return undefined;
+    },
+  };
+  let applied = 10;
+  const applyLoop = {
+    whenApplied: (index: number, run: () => void) => {
+      if (applied >= index) run();
+      else waiting.push({ index, run });
+    },
+  };
+  const staleness = new Staleness({ node, applyLoop, clock: { wallMs: () => nowMs } });
+  return {
+    node,
+    staleness,
+    probes,
+    /** Advances time without ticks, as if the process were suspended. */
+    suspend: (ms: number) => {
+      nowMs += ms;
+    },
+    pass: (ms: number) => {
+      for (const endMs = nowMs + ms; nowMs < endMs; ) {
+        nowMs += tickMs;
+        staleness.tick();
+      }
+    },
+    respond: (index: number) => staleness.handleReadState(index as RaftIndex, probes.at(-1)!),
+    apply: (index: number) => {
+      applied = index;
+      node.commitIndex = index as RaftIndex;
+      for (const waiter of waiting) if (waiter.index <= index) waiter.run();
+      waiting = waiting.filter((waiter) => waiter.index > index);
+    },
+  };
+}
+
+/** A member that has just caught up. */
+function caughtUp() {
+  const fixture = setUp();
+  fixture.pass(tickMs);
+  fixture.respond(10);
+  assert.equal(fixture.staleness.isBehind(), false);
+  return fixture;
+}
+
+describe("staleness", () => {
+  it("considers a newly started member behind until it has caught up", () => {
+    const { staleness, pass, respond, apply } = setUp();
+    assert.equal(staleness.isBehind(), true);
+    pass(tickMs);
+    respond(12);
+    assert.equal(staleness.isBehind(), true);
+    apply(11);
+    assert.equal(staleness.isBehind(), true);
+    apply(12);
+    assert.equal(staleness.isBehind(), false);
+  });
+
+  it("sends no probes while there are no writes and the leader is in contact", () => {
+    const { staleness, probes, pass } = caughtUp();
+    pass(60_000);
+    assert.equal(probes.length, 1);
+    assert.equal(staleness.isBehind(), false);
+  });
+
+  it("detects that the process was suspended", () => {
+    const { staleness, pass, respond, suspend } = caughtUp();
+    suspend(3_000);
+    assert.equal(staleness.isBehind(), true);
+    pass(tickMs);
+    assert.equal(staleness.isBehind(), true);
+    respond(10);
+    assert.equal(staleness.isBehind(), false);
+  });
+
+  it("detects lost contact with the leader and a change of term", () => {
+    const partitioned = caughtUp();
+    partitioned.node.hasLeaderContact = false;
+    partitioned.pass(1_500);
+    partitioned.node.hasLeaderContact = true;
+    partitioned.pass(tickMs);
+    assert.equal(partitioned.staleness.isBehind(), true);
+
+    const elected = caughtUp();
+    elected.node.term = 4 as Term;
+    assert.equal(elected.staleness.isBehind(), true);
+  });
+
+  it("detects that committed entries are applied late", () => {
+    const { staleness, pass, respond, apply } = caughtUp();
+    apply(11);
+    pass(600);
+    respond(500);
+    assert.equal(staleness.isBehind(), false);
+    pass(1_500);
+    assert.equal(staleness.isBehind(), true);
+    apply(500);
+    assert.equal(staleness.isBehind(), true);
+  });
+
+  it("ignores ReadIndex responses that are not for its probes", () => {
+    const { staleness } = setUp();
+    assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(8)), false);
+    assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(16)), false);
+  });
+
+  it("flags revision times as uncertain", async () => {
+    const { server, clock, put, pass } = await startTestServer();
+    const isUncertain = async () => {
+      await put("k", "v");
+      return finish(server.timesOf([server.store.revision as Revision]))[0]!.isUncertain;
+    };
+    await pass(1_000);
+    // The first revision after startup is always uncertain.
+    assert.equal(await isUncertain(), true);
+    for (let i = 0; i < 3; i++) {
+      await pass(1_500);
+      assert.equal(await isUncertain(), false);
+    }
+    clock.pause(5_000);
+    assert.equal(await isUncertain(), true);
+    await pass(1_500);
+    assert.equal(await isUncertain(), false);
+  });
+});

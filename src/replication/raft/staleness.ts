@@ -1,0 +1,85 @@
+/**
+ * Detects whether this member may be lagging, for example because it was suspended, partitioned or just
+ * started, or has a slow disk. A member cannot detect that locally. While entries arrive, it therefore probes
+ * the commit index with ReadIndex, as a linearizable read does: any entry beyond the returned index was
+ * committed after the probe was sent. While no entries arrive, contact with the leader is sufficient.
+ */
+import type { Clock } from "../../lib/clock.ts";
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { ApplyLoop } from "../../state/apply/apply-loop.ts";
+
+const staleMs = 1000;
+const probeIntervalMs = staleMs / 2;
+const probeBytes = 16;
+
+export interface StalenessOptions {
+  readonly node: Pick<RawNode, "id" | "term" | "commitIndex" | "hasLeaderContact" | "readIndex">;
+  readonly applyLoop: Pick<ApplyLoop, "whenApplied">;
+  /** Uses the wall clock, because the monotonic clock may stop while the host is suspended. */
+  readonly clock: Pick<Clock, "wallMs">;
+}
+
+export class Staleness {
+  readonly #options: StalenessOptions;
+  #lastProbeMs = Number.NEGATIVE_INFINITY;
+  /** All entries that were committed at this time have been applied. */
+  #caughtUpMs = Number.NEGATIVE_INFINITY;
+  #caughtUpIndex = -1;
+  #caughtUpTerm = 0 as Term;
+
+  constructor(options: StalenessOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the entries being applied now may have been committed more than a second ago. */
+  isBehind(): boolean {
+    const { node, clock } = this.#options;
+    return node.term !== this.#caughtUpTerm || !isWithin(staleMs, this.#caughtUpMs, clock.wallMs());
+  }
+
+  /** Call once per Raft tick. */
+  tick(): void {
+    const { node, clock } = this.#options;
+    const nowMs = clock.wallMs();
+    if (node.commitIndex === this.#caughtUpIndex && !this.isBehind()) {
+      if (node.hasLeaderContact) this.#caughtUpMs = nowMs;
+    } else if (!isWithin(probeIntervalMs, this.#lastProbeMs, nowMs)) {
+      const dropReason = node.readIndex(encodeProbe(node.id, nowMs));
+      if (dropReason === undefined) this.#lastProbeMs = nowMs;
+    }
+  }
+
+  /** Handles a ReadIndex response. Returns false if it does not belong to one of this class's probes. */
+  handleReadState(index: RaftIndex, context: Uint8Array): boolean {
+    const { node, applyLoop } = this.#options;
+    const probeMs = decodeProbe(node.id, context);
+    if (probeMs === undefined) return false;
+    applyLoop.whenApplied(index, () => {
+      this.#caughtUpMs = probeMs;
+      this.#caughtUpIndex = index;
+      this.#caughtUpTerm = node.term;
+    });
+    return true;
+  }
+}
+
+/** Uses the absolute difference, because the wall clock may have been set back. */
+const isWithin = (ms: number, thenMs: number, nowMs: number): boolean => Math.abs(nowMs - thenMs) < ms;
+
+/**
+ * A probe contains the time and the member ID, which distinguishes it from the probes of other members at the
+ * leader.
+ */
+function encodeProbe(id: MemberId, nowMs: number): Uint8Array {
+  const view = new DataView(new ArrayBuffer(probeBytes));
+  view.setBigUint64(0, id);
+  view.setFloat64(8, nowMs);
+  return new Uint8Array(view.buffer);
+}
+
+function decodeProbe(id: MemberId, bytes: Uint8Array): number | undefined {
+  if (bytes.length !== probeBytes) return undefined;
+  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  return view.getBigUint64(0) === id ? view.getFloat64(8) : undefined;
+}

@@ -1,0 +1,50 @@
+/** The state that applying an entry may modify, and the callbacks that it may invoke. */
+import type { BackendCorruptError } from "../../backend/errors.ts";
+import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import type { EtcdError } from "../../errors/etcd-error.ts";
+import type { RaftIndex, Term } from "../../lib/ids.ts";
+import type { ConfState } from "../../lib/raft-entry.ts";
+import type { Pause } from "../../lib/steps.ts";
+import type { KeyValueStore } from "../../mvcc/types.ts";
+import type { ApplyState, MembershipState } from "../../requests/apply-state.ts";
+import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { Authentication } from "../../server/auth/authentication.ts";
+import type { Proposals } from "./proposal.ts";
+
+/** Committed entries that have no effect because they need a corrupt row. */
+export interface EntryRejections {
+  /** False if peers apply the same entries. */
+  readonly isSingleMember: boolean;
+  /** Whether an entry before `index` was rejected. If so, the log no longer reproduces the state on another member. */
+  hasRejectedBefore(index: RaftIndex): boolean;
+  isRejected(index: RaftIndex): boolean;
+  /**
+   * Rejects an entry. The result resolves when every later replay will reject it too.
+   * @throws `error` if the entry must not be rejected.
+   */
+  reject(index: RaftIndex, error: BackendCorruptError): Pause;
+}
+
+export interface ApplyContext extends ApplyState, MembershipContext {
+  /** The current store. Replaced when a snapshot from the leader is installed. */
+  store: KeyValueStore;
+  readonly auth: Authentication;
+  /** Undefined if corruption is always fatal. */
+  readonly rejections?: EntryRejections | undefined;
+  /**
+   * Called when an applied request exceeds the quota and no NOSPACE alarm is active. Raises the alarm, then
+   * calls `then`.
+   */
+  readonly onNoSpace: (then: () => void) => void;
+  /** Called for an empty entry, which a leader appends at the start of its term. */
+  readonly onLeaderEntry: (term: Term) => void;
+  /** Reports each applied request and its outcome, for metrics. */
+  readonly onApplied: (applied: ProposedRequest, error: EtcdError | undefined, result: unknown) => void;
+}
+
+/** The subset of `ApplyContext` that membership changes need. */
+export interface MembershipContext extends MembershipState {
+  readonly proposals: Pick<Proposals, "find" | "finish">;
+  /** Applies a configuration change to the Raft node. */
+  readonly applyConfChange: (change: ConfChange | ConfChangeV2) => ConfState;
+}
