@@ -13,14 +13,8 @@ import type { IncomingSnapshot } from "../replication/raft/receive-snapshot.ts";
 import type { MemberReport } from "../server/members/member-report.ts";
 import type { LeaseTimes, PeerHash } from "../server/peers.ts";
 
-export interface LocalMember {
-  readonly cluster: Pick<Cluster, "members" | "downgrade">;
-  readonly versions: MemberVersions;
-  readonly members: {
-    /** Promotes a learner and returns the resulting members. Rejects with etcd's errors. */
-    promoteHere(id: MemberId): Promise<Member[]>;
-  };
-
+/** The member's Raft log. Implemented by `RaftLog`. */
+export interface LocalRaftLog {
   /**
    * Receives a Raft message other than MsgSnap. Messages on one connection arrive in the order they were
    * sent.
@@ -31,22 +25,38 @@ export interface LocalMember {
    * sender.
    */
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<void>;
-  /** While true, snapshots are rejected before their body is read. */
-  readonly isDiskFull?: boolean;
   /** Called when a message to the member `id` was lost. */
   reportUnreachable(id: MemberId): void;
   isRemoved(id: MemberId): boolean;
   /** Called when a peer reports that this member was removed from the cluster. The member must stop. */
   wasRemoved(): void;
 
+  readonly reconfiguration: {
+    /** Promotes a learner and returns the resulting members. Rejects with etcd's errors. */
+    promoteHere(id: MemberId): Promise<Member[]>;
+  };
+  /** Undefined unless this member runs with `--initial-cluster-state auto`. */
+  bootstrapStatus(caller: MemberId): Joined | undefined;
+  /** Undefined unless this member runs with `--initial-cluster-state auto`. */
+  readonly admission:
+    | {
+        join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;
+        joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;
+      }
+    | undefined;
+}
+
+export interface LocalMember {
+  readonly cluster: Pick<Cluster, "members" | "downgrade">;
+  readonly versions: MemberVersions;
+  readonly log: LocalRaftLog;
+  /** While true, snapshots are rejected before their body is read. */
+  readonly isDiskFull?: boolean;
+
   /** This member's status report. */
   report(): MemberReport;
   /** This member's audit records for `revisions`. Rejects with the file system's error. */
   auditLines(revisions: readonly number[]): Promise<readonly string[]>;
-  /** Requests from a starting member; see `EtcdServer`. */
-  bootstrapStatus(caller: MemberId): Joined | undefined;
-  join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined;
-  joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined;
 
   /** Calls `ready` once everything committed so far is applied. */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;

@@ -12,9 +12,10 @@ import type { MemberVersions } from "../lib/versions.ts";
 import { formatId, type Member } from "../membership/member.ts";
 import { messageName } from "../raft/message.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
+import type { OutgoingSnapshot } from "../replication/raft/options.ts";
 import type { IncomingSnapshot } from "../replication/raft/receive-snapshot.ts";
 import type { MemberReport } from "../server/members/member-report.ts";
-import type { LeaseTimes, OutgoingSnapshot, PeerHash, Peers } from "../server/peers.ts";
+import type { LeaseTimes, PeerHash, Peers } from "../server/peers.ts";
 import { fetchBackupCheckpoint } from "./backup-checkpoint.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import { HttpClient } from "./http1/client.ts";
@@ -91,7 +92,7 @@ export class PeerTransport implements Peers {
     this.#requestOptions = { client: { request }, logger, timeoutMs: this.limits.requestTimeoutMs };
     this.#metrics = new PeerMetrics(options.metrics, options.localId);
     this.#lost = new LostMessages((id) => {
-      if (!this.#isStopped) this.#member?.reportUnreachable(id);
+      if (!this.#isStopped) this.#member?.log.reportUnreachable(id);
     });
     this.#environment = {
       local: this.local,
@@ -277,7 +278,7 @@ export class PeerTransport implements Peers {
   }
 
   isRemoved(id: MemberId): boolean {
-    return this.#member?.isRemoved(id) ?? false;
+    return this.#member?.log.isRemoved(id) ?? false;
   }
 
   get isDiskFull(): boolean {
@@ -287,7 +288,7 @@ export class PeerTransport implements Peers {
   /** Resolves when Raft has accepted the snapshot; rejects otherwise. */
   async deliverSnapshot(snapshot: IncomingSnapshot): Promise<void> {
     if (this.#isStopped || this.#member === undefined) throw new Error("stopped");
-    await this.#member.receiveSnapshot(snapshot);
+    await this.#member.log.receiveSnapshot(snapshot);
   }
 
   get isStopped(): boolean {
@@ -321,12 +322,12 @@ export class PeerTransport implements Peers {
 
   /** Delivers a validated message that arrived in a POST. */
   deliver(message: Message): void {
-    if (!this.#isStopped) this.#member?.receive(message);
+    if (!this.#isStopped) this.#member?.log.receive(message);
   }
 
   #onMessages(messages: readonly Message[]): void {
     if (this.#isStopped) return;
-    for (const message of messages) if (this.#isForUs(message)) this.#member?.receive(message);
+    for (const message of messages) if (this.#isForUs(message)) this.#member?.log.receive(message);
   }
 
   #isForUs(message: Message): boolean {
@@ -351,7 +352,7 @@ export class PeerTransport implements Peers {
   #onLocalRemoved(): void {
     if (this.#hasReportedRemoval || this.#isStopped) return;
     this.#hasReportedRemoval = true;
-    this.#member?.wasRemoved();
+    this.#member?.log.wasRemoved();
   }
 
   #log(text: string, fields: Record<string, string | readonly string[]>): void {

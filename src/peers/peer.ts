@@ -8,7 +8,7 @@ import type { Logger } from "../lib/logger.ts";
 import { type Message, MessageType } from "../lib/raft-message.ts";
 import { formatId } from "../membership/member.ts";
 import { messageName } from "../raft/message.ts";
-import type { OutgoingSnapshot } from "../server/peers.ts";
+import type { OutgoingSnapshot } from "../replication/raft/options.ts";
 import { WorkSlots } from "../server/work-slots.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import type { HttpClient } from "./http1/client.ts";

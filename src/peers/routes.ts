@@ -63,8 +63,8 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     if (path === auditLinesPath) return handleAuditLines(exchange, member);
     if (path === reportPath) return handleReport(exchange, member);
     if (path === backupCheckpointPath) return handleBackupCheckpoint(exchange, backupCheckpoint?.() ?? "");
-    if (path.startsWith(statusPath)) return handleStatus(exchange, member);
-    if (path === joinPath || path === joinHerePath) return handleJoin(exchange, member);
+    if (path.startsWith(statusPath)) return handleStatus(exchange, member.log);
+    if (path === joinPath || path === joinHerePath) return handleJoin(exchange, member.log);
     if (path === downgradeEnabledPath) return handleDowngradeEnabled(exchange, local, member);
     return exchange.sendError(404, "404 page not found");
   };

@@ -2,7 +2,7 @@
 import { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { Clock } from "../lib/clock.ts";
-import type { MemberId } from "../lib/ids.ts";
+import { type MemberId, noMember } from "../lib/ids.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import type { Member } from "../membership/member.ts";
 
@@ -12,7 +12,7 @@ const retryMs = 50;
 export interface LeaderCallsOptions {
   readonly cluster: Cluster;
   readonly clock: Clock;
-  readonly leader: () => MemberId;
+  readonly log: { readonly leader: MemberId };
   readonly timeoutMs: number;
 }
 
@@ -35,11 +35,11 @@ export class LeaderCalls {
     this.#stopped = true;
   }
 
-  /** Call when a leader has been elected. */
+  /** Call when the leader may have changed. */
   leaderChanged(): void {
-    const leader = this.#options.leader();
-    const error = errors.notLeader();
-    for (const [abandon, target] of this.#abandonable) if (target !== leader) abandon(error);
+    const { leader } = this.#options.log;
+    if (leader === noMember) return;
+    for (const [abandon, target] of this.#abandonable) if (target !== leader) abandon(errors.notLeader());
   }
 
   /**
@@ -59,10 +59,10 @@ export class LeaderCalls {
   }
 
   async #retry<T>(attempt: Attempt<T>, finalErrors: FinalErrors, isIdempotent: boolean): Promise<T> {
-    const { cluster, clock, leader, timeoutMs } = this.#options;
+    const { cluster, clock, log, timeoutMs } = this.#options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     for (;;) {
-      const member = cluster.member(leader());
+      const member = cluster.member(log.leader);
       if (member !== undefined) {
         try {
           return await this.#run(attempt, member, deadlineMs, isIdempotent);

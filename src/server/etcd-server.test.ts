@@ -11,10 +11,10 @@ import type { LeaseId, RaftIndex } from "../lib/ids.ts";
 import type { Entry, HardState } from "../lib/raft-entry.ts";
 import { settle } from "../lib/testing/fake-clock.ts";
 import { RawNode } from "../raft/raw-node.ts";
-import type { BootstrapOptions } from "../replication/raft/bootstrap.ts";
 import { requestKinds } from "../requests/all-kinds.ts";
 import { MemoryWal } from "../wal/memory-wal.ts";
 import type { Wal, WalContents } from "../wal/wal.ts";
+import type { RaftServerOptions } from "./raft-server.ts";
 
 /** A WAL whose writes stall while `isHeld` is set. */
 class HeldWal {
@@ -83,7 +83,7 @@ describe("single-member server", () => {
       release() {},
       close: async () => {},
     };
-    const openWal: BootstrapOptions["openWal"] = async (metadata) => {
+    const openWal: RaftServerOptions["openWal"] = async (metadata) => {
       if (entries.length === 0) last.metadata = metadata;
       const { index = 0, term = 0 } = entries.at(-1) ?? {};
       const heldWal = { ...last, entries: [...entries], lastIndex: index, lastTerm: term };

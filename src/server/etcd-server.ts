@@ -1,9 +1,14 @@
-/** The interface of one member to the RPC services. Its components are wired together in server-core.ts. */
+/**
+ * One member, as the RPC services see it: the request path, lease expiry, tokens and corruption checks on top
+ * of a state machine and a replicated log. See DESIGN.md.
+ */
 
 import { authBuckets } from "../auth/auth-state.ts";
+import type { Backend } from "../backend/backend.ts";
+import type { BackendCorruptError } from "../backend/errors.ts";
 import { type HeaderFields, headerPrefix } from "../codec/header.ts";
 import { create, toBinary } from "../codec/messages.ts";
-import type { EtcdError } from "../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import {
   type AlarmMember,
@@ -11,9 +16,9 @@ import {
   AlarmType,
   CompactionRequestSchema,
 } from "../gen/tables/etcdserverpb/rpc.ts";
+import type { Lessor } from "../lease/lessor.ts";
 import { leaseBucket } from "../lease/lessor.ts";
 import type { Timer } from "../lib/clock.ts";
-import { formatGoDuration } from "../lib/go-duration.ts";
 import {
   type LeaseId,
   type MemberId,
@@ -24,42 +29,61 @@ import {
   type Term,
 } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
+import type { Entry } from "../lib/raft-entry.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
+import { TurnClock } from "../lib/turn-clock.ts";
 import { etcdVersion, type MemberVersions, storageVersionIn } from "../lib/versions.ts";
+import type { Cluster } from "../membership/cluster.ts";
 import { membershipBuckets } from "../membership/cluster.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
+import { formatId } from "../membership/member.ts";
+import type { ServerMetrics } from "../metrics/server-metrics.ts";
+import type { MvccStore } from "../mvcc/store.ts";
+import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
+import { LeaderCalls } from "../replication/leader-calls.ts";
 import {
-  type Joined,
-  type JoinOrigin,
-  type JoinRequest,
-  type JoinResponse,
-  statusHeader,
-} from "../replication/raft/auto/protocol.ts";
+  electionTimeoutMs,
+  type LogFactory,
+  type LogListener,
+  type Reconfiguration,
+  type ReplicatedLog,
+  requestTimeoutMs,
+} from "../replication/log.ts";
 import { alarmChange } from "../requests/alarm/alarm.ts";
 import { alarmBucket } from "../requests/alarm/alarms.ts";
 import { compaction } from "../requests/kv/compaction.ts";
-import type { ProposedRequest } from "../requests/request-kind.ts";
+import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
+import type { Proposal } from "../state/apply/proposal.ts";
+import type { CooperativeScheduler, Gate } from "../state/cooperative-scheduler.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../state/snapshot/database-snapshot.ts";
+import { StateMachine, type StateObserver } from "../state/state-machine.ts";
 import type { RevisionAtTime, TimeOfRevision } from "../state/store/revision-times.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import { currentLines } from "./audit/timelines.ts";
+import { Authentication, noTokens } from "./auth/authentication.ts";
 import type { NearQuotaOptions } from "./auto-compaction/near-quota.ts";
 import { CorruptionChecks } from "./corruption/corruption-checks.ts";
+import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
+import { LeaseCalls } from "./leases/lease-calls.ts";
+import { LeaseManager } from "./leases/lease-manager.ts";
+import { ClusterVersions } from "./members/cluster-versions.ts";
 import { Downgrades } from "./members/downgrade.ts";
 import { type MemberReport, statusFields } from "./members/member-report.ts";
 import { MemberStates } from "./members/member-states.ts";
+import { publish } from "./members/publisher.ts";
 import { ReadTimes } from "./metrics/read-times.ts";
+import { SlowTraces, traceAfterMs } from "./metrics/slow-traces.ts";
 import type { LeaseTimes, PeerHash } from "./peers.ts";
-import { ServerCore } from "./server-core.ts";
 import {
-  type BackupProgress,
-  type EtcdServerDependencies,
-  electionTimeoutMs,
-  quotaBytes,
-  requestTimeoutMs,
-} from "./server-options.ts";
+  type LargeWrite,
+  LargeWrites,
+  smallWriteBytesMax,
+  type WriteSender,
+} from "./propose/large-writes.ts";
+import { Proposer } from "./propose/proposer.ts";
+import { SpaceQuota } from "./propose/space-quota.ts";
 
-export type { EtcdServerDependencies, EtcdServerSettings } from "./server-options.ts";
+import { type BackupProgress, type EtcdServerOptions, quotaBytes } from "./server-options.ts";
 
 /** The buckets that Hash covers in addition to the keys. As in etcd, that is all of them. */
 const hashedBuckets = [
@@ -74,7 +98,20 @@ const hashedBuckets = [
 
 type QuotaSource = Omit<NearQuotaOptions, "clock" | "logger" | "compacts">;
 
-export class EtcdServer extends ServerCore {
+export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements StateObserver, LogListener {
+  readonly log: Log;
+  readonly machine: StateMachine;
+  readonly cluster: Cluster;
+  readonly lessor: Lessor;
+  readonly scheduler: CooperativeScheduler;
+  readonly watchHub: WatchHub;
+  readonly metrics: ServerMetrics;
+  readonly auth: Authentication;
+  readonly corruption: CorruptionPolicy;
+  readonly turnClock: TurnClock;
+  /** Lease timing on the leader, used for keep-alives. */
+  readonly leases: LeaseManager;
+  readonly slowTraces: SlowTraces;
   readonly downgrades: Downgrades;
   readonly readTimes: ReadTimes;
   /** Status reports of all members. */
@@ -85,49 +122,112 @@ export class EtcdServer extends ServerCore {
   backupProgress: () => BackupProgress | undefined = () => undefined;
   /** Returns the metrics to include in this member's reports. */
   reportedMetrics: () => string = () => "";
+  /**
+   * False if some calls may have to be rejected: on a learner, without a leader, or while waiting for
+   * authentication to be enabled.
+   */
+  servesAll = false;
+  readonly #options: EtcdServerOptions;
   readonly #headerPrefix: Uint8Array;
+  readonly #proposer: Proposer;
+  readonly #largeWrites: LargeWrites;
+  readonly #quota: SpaceQuota;
+  readonly #leaderCalls: LeaderCalls;
+  readonly #leaseCalls: LeaseCalls;
+  readonly #clusterVersions: ClusterVersions;
   readonly #hashChecks: CorruptionChecks;
+  readonly #caughtUp = Promise.withResolvers<void>();
+  readonly #removal = Promise.withResolvers<void>();
+  #isLearner = false;
+  #hasFailed = false;
+  #isStopping = false;
+  #isRemoved = false;
+  #lastTickMs = 0;
 
-  constructor(deps: EtcdServerDependencies) {
-    super(deps);
-    this.readTimes = new ReadTimes({
-      turnClock: this.turnClock,
-      metrics: this.metrics,
-      logger: deps.logger.at("server/metrics/read-times.ts"),
-      warnAfterMs: deps.settings.warningApplyDurationMs,
-      slowTraces: this.slowTraces,
+  constructor(options: EtcdServerOptions, createLog: LogFactory<Log>) {
+    const { state, settings, clock, logger, metrics, peers } = options;
+    const { cluster, lessor } = state;
+    const turnClock = new TurnClock(clock);
+    this.#options = options;
+    this.cluster = cluster;
+    this.lessor = lessor;
+    this.metrics = metrics;
+    this.turnClock = turnClock;
+    this.#headerPrefix = headerPrefix({ clusterId: cluster.id, memberId: cluster.localId });
+    this.corruption = new CorruptionPolicy({
+      cluster,
+      clock,
+      logger: logger.at("server/corruption/corruption-policy.ts"),
+      replacesData: settings.auto?.replacesCorruptData === true,
+      replayedIndex: options.replayIndex,
+      // Corruption may be detected inside a constructor or an apply.
+      halt: (error) => clock.nextTurn(() => this.failed(error)),
     });
-    const { id, localId } = deps.cluster;
-    this.#headerPrefix = headerPrefix({ clusterId: id, memberId: localId });
-    const linearize = () => new Promise<void>((resolve, reject) => this.linearizable(resolve, reject));
-    this.downgrades = new Downgrades({
-      cluster: deps.cluster,
-      logger: deps.logger.at("server/members/downgrade.ts"),
-      linearize,
-      propose: (request) => this.#proposeAndWait(request),
+    const authentication = options.authentication ?? noTokens;
+    this.auth = new Authentication({ auth: state.auth, authentication, logger, clock }, this);
+    const machine = new StateMachine(options, this);
+    const log = createLog(machine, this);
+    this.machine = machine;
+    this.log = log;
+    this.scheduler = machine.scheduler;
+    this.watchHub = machine.watchHub;
+    const leaderCalls = new LeaderCalls({ cluster, clock, log, timeoutMs: requestTimeoutMs(settings) });
+    const shared = { ...options, cluster, lessor, machine, log, turnClock, leaderCalls, server: this };
+    this.#leaderCalls = leaderCalls;
+    this.#largeWrites = new LargeWrites(clock);
+    this.#proposer = new Proposer({ ...shared, pending: machine.proposals });
+    this.#quota = new SpaceQuota({
+      quotaBytes: quotaBytes(settings),
+      isDiskFull: () => this.isDiskFull,
+      usedBytes: () => machine.storage.backend.sizes().inUseBytes + machine.storage.store.overlayBytes,
+      localId: cluster.localId,
+      logger: logger.at("server/propose/space-quota.ts"),
+      propose: (request, done) => this.#proposer.propose(request, done),
     });
-    const { cluster, peers } = deps;
+    this.leases = new LeaseManager({
+      ...shared,
+      proposer: this.#proposer,
+      auth: this.auth,
+      scheduler: machine.scheduler,
+      forwardRenewal: (id, done) => this.#leaseCalls.renew(id, done),
+      onFatal: (error) => this.failed(error),
+    });
+    this.#leaseCalls = new LeaseCalls({ ...shared, manager: this.leases });
+    this.#clusterVersions = new ClusterVersions(shared);
+    this.downgrades = new Downgrades(shared);
+    this.#hashChecks = new CorruptionChecks(shared);
     this.memberStates = new MemberStates({ cluster, peers, own: () => this.report() });
-    this.#hashChecks = new CorruptionChecks({
-      parts: deps,
-      isLeader: () => this.isLeader,
-      hash: () => this.store.hashByRevision(0),
-      run: (steps) => this.stepped(steps),
-      compactionHashes: () => this.storage.current.hashes.latestFirst(),
-      linearize,
-      propose: (request) => this.propose(request, () => {}),
+    this.slowTraces = new SlowTraces({ ...options, revision: () => this.store.revision });
+    this.readTimes = new ReadTimes({
+      turnClock,
+      metrics,
+      logger: logger.at("server/metrics/read-times.ts"),
+      warnAfterMs: settings.warningApplyDurationMs,
+      slowTraces: this.slowTraces,
     });
   }
 
   /** `--audit-log`. */
   get audit(): AuditLog | undefined {
-    return this.deps.audit;
+    return this.#options.audit;
   }
 
-  override start(): Promise<void> {
+  /** Resolves when this member is part of the cluster and has published its name and client URLs. */
+  start(): Promise<void> {
+    const { cluster } = this;
     this.#hashChecks.start();
-    const published = super.start();
-    void published.then(this.catchingUp.resolve);
+    this.#lastTickMs = this.monotonicMs();
+    this.log.start();
+    this.machine.storage.compaction.poke();
+    this.#quota.logQuota();
+    this.logger.info("starting etcd server", {
+      "local-member-id": formatId(cluster.localId),
+      "local-server-version": etcdVersion,
+      "cluster-id": formatId(cluster.id),
+      "cluster-version": cluster.version ?? "to_be_decided",
+    });
+    const published = publish(this.#options, this);
+    void published.then(this.#caughtUp.resolve);
     return published;
   }
 
@@ -136,13 +236,222 @@ export class EtcdServer extends ServerCore {
    * it has become part of the cluster. An earlier read could miss acknowledged writes.
    */
   get caughtUp(): Promise<void> {
-    return this.catchingUp.promise;
+    return this.#caughtUp.promise;
   }
 
-  override stop(): Promise<void> {
+  /**
+   * Transfers leadership, stops accepting requests, finishes work in progress, and closes the log and the
+   * store.
+   */
+  async stop(): Promise<void> {
     this.#hashChecks.stop();
-    return super.stop();
+    if (this.#isStopping) return;
+    if (!this.#hasFailed && !this.#isRemoved) await this.#withinOneSecond(this.#stepDown());
+    this.#isStopping = true;
+    this.leases.stop();
+    this.auth.stop();
+    this.#stopRequests();
+    await this.machine.stop({ flush: !this.#hasFailed });
+    await this.log.close();
+    await this.machine.close();
   }
+
+  async #stepDown(): Promise<void> {
+    if (this.isLeader) await this.leases.checkpointAll();
+    await this.log.transferLeadership();
+  }
+
+  #stopRequests(): void {
+    this.#leaderCalls.stop();
+    this.log.stop();
+    this.#proposer.stop();
+  }
+
+  #withinOneSecond(work: Promise<void>): Promise<void> {
+    return Promise.race([work, new Promise<void>((resolve) => this.after(1000, resolve))]);
+  }
+
+  /** Whether this member has stopped accepting requests. */
+  get isStopped(): boolean {
+    return this.#isStopping || this.#hasFailed;
+  }
+
+  // The request path.
+
+  /** The current store. It is replaced when a snapshot is installed, so callers must not cache it. */
+  get store(): MvccStore {
+    return this.machine.storage.store;
+  }
+
+  /** A large request with a `sender` first waits for admission: see `LargeWrites`. */
+  propose<Request, Result>(
+    request: ProposedRequest<Request, Result>,
+    done: ProposalDone<Result> = () => {},
+    sender?: WriteSender,
+  ): void {
+    const bytes = request.bytes.length;
+    if (sender !== undefined && bytes > smallWriteBytesMax) {
+      const propose: LargeWrite["propose"] = (completed) =>
+        this.propose(request, (error, result) => {
+          completed(error);
+          done(error, result);
+        });
+      this.#largeWrites.add({ bytes, sender, propose, fail: done });
+      return;
+    }
+    const { kind } = request;
+    const corrupt = kind.touchesData && this.corruption.writeError(this.machine.storage.writer.hasCapacity);
+    if (this.#isRemoved) done(errors.stopped());
+    else if (corrupt) done(corrupt);
+    else if (this.#quota.accepts(kind.addedBytes(request.request))) this.#proposer.propose(request, done);
+    else this.#quota.beforeReject(() => done(errors.noSpace()));
+  }
+
+  /** @see ReplicatedLog.readIndex */
+  linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
+    this.log.readIndex(ready, failed);
+  }
+
+  runSteps<T>(
+    steps: DiskSteps<T>,
+    done: (value: T) => void,
+    failed: (error: EtcdError) => void,
+    isCancelled: () => boolean,
+    gate?: Gate,
+  ): void {
+    this.scheduler.run(steps, done, failed, isCancelled, gate);
+  }
+
+  /** @throws EtcdError Unimplemented if the log has a fixed membership. */
+  get members(): Reconfiguration {
+    const { reconfiguration } = this.log;
+    if (reconfiguration) return reconfiguration;
+    throw new EtcdError(GrpcCode.unimplemented, "etclite: the members of this cluster cannot be changed");
+  }
+
+  get isLeader(): boolean {
+    return this.log.isLeader;
+  }
+
+  get isLearner(): boolean {
+    return this.#isLearner;
+  }
+
+  get pendingProposals(): number {
+    return this.machine.proposals.count + this.#largeWrites.waiting;
+  }
+
+  appliedIndex(): RaftIndex {
+    return this.machine.appliedIndex;
+  }
+
+  // LogListener.
+
+  tick(nowMs: number): void {
+    const { settings, metrics } = this.#options;
+    metrics.loopDelaySeconds.observe(Math.max(0, nowMs - this.#lastTickMs - settings.tickMs) / 1000);
+    this.#lastTickMs = nowMs;
+    this.#largeWrites.tick(requestTimeoutMs(settings));
+    this.#proposer.tick(nowMs);
+    this.leases.tick();
+    this.#clusterVersions.tick(nowMs);
+    this.machine.storage.snapshots.tick(nowMs);
+  }
+
+  statusChanged(): void {
+    this.#isLearner = this.cluster.isLearner;
+    this.servesAll = !this.#isLearner && this.hasLeader && !this.auth.isPendingEnable;
+    if (!this.isLeader) this.leases.demote();
+    this.#leaderCalls.leaderChanged();
+  }
+
+  leaderReady(): void {
+    this.leases.promote();
+    this.#clusterVersions.onLeaderReady();
+  }
+
+  replayed(): void {
+    this.#caughtUp.resolve();
+  }
+
+  dropped(entries: readonly Entry[]): void {
+    this.#proposer.rejected(entries);
+  }
+
+  proposalsLost(term: Term): void {
+    this.#proposer.failSentBefore(term);
+  }
+
+  memberRemoved(safeToExit: Promise<void>): void {
+    const { logger, onRemoved } = this.#options;
+    this.#isRemoved = true;
+    this.#removal.resolve();
+    void safeToExit.then(() => {
+      if (this.#isStopping) return;
+      logger.warn("server error", { error: "the member has been permanently removed from the cluster" });
+      logger.warn("data-dir used by this member must be removed");
+      onRemoved();
+    });
+  }
+
+  failed(error: Error): void {
+    if (this.#hasFailed) return;
+    this.#hasFailed = true;
+    this.machine.abandon();
+    this.#stopRequests();
+    this.#options.onFatal(error);
+  }
+
+  // StateObserver.
+
+  get rejections(): CorruptionPolicy {
+    return this.corruption;
+  }
+
+  storeOpened(backend: Backend, store: MvccStore): void {
+    this.corruption.attach(backend, store);
+  }
+
+  stateReplaced(): void {
+    this.auth.restored();
+  }
+
+  corruptWrite(error: BackendCorruptError): void {
+    this.corruption.writeFailed(error);
+  }
+
+  proposalCompleted(
+    { request, startMs, isApplied }: Proposal,
+    error: EtcdError | undefined,
+    result: unknown,
+  ): void {
+    if (request === undefined) return;
+    this.audit?.recordProposal(request, error, result, this.store.revision, (proposed) =>
+      this.machine.isPermitted(proposed),
+    );
+    const nowMs = this.turnClock.now();
+    // As in etcd, `success` means that the request passed through the log, even if applying it returned an error.
+    this.metrics.requestSeconds.of(request.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);
+    if (nowMs - startMs > traceAfterMs && !error) this.slowTraces.proposal(request, startMs, nowMs);
+  }
+
+  leaseClockMs(): number {
+    return this.leases.nowMs();
+  }
+
+  leaseRevoked(id: LeaseId): void {
+    this.leases.revoked(id);
+  }
+
+  hasSpaceFor(bytes: number): boolean {
+    return this.#quota.hasSpaceFor(bytes);
+  }
+
+  raiseNoSpace(then: () => void): void {
+    this.#quota.raiseAlarm(then);
+  }
+
+  // Status and maintenance.
 
   get versions(): MemberVersions {
     const { version } = this.cluster;
@@ -166,30 +475,16 @@ export class EtcdServer extends ServerCore {
   }
 
   headerAt(revision: number): HeaderFields {
-    return { prefix: this.#headerPrefix, revision, raftTerm: this.deps.node.term };
+    return { prefix: this.#headerPrefix, revision, raftTerm: this.log.term };
   }
 
   raftStatus(): { term: Term; leader: MemberId; commitIndex: RaftIndex; appliedIndex: RaftIndex } {
-    const { term, leader, commitIndex } = this.deps.node;
-    return { term, leader, commitIndex, appliedIndex: this.appliedIndex };
+    const { term, leader, commitIndex } = this.log;
+    return { term, leader, commitIndex, appliedIndex: this.machine.appliedIndex };
   }
 
   get hasLeader(): boolean {
-    return this.deps.node.leader !== noMember;
-  }
-
-  /**
-   * A follower with a full WAL disk cannot catch up, so it fails linearizable reads at once and the client
-   * retries on another member.
-   */
-  override linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
-    const { diskSpace, clock } = this.deps;
-    const isBehind =
-      diskSpace.isFull &&
-      !this.isLeader &&
-      this.clusterComponents.walStallMonitor.isStalled(clock.monotonicMs());
-    if (isBehind) failed(errors.unhealthy());
-    else super.linearizable(ready, failed);
+    return this.log.leader !== noMember;
   }
 
   /**
@@ -197,14 +492,12 @@ export class EtcdServer extends ServerCore {
    * state.
    */
   get isWalStalled(): boolean {
-    return (
-      this.clusterComponents.walStallMonitor.stalledMs(this.deps.clock.monotonicMs()) > this.requestTimeoutMs
-    );
+    return this.log.stalledMs > this.requestTimeoutMs;
   }
 
   /** Time since this member learned of the current leader, or since it lost the last one. */
   get leaderMs(): number {
-    return this.leadership.unchangedMs(this.monotonicMs());
+    return this.log.leaderAgeMs;
   }
 
   /** Returns this member's own status report. */
@@ -223,7 +516,8 @@ export class EtcdServer extends ServerCore {
 
   /** As `auditLines`, merged from all members that respond. */
   async allAuditLines(revisions: readonly number[]): Promise<string[]> {
-    const { cluster, peers } = this.deps;
+    const { cluster } = this;
+    const { peers } = this.#options;
     const otherMembers = cluster.members().filter(({ id }) => id !== cluster.localId);
     const requests = [
       this.auditLines(revisions),
@@ -234,56 +528,11 @@ export class EtcdServer extends ServerCore {
   }
 
   /**
-   * Resolves when this member has fully joined the cluster. With `--initial-cluster-state auto`, that is when
-   * it becomes a voter.
-   */
-  get joined(): Promise<void> {
-    return this.clusterComponents.auto?.reconciler.reconciled ?? Promise.resolve();
-  }
-
-  /**
    * Resolves when this member has been removed from the cluster. `onRemoved` exits the process shortly
    * afterwards.
    */
   get removed(): Promise<void> {
-    return this.clusterComponents.departure.removed;
-  }
-
-  /** Undefined unless this member runs with `--initial-cluster-state auto`. */
-  bootstrapStatus(caller: MemberId): Joined | undefined {
-    const { settings, cluster, node, peers } = this.deps;
-    if (settings.auto === undefined) return undefined;
-    const progress = this.isLeader ? node.status().progress.get(caller) : undefined;
-    return {
-      kind: "joined",
-      ...statusHeader(settings.auto),
-      clusterId: cluster.id,
-      memberId: cluster.localId,
-      members: cluster.members(),
-      hasLeader: this.hasLeader,
-      leaderId: node.leader,
-      last: { term: node.lastTerm, index: node.lastIndex },
-      decision: settings.auto.decision,
-      caller: {
-        isRemoved: cluster.isRemoved(caller),
-        isConnected: peers.activeSinceMs(caller) !== undefined,
-        matchIndex: progress?.match ?? (0 as RaftIndex),
-      },
-    };
-  }
-
-  /**
-   * Asks the leader to add a member. Returns undefined unless this member runs with `--initial-cluster-state
-   * auto`.
-   * @throws EtcdError
-   */
-  join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined {
-    return this.clusterComponents.auto?.admission.join(request, origin);
-  }
-
-  /** As `join`, for a request that a peer has forwarded to this member as the leader. */
-  joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined {
-    return this.clusterComponents.auto?.admission.joinHere(request, origin);
+    return this.#removal.promise;
   }
 
   /**
@@ -291,26 +540,26 @@ export class EtcdServer extends ServerCore {
    * @throws EtcdError
    */
   async moveLeader(target: MemberId): Promise<void> {
-    if (this.isLeader) await this.withinOneSecond(this.leases.checkpointAll());
-    return this.clusterComponents.transfer.moveTo(target, this.requestTimeoutMs);
+    if (this.isLeader) await this.#withinOneSecond(this.leases.checkpointAll());
+    return this.log.transferLeadership(target);
   }
 
   /** The replicated alarms, and this member's local ones: NOSPACE for a full disk, and CORRUPT for a corrupt backend. */
   alarms(): AlarmMember[] {
-    const alarms = this.deps.alarms.list();
+    const alarms = this.machine.alarms.list();
     const memberID = this.cluster.localId;
     const add = (alarm: AlarmType) => {
       if (alarms.some((raised) => raised.memberID === memberID && raised.alarm === alarm)) return;
       alarms.push(create(AlarmMemberSchema, { memberID, alarm }));
     };
-    if (this.deps.diskSpace.isFull) add(AlarmType.NOSPACE);
+    if (this.#options.diskSpace.isFull) add(AlarmType.NOSPACE);
     if (this.corruption.alarm !== undefined) add(AlarmType.CORRUPT);
     return alarms;
   }
 
   /** Whether a replicated CORRUPT alarm blocks requests in the whole cluster. */
   get isClusterCorrupt(): boolean {
-    return this.deps.alarms.has(AlarmType.CORRUPT);
+    return this.machine.alarms.has(AlarmType.CORRUPT);
   }
 
   /** Clears this member's local CORRUPT alarm if `alarm` names it. */
@@ -319,15 +568,15 @@ export class EtcdServer extends ServerCore {
   }
 
   get isDiskFull(): boolean {
-    return this.deps.diskSpace.isFull;
+    return this.#options.diskSpace.isFull;
   }
 
   backendSizes(): { totalBytes: number; inUseBytes: number } {
-    return this.storage.current.backend.sizes();
+    return this.machine.storage.backend.sizes();
   }
 
   get walBytes(): number {
-    return this.deps.wal.sizeBytes;
+    return this.log.sizeBytes;
   }
 
   *hashAll(): DiskSteps<{ hash: number; revision: number }> {
@@ -341,7 +590,7 @@ export class EtcdServer extends ServerCore {
   *hashKv(
     revision: number,
   ): DiskSteps<{ hash: number; compactRevision: number; hashRevision: number; currentRevision: number }> {
-    const cached = this.storage.current.hashes.at(revision);
+    const cached = this.machine.storage.hashes.at(revision);
     if (cached) return { ...cached, currentRevision: this.store.revision };
     const startMs = this.monotonicMs();
     const result = yield* this.store.hashByRevision(revision);
@@ -350,15 +599,15 @@ export class EtcdServer extends ServerCore {
   }
 
   revisionAt(timeMs: number): RevisionAtTime {
-    return this.storage.current.times.at(timeMs);
+    return this.machine.storage.times.at(timeMs);
   }
 
   timesOf(revisions: readonly Revision[]): Steps<TimeOfRevision[]> {
-    return this.storage.current.times.of(revisions);
+    return this.machine.storage.times.of(revisions);
   }
 
   physicallyCompacted(revision: number): Promise<void> {
-    return this.storage.current.compaction.done(revision);
+    return this.machine.storage.compaction.done(revision);
   }
 
   /**
@@ -369,14 +618,14 @@ export class EtcdServer extends ServerCore {
     const request = { revision, physical: false };
     const message = create(CompactionRequestSchema, { revision: BigInt(revision) });
     const bytes = toBinary(CompactionRequestSchema, message);
-    return this.#proposeAndWait({ kind: compaction, bytes, request });
+    return this.proposeAndWait({ kind: compaction, bytes, request });
   }
 
   /**
    * Proposes a request and resolves when it is applied.
    * @throws EtcdError
    */
-  #proposeAndWait<Request>(request: ProposedRequest<Request>): Promise<void> {
+  proposeAndWait<Request>(request: ProposedRequest<Request>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.propose(request, (error) => (error ? reject(error) : resolve()));
     });
@@ -384,13 +633,13 @@ export class EtcdServer extends ServerCore {
 
   /** Returns the quota usage and the operations that near-quota compaction needs. */
   quotaSource(): QuotaSource {
-    const noSpace = () => this.deps.alarms.list(AlarmType.NOSPACE);
+    const noSpace = () => this.machine.alarms.list(AlarmType.NOSPACE);
     return {
       quotaBytes: this.quotaBackendBytes,
-      usedBytes: () => this.storage.quota.usedBytes,
+      usedBytes: () => this.#quota.usedBytes,
       spareBytes: () => {
-        const { totalBytes, inUseBytes } = this.storage.current.backend.sizes();
-        const onDisk = this.deps.diskSpace.spaces.map(({ space }) => space.availableBytes);
+        const { totalBytes, inUseBytes } = this.machine.storage.backend.sizes();
+        const onDisk = this.#options.diskSpace.spaces.map(({ space }) => space.availableBytes);
         return totalBytes - inUseBytes + Math.min(...onDisk);
       },
       isLeader: () => this.isLeader,
@@ -400,31 +649,14 @@ export class EtcdServer extends ServerCore {
       hasAlarm: () => noSpace().length > 0,
       disarmAlarm: async () => {
         for (const { memberID } of noSpace()) {
-          await this.#proposeAndWait(alarmChange("DEACTIVATE", memberID, AlarmType.NOSPACE));
+          await this.proposeAndWait(alarmChange("DEACTIVATE", memberID, AlarmType.NOSPACE));
         }
       },
     };
   }
 
-  async defragment(): Promise<void> {
-    const { clock, logger } = this.deps;
-    const { backend, writer } = this.storage.current;
-    const startMs = clock.monotonicMs();
-    logger.info("starting defragment");
-    this.metrics.defragsInFlight.inc();
-    try {
-      await writer.flush();
-      await backend.defragment();
-    } catch (error) {
-      // Ignore the error if a leader's snapshot replaced and closed the store. The new store is not
-      // fragmented.
-      if (this.storage.current.backend === backend) throw error;
-    } finally {
-      this.metrics.defragsInFlight.inc(-1);
-    }
-    const tookMs = clock.monotonicMs() - startMs;
-    this.metrics.defragSeconds.observe(tookMs / 1000);
-    logger.info("finished defragment", { took: formatGoDuration(tookMs) });
+  defragment(): Promise<void> {
+    return this.machine.defragment();
   }
 
   /**
@@ -433,14 +665,14 @@ export class EtcdServer extends ServerCore {
    */
   newLeaseId(): LeaseId {
     for (;;) {
-      const id = BigInt.asUintN(63, this.deps.random64()) as LeaseId;
+      const id = BigInt.asUintN(63, this.#options.random64()) as LeaseId;
       if (id !== noLease && !this.lessor.has(id)) return id;
     }
   }
 
   /** Opens a snapshot of the store in etcd's database file format. */
   openSnapshot(reader: SnapshotReader): Promise<DatabaseSnapshot> {
-    return this.storage.openSnapshot(reader).then((snapshot) => {
+    return this.machine.snapshot(reader).then((snapshot) => {
       const startMs = this.monotonicMs();
       let isOpen = true;
       const close = () => {
@@ -457,7 +689,7 @@ export class EtcdServer extends ServerCore {
    * @throws EtcdError `leaseNotFound`, among others.
    */
   leaseTimes(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    return this.leaseCalls.times(id, withKeys);
+    return this.#leaseCalls.times(id, withKeys);
   }
 
   /**
@@ -465,7 +697,7 @@ export class EtcdServer extends ServerCore {
    * @throws EtcdError ErrCompacted or ErrFutureRev.
    */
   async peerHash(revision: number): Promise<PeerHash> {
-    const { hash, compactRevision, hashRevision, currentRevision } = await this.stepped(
+    const { hash, compactRevision, hashRevision, currentRevision } = await this.scheduler.toPromise(
       this.hashKv(revision),
     );
     return { hash, compactRevision, hashRevision, revision: currentRevision };
@@ -473,28 +705,28 @@ export class EtcdServer extends ServerCore {
 
   /** As `leaseTimes`, but rejects with ErrNotLeader instead of forwarding. */
   leaseTimesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    return this.leaseCalls.timesHere(id, withKeys);
+    return this.#leaseCalls.timesHere(id, withKeys);
   }
 
   /** Serves renewals that a peer has forwarded: see `LeaseCalls.renewHere`. */
   renewLeasesHere(ids: readonly LeaseId[]): Promise<number[]> {
-    return this.leaseCalls.renewHere(ids);
+    return this.#leaseCalls.renewHere(ids);
   }
 
   get quotaBackendBytes(): number {
-    return quotaBytes(this.deps.settings);
+    return quotaBytes(this.#options.settings);
   }
 
   get maxTxnOps(): number {
-    return this.deps.settings.maxTxnOps;
+    return this.#options.settings.maxTxnOps;
   }
 
   get maxRequestBytes(): number {
-    return this.deps.settings.maxRequestBytes;
+    return this.#options.settings.maxRequestBytes;
   }
 
   get watchProgressIntervalMs(): number {
-    return this.deps.settings.watchProgressIntervalMs;
+    return this.#options.settings.watchProgressIntervalMs;
   }
 
   /**
@@ -502,26 +734,26 @@ export class EtcdServer extends ServerCore {
    * @see etcd's `ServerConfig.ReqTimeout`
    */
   get requestTimeoutMs(): number {
-    return requestTimeoutMs(this.deps.settings);
+    return requestTimeoutMs(this.#options.settings);
   }
 
   get electionTimeoutMs(): number {
-    return electionTimeoutMs(this.deps.settings);
+    return electionTimeoutMs(this.#options.settings);
   }
 
   get logger(): Logger {
-    return this.deps.logger;
+    return this.#options.logger;
   }
 
   jitter(): number {
-    return Number(BigInt.asUintN(32, this.deps.random64())) / 2 ** 32;
+    return Number(BigInt.asUintN(32, this.#options.random64())) / 2 ** 32;
   }
 
   after(delayMs: number, callback: () => void): Timer {
-    return this.deps.clock.after(delayMs, callback);
+    return this.#options.clock.after(delayMs, callback);
   }
 
   monotonicMs(): number {
-    return this.deps.clock.monotonicMs();
+    return this.#options.clock.monotonicMs();
   }
 }

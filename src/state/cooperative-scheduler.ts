@@ -112,6 +112,11 @@ export class CooperativeScheduler {
     this.#isThrottled = this.#scheduled;
   }
 
+  /** Runs `steps` to completion. Rejects with an EtcdError. */
+  toPromise<T>(steps: DiskSteps<T>): Promise<T> {
+    return new Promise((resolve, reject) => this.run(steps, resolve, reject, () => false));
+  }
+
   #requeue(job: Job): void {
     this.#add(job);
     this.#schedule();

@@ -1,21 +1,54 @@
 /** Loads membership, alarms, auth state and leases from a store into memory. */
-import { type AuthState, authBuckets } from "../auth/auth-state.ts";
-import { type Lessor, leaseBucket } from "../lease/lessor.ts";
+
+import { AuthState, authBuckets } from "../auth/auth-state.ts";
+import type { Backend } from "../backend/backend.ts";
+import { Lessor, leaseBucket } from "../lease/lessor.ts";
+import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import type { ConfState } from "../lib/raft-entry.ts";
+import { type ConfState, emptyConfState } from "../lib/raft-entry.ts";
 import type { Steps } from "../lib/steps.ts";
-import { type Cluster, membershipBuckets } from "../membership/cluster.ts";
+import { Cluster, membershipBuckets } from "../membership/cluster.ts";
 import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
+import { MvccStore } from "../mvcc/store.ts";
 import type { KeyValueStore } from "../mvcc/types.ts";
-import { type Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
+import { Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
 import { detectDowngrade } from "../requests/cluster/detect-downgrade.ts";
 
-export interface InMemoryState {
+interface InMemoryState {
   readonly cluster: Cluster;
   readonly alarms: Alarms;
   readonly lessor: Lessor;
   readonly auth: AuthState;
+}
+
+/** The replicated state of a member, as it was stored. */
+export interface LoadedState extends InMemoryState {
+  readonly store: MvccStore;
+  /** The configuration at the applied index. */
+  readonly confState: ConfState;
+}
+
+export interface OpenStateOptions {
+  readonly clusterId: ClusterId;
+  readonly localId: MemberId;
+  readonly maxLearners: number;
+  readonly minLeaseTtlSeconds: number;
+  readonly settings: { readonly cacheBytes: number; readonly rowCacheBytes: number };
+  readonly logger: Logger;
+}
+
+/**
+ * Loads the state that `backend` holds.
+ * @throws BootstrapError if the cluster version is newer than this server.
+ */
+export function* openState(backend: Backend, options: OpenStateOptions): Steps<LoadedState> {
+  const lessor = new Lessor({ minTtlSeconds: options.minLeaseTtlSeconds });
+  const cluster = new Cluster(options.clusterId, options.localId, options.maxLearners);
+  const state = { cluster, lessor, alarms: new Alarms(), auth: new AuthState() };
+  const store = new MvccStore({ ...options.settings, backend, leases: lessor });
+  const confState = (yield* loadState(store, state, options.logger)) ?? emptyConfState;
+  return { ...state, store, confState };
 }
 
 /**

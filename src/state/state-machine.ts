@@ -1,214 +1,325 @@
 /**
- * Owns the member's storage and the operations on it as a unit: sending it to a lagging peer, and replacing
- * it with a leader's snapshot.
+ * The replicated state machine: applies committed entries to keys, leases, members, alarms and auth state,
+ * writes the result to the backend, and exports and imports snapshots. It knows nothing about how entries are
+ * committed. The server, the offline restore and the simulation all use this class. See DESIGN.md.
  */
 
+import type { AuthState } from "../auth/auth-state.ts";
 import type { Backend } from "../backend/backend.ts";
+import type { BackendCorruptError } from "../backend/errors.ts";
+import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
+import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import type { SnapshotMetadata } from "../lib/raft-entry.ts";
-import type { Message } from "../lib/raft-message.ts";
+import type { Lessor } from "../lease/lessor.ts";
+import type { Clock } from "../lib/clock.ts";
+import { formatGoDuration } from "../lib/go-duration.ts";
+import type { LeaseId, RaftIndex, Term } from "../lib/ids.ts";
+import type { Logger } from "../lib/logger.ts";
+import type { ConfState, Entry } from "../lib/raft-entry.ts";
+import type { Cluster } from "../membership/cluster.ts";
+import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { MvccStore } from "../mvcc/store.ts";
-import type { RaftLoop } from "../replication/raft/raft-loop.ts";
-import { type IncomingSnapshot, SnapshotReceiver } from "../replication/raft/receive-snapshot.ts";
-import { SnapshotSender } from "../replication/raft/send-snapshot.ts";
-import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
-import type { CorruptionPolicy } from "../server/corruption/corruption-policy.ts";
-import { SpaceQuota } from "../server/propose/space-quota.ts";
-import { type EtcdServerDependencies, quotaBytes } from "../server/server-options.ts";
-import type { CooperativeScheduler } from "./cooperative-scheduler.ts";
-import { loadState } from "./load-state.ts";
+import { WatchHub } from "../mvcc/watch/watch-hub.ts";
+import type { Alarms } from "../requests/alarm/alarms.ts";
+import type { ApplyState } from "../requests/apply-state.ts";
+import type { ProposedRequest } from "../requests/request-kind.ts";
+import { Applier, isPermitted } from "./apply/applier.ts";
+import type { ApplyContext, EntryRejections } from "./apply/apply-context.ts";
+import { ApplyLoop } from "./apply/apply-loop.ts";
+import { ApplyTimer } from "./apply/apply-timer.ts";
+import { type Proposal, Proposals } from "./apply/proposal.ts";
+import { CooperativeScheduler } from "./cooperative-scheduler.ts";
+import { type LoadedState, loadState } from "./load-state.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "./snapshot/database-snapshot.ts";
-import { Storage } from "./store/storage.ts";
+import { fillNextStore, type SnapshotFile } from "./snapshot/next-store.ts";
+import type { StoreSlots } from "./snapshot/store-slots.ts";
+import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
+import { Storage, type StorageSettings } from "./store/storage.ts";
+import { WatchDriver } from "./watch-driver.ts";
 
-export interface MemberStorageOptions {
-  readonly deps: EtcdServerDependencies;
-  readonly scheduler: CooperativeScheduler;
-  readonly corruption: Pick<CorruptionPolicy, "attach" | "writeFailed">;
-  readonly raftLoop: () => RaftLoop;
-  readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
-  /** Whether the server has stopped accepting requests. */
-  readonly isStopped: () => boolean;
-  readonly onFatal: (error: Error) => void;
+export interface StateMachineSettings extends StorageSettings {
+  /** Size limit of the store's cache of hot values. */
+  readonly cacheBytes: number;
+  /** Size limit of the store's row cache for large ranges. */
+  readonly rowCacheBytes: number;
+  /** `--warning-apply-duration`: slower applies are logged. */
+  readonly warningApplyDurationMs: number;
+}
+
+export interface StateMachineOptions {
+  /** The state that was loaded from `stores.current`. */
+  readonly state: LoadedState;
+  readonly stores: StoreSlots;
+  readonly diskSpace: DiskSpaceMonitor;
+  readonly settings: StateMachineSettings;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: ServerMetrics;
+  /** Returns 64 random bits, from which proposal IDs start. */
+  readonly random64: () => bigint;
+}
+
+/**
+ * The owner of a state machine: a server or an offline tool. Nothing here influences the replicated state, so
+ * an owner without clients implements only `failed`.
+ */
+export interface StateObserver {
+  /** Tokens and open streams. */
+  readonly auth?: ApplyState["auth"];
+  /** If undefined, corruption is always fatal. */
+  readonly rejections?: EntryRejections | undefined;
+  /** Called before a store is first used: during construction, and when a snapshot is installed. */
+  storeOpened?(backend: Backend, store: MvccStore): void;
+  /** Called when a snapshot has replaced the entire state. */
+  stateReplaced?(): void;
+  /** Corruption has prevented a write to the backend. No later change is written. Default: `failed`. */
+  corruptWrite?(error: BackendCorruptError): void;
+  /** Called when a local proposal completes, before its caller is notified. */
+  proposalCompleted?(proposal: Proposal, error: EtcdError | undefined, result: unknown): void;
+  /** @see ApplyState.leaseClockMs */
+  leaseClockMs?(): number;
+  leaseRevoked?(id: LeaseId): void;
+  /** @see ApplyState.hasSpaceFor */
+  hasSpaceFor?(bytes: number): boolean;
+  /** Raises the NOSPACE alarm, then calls `then`. */
+  raiseNoSpace?(then: () => void): void;
+  /** An entry could not be applied or written. The state machine makes no further progress. */
+  failed(error: Error): void;
+}
+
+/** The source of the entries, as the state machine sees it. */
+export interface EntrySource {
+  /** Applies a validated membership change to the log, and returns the configuration to store with it. */
+  applyConfChange(change: ConfChange | ConfChangeV2): ConfState;
+  /** All entries up to `index` are applied. */
+  entriesApplied?(index: RaftIndex): void;
+  /** All entries up to `index` are in the backend. They are durable after its next sync. */
+  entriesWritten?(index: RaftIndex): void;
+  /** The empty entry with which a leader starts `term` was applied. */
+  leaderEntryApplied?(term: Term): void;
+  /** A member was added, updated or removed, or the cluster version changed. */
+  membershipChanged?(): void;
+  /** While `isOn`, the backend cannot keep up, and the source should stop delivering entries. */
+  setBackpressure?(isOn: boolean): void;
+  /** Whether the entries being applied may have been committed more than a second ago. */
+  isBehind?(): boolean;
+  /** Called while the disk is full. Resolves to whether the source has freed any space. */
+  reclaimDiskSpace?(): Promise<boolean>;
 }
 
 /** Minimum free space in the store that justifies a defragmentation on a full disk. */
 const reclaimBytesMin = 1024 * 1024;
 
-interface StopOptions {
-  readonly flush: boolean;
-  readonly beforeClose: () => void;
-}
-
-export class MemberStorage {
-  readonly #options: MemberStorageOptions;
-  readonly quota: SpaceQuota;
-  readonly #sender: SnapshotSender;
-  readonly #receiver: SnapshotReceiver;
-  #current: Storage;
-  #isStopping = false;
+export class StateMachine {
+  readonly cluster: Cluster;
+  readonly lessor: Lessor;
+  readonly alarms: Alarms;
+  /** The local proposals that wait for their entries to be applied. */
+  readonly proposals: Proposals;
+  readonly scheduler: CooperativeScheduler;
+  readonly watchHub: WatchHub;
+  readonly #options: StateMachineOptions;
+  readonly #observer: StateObserver;
+  readonly #context: ApplyContext;
+  readonly #applyLoop: ApplyLoop;
+  readonly #watches: WatchDriver;
+  #source: EntrySource | undefined;
+  #storage: Storage;
+  #isStopped = false;
   /** Stores that were replaced and are being closed. */
   readonly #retiring = new Set<Promise<void>>();
 
-  constructor(options: MemberStorageOptions) {
+  constructor(options: StateMachineOptions, observer: StateObserver) {
+    const { state, stores, clock, logger, metrics, settings } = options;
     this.#options = options;
-    const { stores, store } = options.deps;
-    this.#current = this.#createStorage(stores.current, store);
-    this.#sender = this.#createSender();
-    this.#receiver = this.#createReceiver();
-    this.quota = this.#createQuota();
-    options.deps.diskSpace.reclaim = () => this.#reclaim();
-  }
-
-  /** Frees old WAL segments and the store's free pages. Resolves to false if nothing was freed. */
-  async #reclaim(): Promise<boolean> {
-    const { backend, trimmer } = this.#current;
-    const isShorter = await trimmer.trimNow();
-    const { totalBytes, inUseBytes } = backend.sizes();
-    if (totalBytes - inUseBytes < reclaimBytesMin || this.#isStopping) return isShorter;
-    const { logger } = this.#options.deps;
-    logger.info("defragmenting to reclaim disk space", { bytes: totalBytes - inUseBytes });
-    try {
-      await backend.defragment();
-      return true;
-    } catch (error) {
-      logger.warn("failed to defragment to reclaim disk space", { error: (error as Error).message });
-      return isShorter;
-    }
-  }
-
-  #createQuota(): SpaceQuota {
-    const { deps, propose } = this.#options;
-    const { settings, cluster, logger } = deps;
-    return new SpaceQuota({
-      quotaBytes: quotaBytes(settings),
-      isDiskFull: () => deps.diskSpace.isFull,
-      usedBytes: () => this.#current.backend.sizes().inUseBytes + this.#current.store.overlayBytes,
-      localId: cluster.localId,
-      logger: logger.at("server/propose/space-quota.ts"),
-      propose,
+    this.#observer = observer;
+    this.cluster = state.cluster;
+    this.lessor = state.lessor;
+    this.alarms = state.alarms;
+    this.scheduler = new CooperativeScheduler(clock);
+    this.watchHub = new WatchHub(state.store, () => clock.monotonicMs());
+    this.proposals = new Proposals(
+      state.cluster.localId,
+      options.random64(),
+      observer.proposalCompleted?.bind(observer),
+    );
+    this.#storage = this.#openStorage(stores.current, state.store);
+    const timer = new ApplyTimer({ metrics, logger, warnAfterMs: settings.warningApplyDurationMs });
+    const onFatal = (error: Error) => observer.failed(error);
+    this.#context = this.#createContext(timer);
+    this.#applyLoop = new ApplyLoop(stores.current.position.appliedIndex, {
+      clock,
+      applier: new Applier(this.#context),
+      timer,
+      entriesPerClockCheck: timer.entriesPerClockCheck,
+      onApplied: (index) => this.#applied(index),
+      onFatal,
     });
+    const onBacklog = () => this.scheduler.throttle();
+    this.#watches = new WatchDriver({ hub: this.watchHub, clock, onBacklog, onFatal });
+    options.diskSpace.reclaim = () => this.#reclaimDiskSpace();
   }
 
-  #createStorage(backend: Backend, store: MvccStore): Storage {
-    const { deps, scheduler, raftLoop, onFatal, corruption } = this.#options;
-    corruption.attach(backend, store);
-    const { settings, clock, logger, metrics, node, wal, peers } = deps;
+  #createContext(timer: ApplyTimer): ApplyContext {
+    const { state, logger, metrics, settings } = this.#options;
+    const observer = this.#observer;
+    return {
+      store: state.store,
+      lessor: state.lessor,
+      cluster: state.cluster,
+      alarms: state.alarms,
+      auth: observer.auth ?? withoutClients(state.auth),
+      proposals: this.proposals,
+      rejections: observer.rejections,
+      logger,
+      leaseClockMs: () => observer.leaseClockMs?.() ?? 0,
+      hasSpaceFor: (bytes) => observer.hasSpaceFor?.(bytes) ?? true,
+      onNoSpace: (then) => observer.raiseNoSpace?.(then),
+      onLeaseRevoked: (id) => observer.leaseRevoked?.(id),
+      applyConfChange: (change) => this.#source!.applyConfChange(change),
+      onMembershipChange: () => this.#source!.membershipChanged?.(),
+      onLeaderEntry: (term) => this.#source!.leaderEntryApplied?.(term),
+      onCompaction: (revision, previous) => {
+        if (!settings.isOffline) this.#storage.hashes.scheduled(revision, previous);
+      },
+      onApplied: (proposed, error, result) => {
+        if (!error) proposed.kind.count(metrics, proposed.request, result);
+        timer.add(proposed, error);
+      },
+    };
+  }
+
+  #openStorage(backend: Backend, store: MvccStore): Storage {
+    const observer = this.#observer;
+    observer.storeOpened?.(backend, store);
     return new Storage({
+      ...this.#options,
       backend,
       store,
-      wal,
-      node,
-      clock,
-      logger,
-      metrics,
-      limits: settings.storeLimits,
-      snapshotCount: settings.snapshotCount,
-      logBytesMax: settings.logBytesMax,
-      maxWals: settings.maxWals,
-      logHold: settings.logHold,
-      createTemporaryFile: deps.stores.createTemporaryFile?.bind(deps.stores),
-      compactionPace: settings.compactionPace,
-      isBehind: () => raftLoop().staleness.isBehind(),
-      runSteps: (steps, done, failed, isCancelled) => scheduler.run(steps, done, failed, isCancelled),
-      onCorruptWrite: (error) => corruption.writeFailed(error),
-      onFull: () => peers.pauseAppends(),
-      onCapacity: () => peers.resumeAppends(),
-      whenFull: (error) => deps.diskSpace.whenFull(error),
-      beforeWrite: (bytes) => deps.diskSpace.waitForWalHeadroom(bytes),
+      scheduler: this.scheduler,
+      isBehind: () => this.#source?.isBehind?.() ?? false,
+      onBackpressure: (isOn) => this.#source?.setBackpressure?.(isOn),
+      onWritten: (index) => this.#source?.entriesWritten?.(index),
+      onCorruptWrite: (error) => (observer.corruptWrite ?? observer.failed).call(observer, error),
       onFatal: (error) => {
-        if (!(this.#isStopping && deps.diskSpace.isFull)) onFatal(error);
+        // Shutdown aborts the writes that wait for disk space. Their entries are still in the log.
+        if (!(this.#isStopped && this.#options.diskSpace.isFull)) observer.failed(error);
       },
     });
   }
 
-  #createSender(): SnapshotSender {
-    const { deps, raftLoop } = this.#options;
-    const { clock, logger, peers } = deps;
-    return new SnapshotSender({
-      open: (reader) => this.openSnapshot(reader),
-      peers,
-      logger: logger.at("replication/raft/send-snapshot.ts"),
-      clock,
-      report: (to, ok) => raftLoop().withNode((node) => node.reportSnapshot(to, ok)),
-    });
+  /** Connects the source of the entries. Must be called once, before `apply`. */
+  attach(source: EntrySource): void {
+    this.#source = source;
   }
 
-  #createReceiver(): SnapshotReceiver {
-    const { deps, raftLoop } = this.#options;
-    const { clock, logger, node, stores } = deps;
-    return new SnapshotReceiver({
-      stores,
-      node,
-      logger: logger.at("replication/raft/receive-snapshot.ts"),
-      clock,
-      holdTrimmer: () => this.#current.trimmer.hold(),
-      step: (message) => {
-        raftLoop().receive(message);
-        raftLoop().process();
-      },
-    });
+  /** The current store and its background work. Installing a snapshot replaces it, so do not cache it. */
+  get storage(): Storage {
+    return this.#storage;
   }
 
-  get current(): Storage {
-    return this.#current;
-  }
-
-  /** Opens a snapshot of the store in etcd's database file format. */
-  openSnapshot(reader: SnapshotReader): Promise<DatabaseSnapshot> {
-    if (this.#options.isStopped()) return Promise.reject(errors.stopped());
-    return this.#current.snapshots.open(reader);
-  }
-
-  /** Sends a snapshot of the store to a peer, for Raft's MsgSnap. */
-  send(message: Message): void {
-    this.#sender.send(message);
+  /** Index of the last fully applied entry. */
+  get appliedIndex(): RaftIndex {
+    return this.#applyLoop.applied;
   }
 
   /**
-   * Receives a leader's snapshot. Resolves when the file is no longer needed; rejects if it could not be
-   * used.
+   * Backpressure: returns how many leading entries may be proposed now. The rest must wait for the backend or
+   * for watch delivery, and be offered again shortly.
    */
-  async receive(snapshot: IncomingSnapshot): Promise<void> {
+  admit(entries: readonly Entry[]): number {
+    const count = this.#watches.admit(entries.length);
+    return this.#storage.writer.admit(count < entries.length ? entries.slice(0, count) : entries);
+  }
+
+  /**
+   * Applies committed entries, which must directly follow the previous ones. Entries that exceed the time
+   * budget of this event-loop iteration are applied in later ones.
+   */
+  apply(entries: readonly Entry[]): void {
+    this.#applyLoop.push(entries);
+  }
+
+  /** Calls `run`, possibly synchronously, once `index` is applied. */
+  whenApplied(index: RaftIndex, run: () => void): void {
+    this.#applyLoop.whenApplied(index, run);
+  }
+
+  /** Whether the caller of a request passes the immediate permission checks in the current state. */
+  isPermitted(request: ProposedRequest): boolean {
+    return isPermitted(this.#context, request);
+  }
+
+  #applied(index: RaftIndex): void {
+    this.#source!.entriesApplied?.(index);
+    this.#watches.applied();
+    this.#storage.writer.applied();
+  }
+
+  /**
+   * Opens a snapshot of the state in etcd's database file format.
+   * @throws EtcdError `stopped`.
+   */
+  snapshot(reader: SnapshotReader): Promise<DatabaseSnapshot> {
+    return this.#isStopped ? Promise.reject(errors.stopped()) : this.#storage.snapshots.open(reader);
+  }
+
+  /**
+   * First step of installing a snapshot: builds a durable store from `file` beside the current one. Everything
+   * that can fail happens here. Whether or not it succeeds, follow it with `commitRestore` or `abortRestore`.
+   * @throws EtcdError `stopped`; any error from reading the file or writing the store.
+   */
+  async prepareRestore(file: SnapshotFile): Promise<void> {
     // The next store reuses the slot of the previously replaced store.
     await Promise.all(this.#retiring);
-    if (this.#options.isStopped()) throw errors.stopped();
-    return this.#receiver.receive(snapshot);
+    if (this.#isStopped) throw errors.stopped();
+    await fillNextStore(this.#options, file);
   }
 
-  /** Call when Raft has accepted a received snapshot. */
-  accept(metadata: SnapshotMetadata): void {
-    this.#receiver.accept(metadata);
+  /** Removes the prepared store. If that fails, it is repeated before another one is created. */
+  abortRestore(): Promise<void> {
+    return this.#options.stores.dropNext();
+  }
+
+  /** Stops applying entries until `commitRestore`. Call as soon as the prepared snapshot is certain to be used. */
+  pause(): void {
+    this.#applyLoop.pause();
   }
 
   /**
-   * Switches to the store built from a leader's snapshot and closes the old one in the background. Apply must
-   * be halted. `onSwitched` is called synchronously with the switch, or not at all if the server stops first.
+   * Discards the unapplied entries, switches to the prepared store and closes the old one in the background.
+   * `onSwitched` is called synchronously with the switch, or not at all if the state machine stops first.
    */
-  async replace(onSwitched: (store: MvccStore) => void): Promise<void> {
-    const { deps, scheduler, isStopped } = this.#options;
-    const { stores, lessor, cluster, alarms, auth, settings, logger } = deps;
-    const old = this.#current;
+  async commitRestore(onSwitched: () => void): Promise<void> {
+    const { stores, state, settings, logger, metrics } = this.#options;
+    const old = this.#storage;
+    const fields = { "incoming-leader-snapshot-index": stores.next?.position.appliedIndex };
+    metrics.snapshotBeingApplied.set(1);
+    logger.info("applying snapshot", fields);
+    this.#applyLoop.halt();
     await old.halt();
-    deps.peers.resumeAppends();
-    if (isStopped()) return;
+    this.#source!.setBackpressure?.(false);
+    if (this.#isStopped) return;
     stores.useNext();
     const { current: backend } = stores;
-    const store = new MvccStore({ ...settings, backend, leases: lessor });
-    const steps = loadState(store, { cluster, alarms, lessor, auth }, logger);
-    await new Promise((resolve, reject) => scheduler.run(steps, resolve, reject, () => false));
-    if (isStopped()) return backend.close();
-    this.#current = this.#createStorage(backend, store);
-    onSwitched(store);
+    const store = new MvccStore({ ...settings, backend, leases: state.lessor });
+    await this.scheduler.toPromise(loadState(store, state, logger));
+    if (this.#isStopped) return backend.close();
+    this.#storage = this.#openStorage(backend, store);
+    this.#context.store = store;
+    this.watchHub.restore(store);
+    this.#observer.stateReplaced?.();
+    onSwitched();
+    this.#source!.membershipChanged?.();
+    this.#applyLoop.resume(backend.position.appliedIndex);
+    this.#storage.compaction.poke();
+    metrics.snapshotBeingApplied.set(0);
+    logger.info("applied snapshot", fields);
     this.#retire(old);
   }
 
-  /** Marks the snapshot as installed. Call once the watchers use the new store too. */
-  installed(): void {
-    this.#receiver.installed();
-  }
-
   #retire(old: Storage): void {
-    const { stores, logger } = this.#options.deps;
+    const { stores, logger } = this.#options;
     const retired = old
       .retire()
       .then(() => stores.removeOld())
@@ -217,20 +328,72 @@ export class MemberStorage {
     this.#retiring.add(retired);
   }
 
-  /**
-   * Closes the WAL and the stores. With `flush`, all applied entries are written to the backend first.
-   * `beforeClose` is called after that and must stop further applies.
-   */
-  async stop({ flush, beforeClose }: StopOptions): Promise<void> {
-    const { wal, stores, diskSpace } = this.#options.deps;
-    this.#isStopping = true;
-    // Writes that wait for disk space can be aborted: they are either in the WAL or were never acknowledged.
-    diskSpace.stop();
-    await this.#current.stop({ flush });
-    beforeClose();
-    await wal.close();
-    await Promise.all(this.#retiring);
-    await stores.close();
-    await this.#current.backend.close();
+  /** Writes all applied entries to the backend, then returns its free pages to the file system. */
+  async defragment(): Promise<void> {
+    const { clock, logger, metrics } = this.#options;
+    const { backend, writer } = this.#storage;
+    const startMs = clock.monotonicMs();
+    logger.info("starting defragment");
+    metrics.defragsInFlight.inc();
+    try {
+      await writer.flush();
+      await backend.defragment();
+    } catch (error) {
+      // Ignore the error if a snapshot replaced and closed the store. The new store is not fragmented.
+      if (this.#storage.backend === backend) throw error;
+    } finally {
+      metrics.defragsInFlight.inc(-1);
+    }
+    const tookMs = clock.monotonicMs() - startMs;
+    metrics.defragSeconds.observe(tookMs / 1000);
+    logger.info("finished defragment", { took: formatGoDuration(tookMs) });
   }
+
+  /** Frees old log entries and the store's free pages. Resolves to false if nothing was freed. */
+  async #reclaimDiskSpace(): Promise<boolean> {
+    const { backend } = this.#storage;
+    const isLogShorter = (await this.#source?.reclaimDiskSpace?.()) ?? false;
+    const { totalBytes, inUseBytes } = backend.sizes();
+    if (totalBytes - inUseBytes < reclaimBytesMin || this.#isStopped) return isLogShorter;
+    const { logger } = this.#options;
+    logger.info("defragmenting to reclaim disk space", { bytes: totalBytes - inUseBytes });
+    try {
+      await backend.defragment();
+      return true;
+    } catch (error) {
+      logger.warn("failed to defragment to reclaim disk space", { error: (error as Error).message });
+      return isLogShorter;
+    }
+  }
+
+  /** Rejects further snapshots and abandons a restore in progress. Call after a fatal error. */
+  abandon(): void {
+    this.#isStopped = true;
+  }
+
+  /** Stops all work. With `flush`, all applied entries are written to the backend first. */
+  async stop({ flush }: { readonly flush: boolean }): Promise<void> {
+    this.#isStopped = true;
+    // Writes that wait for disk space can be aborted: they are either in the log or were never acknowledged.
+    this.#options.diskSpace.stop();
+    await this.#storage.stop({ flush });
+    this.#applyLoop.halt();
+  }
+
+  /** Closes the stores. Call after `stop`. */
+  async close(): Promise<void> {
+    await Promise.all(this.#retiring);
+    await this.#options.stores.close();
+    await this.#storage.backend.close();
+  }
+}
+
+function withoutClients(state: AuthState): ApplyState["auth"] {
+  const ignore = () => {};
+  return {
+    state,
+    onEnabled: ignore,
+    streams: { recheck: ignore },
+    tokens: { assign: ignore, invalidateUser: ignore, disable: ignore },
+  };
 }

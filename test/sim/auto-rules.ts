@@ -4,15 +4,9 @@
  */
 
 import { type BootstrapStatus, statusHeader, tokenDigest } from "../../src/replication/raft/auto/protocol.ts";
-import type { EtcdServer } from "../../src/server/etcd-server.ts";
-import type { Peers } from "../../src/server/peers.ts";
 import { foreignCluster, type StartSimulation, simultaneousStarts, unmountedDisks } from "./auto-starts.ts";
 import type { InjectedBug } from "./injected-bug.ts";
 import type { AutoInputs } from "./world/sim-auto-host.ts";
-
-/** Accesses the server's private dependencies. */
-const dependenciesOf = (server: EtcdServer): { readonly peers: Peers } =>
-  (server as unknown as { deps: { peers: Peers } }).deps;
 
 export const disabledRules: readonly InjectedBug[] = [
   {
@@ -41,8 +35,8 @@ export const disabledRules: readonly InjectedBug[] = [
     faults: [],
     autoFaults: ["duplicate name"],
     found: /stable membership/,
-    onServer: (server) => {
-      dependenciesOf(server).peers.activeSinceMs = () => undefined;
+    onServer: (_server, member) => {
+      member.peers!.activeSinceMs = () => undefined;
     },
   },
   {

@@ -10,7 +10,7 @@ import { RawNode } from "../../src/raft/raw-node.ts";
 import type { Ready } from "../../src/raft/ready.ts";
 import { everyOp } from "../../src/requests/kv/txn.ts";
 import { leaseRevoke } from "../../src/requests/lease/lease-revoke.ts";
-import type { EtcdServer } from "../../src/server/etcd-server.ts";
+import type { RaftServer } from "../../src/server/raft-server.ts";
 import type { SingleRequestHandler } from "../../src/transport/grpc.ts";
 import type { InjectedBug } from "./injected-bug.ts";
 
@@ -148,7 +148,7 @@ const followersEndLeases: InjectedBug = {
   name: "stale leader ends leases",
   found: /leases never expire early/,
   faults: ["transfer", "freeze"],
-  onServer: (server: EtcdServer) => {
+  onServer: (server: RaftServer) => {
     const { lessor, leases } = server;
     leases.demote = () => {};
     const { expired } = lessor;

@@ -1,5 +1,5 @@
 /** A bug that is injected to prove that the checkers detect it. Product code has no switches for these. */
-import type { EtcdServer } from "../../src/server/etcd-server.ts";
+import type { RaftServer } from "../../src/server/raft-server.ts";
 import type { Wal } from "../../src/wal/wal.ts";
 import type { AutoFaultKind } from "./auto-faults.ts";
 import type { FaultKind } from "./faults.ts";
@@ -32,5 +32,5 @@ export interface InjectedBug {
   readonly autoFaults?: readonly AutoFaultKind[];
   /** Mean simulated time between those faults. */
   readonly autoFaultEveryMs?: number;
-  readonly onServer?: (server: EtcdServer, member: SimMember) => void;
+  readonly onServer?: (server: RaftServer, member: SimMember) => void;
 }

@@ -7,7 +7,7 @@ import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { isLostData } from "../../src/replication/raft/auto/lost-data.ts";
-import type { EtcdServer, EtcdServerSettings } from "../../src/server/etcd-server.ts";
+import type { RaftServer, RaftServerSettings } from "../../src/server/raft-server.ts";
 import { WalIoError } from "../../src/wal/wal.ts";
 import { History } from "../support/linearizability/history.ts";
 import { checkLinearizable } from "../support/linearizability/linearizability.ts";
@@ -42,7 +42,7 @@ export interface SimulationOptions {
   /** Time limit of the recovery phase. Default 90 s. */
   readonly calmMsMax?: number;
   readonly plan?: FaultPlan;
-  readonly settings?: Partial<EtcdServerSettings>;
+  readonly settings?: Partial<RaftServerSettings>;
   readonly bug?: InjectedBug;
   /** Receives the members' log lines, prefixed with the time. By default they are discarded. */
   readonly log?: (line: string) => void;
@@ -209,7 +209,7 @@ export class Simulation {
     return this.#report();
   }
 
-  #randomSettings(): Partial<EtcdServerSettings> {
+  #randomSettings(): Partial<RaftServerSettings> {
     const random = this.#random;
     return {
       snapshotCount: 10 + random.below(200),
@@ -336,7 +336,7 @@ export class Simulation {
   }
 
   /** Whether the member is waiting because another host is running under its name. */
-  #isDouble(name: string, server: EtcdServer | undefined): boolean {
+  #isDouble(name: string, server: RaftServer | undefined): boolean {
     const { members } = this.#cluster;
     return server === undefined && members.some((other) => other.name === name && other.server !== undefined);
   }

@@ -7,18 +7,24 @@ import type { PutRequest, PutResponse } from "../../src/codec/kv.ts";
 import type { LeaseGrantRequest } from "../../src/codec/lease.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../src/codec/lease.ts";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { LeaseId, RaftIndex, Term } from "../../src/lib/ids.ts";
+import type { LeaseId, MemberId, RaftIndex, Term } from "../../src/lib/ids.ts";
 import { Metrics } from "../../src/lib/metrics.ts";
+import { finish } from "../../src/lib/steps.ts";
 import { FakeClock, settle } from "../../src/lib/testing/fake-clock.ts";
 import { silentLogger } from "../../src/lib/testing/silent-logger.ts";
 import { createServerMetrics } from "../../src/metrics/server-metrics.ts";
-import { type BootstrapOptions, bootstrap } from "../../src/replication/raft/bootstrap.ts";
+import { initialMembers } from "../../src/replication/initial-members.ts";
+import { MemoryLog } from "../../src/replication/memory/memory-log.ts";
 import type { ClusterFinder } from "../../src/replication/raft/join-cluster.ts";
 import { requestKinds } from "../../src/requests/all-kinds.ts";
 import type { ProposedRequest } from "../../src/requests/request-kind.ts";
-import type { EtcdServer, EtcdServerSettings } from "../../src/server/etcd-server.ts";
+import { EtcdServer } from "../../src/server/etcd-server.ts";
 import { noPeers } from "../../src/server/peers.ts";
+import type { RaftServerOptions, RaftServerSettings } from "../../src/server/raft-server.ts";
+import { createRaftServer } from "../../src/server/raft-server.ts";
+import { openState } from "../../src/state/load-state.ts";
 import { MemorySlots } from "../../src/state/snapshot/store-slots.ts";
+import { DiskSpaceMonitor } from "../../src/state/store/disk-space-monitor.ts";
 import { MemoryWal } from "../../src/wal/memory-wal.ts";
 import type { Wal } from "../../src/wal/wal.ts";
 
@@ -51,7 +57,7 @@ const noFinder: ClusterFinder = {
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
-export const testSettings: EtcdServerSettings = {
+export const testSettings: RaftServerSettings = {
   name: "a",
   advertiseClientUrls: ["http://a:2379"],
   tickMs: 100,
@@ -72,28 +78,23 @@ export const testSettings: EtcdServerSettings = {
 };
 
 /** Returns an `openWal` function that presents `wal` as newly created. */
-export function newWal(wal: Wal): BootstrapOptions["openWal"] {
+export function newWal(wal: Wal): RaftServerOptions["openWal"] {
   const empty = { hardState: undefined, snapshot: undefined, entries: [], created: true };
   const contents = { ...empty, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term };
   return async (metadata) => ({ wal, contents: { ...contents, metadata } });
 }
 
-export interface TestServerOptions extends Partial<BootstrapOptions> {
+export interface TestServerOptions extends Partial<RaftServerOptions> {
   /** The initial backend. Default: an empty in-memory one. */
   readonly backend?: Backend;
   /** Called with the server before it is started. */
   readonly onCreated?: (server: EtcdServer) => void;
 }
 
-export async function startTestServer({
-  backend,
-  onCreated,
-  ...options
-}: TestServerOptions = {}): Promise<TestServer> {
-  const clock = new FakeClock();
-  const fatal: Error[] = [];
+/** The options of member "a" of a new single-member cluster. Fatal errors are appended to `fatal`. */
+export function testServerOptions(clock: FakeClock, fatal: Error[], backend?: Backend): RaftServerOptions {
   let ids = 1n;
-  const starting = bootstrap({
+  return {
     settings: testSettings,
     clock,
     logger: silentLogger,
@@ -114,29 +115,71 @@ export async function startTestServer({
     random64: () => ids++,
     onFatal: (error) => fatal.push(error),
     onRemoved: () => fatal.push(new Error("removed")),
-    ...options,
-  });
-  const run = async () => {
-    for (let idleRounds = 0; idleRounds < 3; ) {
-      await settle();
-      // The memory backend needs real event-loop iterations.
-      await new Promise((resolve) => setImmediate(resolve));
-      if (clock.pendingTurns === 0) idleRounds++;
-      else {
-        idleRounds = 0;
-        clock.turn();
-      }
-    }
   };
+}
+
+/** Creates the server of the member `localId` on `log`. The options that concern only Raft are ignored. */
+export function createMemoryServer(
+  options: RaftServerOptions,
+  log: MemoryLog,
+  localId: MemberId,
+): EtcdServer {
+  const ids = { localId, clusterId: log.clusterId };
+  const state = finish(openState(options.stores.current, { ...options, ...ids }));
+  const diskSpace = options.diskSpace ?? new DiskSpaceMonitor(options.clock, options.logger, []);
+  const peers = options.connect(ids);
+  return new EtcdServer({ ...options, state, diskSpace, peers, replayIndex: 0 as RaftIndex }, log.join);
+}
+
+/** With TEST_LOG=memory, tests that do not supply their own WAL or Raft node run on `MemoryLog` instead of Raft. */
+async function createServer(
+  defaults: RaftServerOptions,
+  changes: Partial<RaftServerOptions>,
+): Promise<EtcdServer> {
+  const options = { ...defaults, ...changes };
+  if (process.env.TEST_LOG !== "memory" || changes.createNode || changes.openWal)
+    return createRaftServer(options);
+  const members = initialMembers(await options.initialCluster(), options.initialClusterToken);
+  const log = new MemoryLog(members, options.clock, options.settings.tickMs);
+  return createMemoryServer(options, log, members[0]!.id);
+}
+
+/** Runs all pending work without advancing the clock. */
+export async function runUntilIdle(clock: FakeClock): Promise<void> {
+  for (let idleRounds = 0; idleRounds < 3; ) {
+    await settle();
+    // The memory backend needs real event-loop iterations.
+    await new Promise((resolve) => setImmediate(resolve));
+    if (clock.pendingTurns === 0) idleRounds++;
+    else {
+      idleRounds = 0;
+      clock.turn();
+    }
+  }
+}
+
+export async function startTestServer({
+  backend,
+  onCreated,
+  ...options
+}: TestServerOptions = {}): Promise<TestServer> {
+  const clock = new FakeClock();
+  const fatal: Error[] = [];
+  const starting = createServer(testServerOptions(clock, fatal, backend), options);
   // The promise is awaited below. Avoid an unhandled rejection until then.
   starting.catch(() => {});
-  await run();
+  await runUntilIdle(clock);
   const server = await starting;
   onCreated?.(server);
   const started = server.start();
-  await run();
+  await runUntilIdle(clock);
   await started;
+  return driveServer(server, clock, fatal);
+}
 
+/** Returns the operations of a test on a started server. */
+export function driveServer(server: EtcdServer, clock: FakeClock, fatal: Error[]): TestServer {
+  const run = () => runUntilIdle(clock);
   const propose = async <T>(
     kind: ProposedRequest["kind"],
     bytes: Uint8Array,

@@ -16,7 +16,7 @@ import type { ClusterFinder } from "../../replication/raft/join-cluster.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import type { EtcdServer } from "../../server/etcd-server.ts";
+import type { RaftServer } from "../../server/raft-server.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 
 export interface PeerPortOptions {
@@ -99,7 +99,7 @@ export class PeerPort {
   }
 
   /** Starts listening for peers of `server`. Rejects with a system error if a port cannot be bound. */
-  async open(server: EtcdServer, backupCheckpoint?: () => string): Promise<void> {
+  async open(server: RaftServer, backupCheckpoint?: () => string): Promise<void> {
     const { config, logger, tls } = this.#options;
     const transport = this.#transport!;
     transport.serve(server);

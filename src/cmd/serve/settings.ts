@@ -1,7 +1,7 @@
 /** Derives the server's settings from the configuration. */
 import type { Config } from "../../config/config.ts";
 import { hostMemoryBytes } from "../../runtime/process-stats.ts";
-import type { EtcdServerSettings } from "../../server/etcd-server.ts";
+import type { RaftServerSettings } from "../../server/raft-server.ts";
 
 const MiB = 1024 * 1024;
 
@@ -14,7 +14,7 @@ const capByMemory = (bytes: number, divisor: number): number =>
 
 export const storeCacheBytes = ({ storageCacheBytes }: Config): number => capByMemory(storageCacheBytes, 64);
 
-export function settingsOf(config: Config): EtcdServerSettings {
+export function settingsOf(config: Config): RaftServerSettings {
   return {
     name: config.name,
     advertiseClientUrls: config.advertiseClientUrls.map((url) => url.href),

@@ -97,7 +97,7 @@ describe("a server that was removed from its cluster", () => {
       });
       const responses = watch.body!.getReader();
       assert.match(new TextDecoder().decode((await responses.read()).value), /"created":true/);
-      running.server.wasRemoved();
+      running.server.log.wasRemoved();
       await eventually("the client port is closed", () =>
         fetch(`${address}/health`).then(
           () => false,

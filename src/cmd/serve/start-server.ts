@@ -11,13 +11,13 @@ import { Metrics } from "../../lib/metrics.ts";
 import { createServerMetrics, type ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { AutoStart } from "../../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../../replication/raft/auto/validate-local-state.ts";
-import { type BootstrapOptions, bootstrap } from "../../replication/raft/bootstrap.ts";
 import type { ClusterFinder } from "../../replication/raft/join-cluster.ts";
 import { registerTransportMetrics } from "../../rpc/transport-metrics.ts";
 import { randomU64 } from "../../runtime/random.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import type { EtcdServer } from "../../server/etcd-server.ts";
 import { noPeers } from "../../server/peers.ts";
+import type { RaftServer, RaftServerOptions } from "../../server/raft-server.ts";
+import { createRaftServer } from "../../server/raft-server.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
 import { openWal, walExists } from "../../wal/open.ts";
@@ -64,7 +64,7 @@ export interface StartOptions {
 }
 
 export interface RunningServer {
-  readonly server: EtcdServer;
+  readonly server: RaftServer;
   readonly routes: GrpcRoutes;
   readonly metrics: Metrics;
   /** The bound client ports, including those that the OS chose for port 0. */
@@ -117,7 +117,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   closers.push(() => audit?.close());
   const baseOptions = await bootstrapOptions(dependencies, advertiseClientUrls);
   const serverOptions = { ...baseOptions, authentication, audit: audit?.log };
-  const server = await bootstrap(serverOptions);
+  const server = await createRaftServer(serverOptions);
   closers.push(() => server.stop());
   if (serverOptions.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   const tracer = await startTracing(config, logger);
@@ -142,7 +142,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   let isStopping = false;
   const start = async () => {
     await server.start();
-    await server.joined;
+    await server.log.joined;
     if (config.enableAuthorization) {
       await enableAuthorization(server, logger, { isTerminal: isatty(2), file: data.passwordFile, given });
     }
@@ -192,7 +192,7 @@ async function createPeerPort(
 
 function startMonitor(
   { auto, logger, exitHandlers }: StartOptions,
-  server: EtcdServer,
+  server: RaftServer,
   peerPort: PeerPort | undefined,
 ): SplitBrainMonitor | undefined {
   if (auto === undefined || peerPort === undefined) return undefined;
@@ -207,7 +207,7 @@ function startMonitor(
 }
 
 /** Closes the client ports once this member is removed, so that clients fail over immediately. */
-function closeOnRemoval(server: EtcdServer, ports: Ports): Ports {
+function closeOnRemoval(server: RaftServer, ports: Ports): Ports {
   void server.removed.then(() => ports.stop(removedGraceMs));
   return ports;
 }
@@ -238,7 +238,7 @@ interface BootstrapDependencies {
 async function bootstrapOptions(
   dependencies: BootstrapDependencies,
   advertiseClientUrls: readonly string[],
-): Promise<BootstrapOptions> {
+): Promise<RaftServerOptions> {
   const { config, logger, data, metrics, exitHandlers, peerPort, auto, backups } = dependencies;
   const { walDir } = data;
   return {
@@ -306,7 +306,7 @@ const noPeerFinder: ClusterFinder = {
   difference: async (a, b) => (a.toSorted().join() === b.toSorted().join() ? undefined : "other URLs"),
 };
 
-async function checkInitialHash(server: EtcdServer, logger: Logger): Promise<void> {
+async function checkInitialHash(server: RaftServer, logger: Logger): Promise<void> {
   try {
     await server.checkInitialHash();
   } catch (error) {

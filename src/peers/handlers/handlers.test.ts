@@ -55,7 +55,7 @@ describe("the peer port", () => {
       limits: { leaseWaitMs: 50, messageBytes: 100_000 },
       member: {
         cluster: { members: () => members, downgrade: { enabled: true, targetVersion: "3.6.0" } },
-        members: {
+        reconfiguration: {
           promoteHere: async (id) => {
             if (id === 1n) throw errors.memberNotLearner();
             if (id === 3n) throw errors.learnerNotReady();

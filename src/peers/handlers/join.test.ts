@@ -54,7 +54,13 @@ describe("a member that starts with --initial-cluster-state auto", () => {
       received.push(caller);
       return status;
     };
-    auto = await TestMember.start({ id: 1, member: { bootstrapStatus: known, join } });
+    auto = await TestMember.start({
+      id: 1,
+      member: {
+        bootstrapStatus: known,
+        admission: { join, joinHere: () => assert.fail("only peers forward join requests") },
+      },
+    });
     plain = await TestMember.start({ id: 2, member: {} });
   });
   after(async () => {

@@ -12,7 +12,7 @@ import {
   protobufType,
   statusPath,
 } from "../join-messages.ts";
-import type { LocalMember } from "../local-member.ts";
+import type { LocalRaftLog } from "../local-member.ts";
 
 const requestBytesMax = 64 * 1024;
 const protobuf = { "Content-Type": protobufType };
@@ -34,7 +34,7 @@ export function handleStatus(
 
 export async function handleJoin(
   exchange: Exchange,
-  member: Pick<LocalMember, "join" | "joinHere">,
+  { admission }: Pick<LocalRaftLog, "admission">,
 ): Promise<void> {
   if (!exchange.allows("POST")) return;
   if (exchange.header("content-type") !== protobufType) {
@@ -48,7 +48,9 @@ export async function handleJoin(
   try {
     const request = decodeJoinRequest(await exchange.readBody(requestBytesMax));
     const response =
-      exchange.path === joinHerePath ? member.joinHere(request, origin) : member.join(request, origin);
+      exchange.path === joinHerePath
+        ? admission?.joinHere(request, origin)
+        : admission?.join(request, origin);
     if (response === undefined) exchange.sendError(404, "404 page not found");
     else exchange.respond(200, protobuf, encodeJoinResponse(await response));
   } catch (error) {

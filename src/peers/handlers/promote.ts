@@ -30,7 +30,7 @@ export async function handlePromote(
     return;
   }
   try {
-    respondWithMembers(exchange, local, await member.members.promoteHere(BigInt(id) as MemberId));
+    respondWithMembers(exchange, local, await member.log.reconfiguration.promoteHere(BigInt(id) as MemberId));
   } catch (error) {
     const { message } = EtcdError.from(error);
     const status = message === errors.memberNotFound.text ? 404 : 412;

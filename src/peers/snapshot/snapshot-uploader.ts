@@ -10,7 +10,7 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { iterateYielding } from "../../lib/yielding-queue.ts";
 import { formatId } from "../../membership/member.ts";
-import type { OutgoingSnapshot } from "../../server/peers.ts";
+import type { OutgoingSnapshot } from "../../replication/raft/options.ts";
 import { identityHeaders, type LocalIdentity } from "../cluster-headers.ts";
 import { MessageEncoder } from "../frames/message-frames.ts";
 import type { HttpClient } from "../http1/client.ts";

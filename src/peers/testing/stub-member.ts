@@ -1,13 +1,19 @@
 /** A stub `LocalMember` that ignores all input, with per-test overrides. */
-import type { LocalMember } from "../local-member.ts";
+import type { LocalMember, LocalRaftLog } from "../local-member.ts";
 
 const unknown = () => Promise.reject(new Error("not implemented by the stub member"));
 
-export function stubMember(changes: Partial<LocalMember>): LocalMember {
-  return {
+export type StubOverrides = Partial<LocalMember & LocalRaftLog>;
+
+/** The stub is its own log, so a test overrides both in one object. */
+export function stubMember(changes: StubOverrides): LocalMember & LocalRaftLog {
+  const stub: LocalMember & LocalRaftLog = {
+    get log() {
+      return stub;
+    },
     cluster: { members: () => [], downgrade: { enabled: false, targetVersion: "" } },
     versions: { server: "3.7.4", cluster: "3.7.0", storage: "3.7.0" },
-    members: { promoteHere: unknown },
+    reconfiguration: { promoteHere: unknown },
     receive() {},
     receiveSnapshot: async () => {},
     reportUnreachable() {},
@@ -16,12 +22,12 @@ export function stubMember(changes: Partial<LocalMember>): LocalMember {
     report: () => ({ problem: "" }),
     auditLines: async () => [],
     bootstrapStatus: () => undefined,
-    join: () => undefined,
-    joinHere: () => undefined,
+    admission: undefined,
     linearizable: (ready) => queueMicrotask(ready),
     peerHash: unknown,
     renewLeasesHere: unknown,
     leaseTimesHere: unknown,
     ...changes,
   };
+  return stub;
 }

@@ -12,13 +12,12 @@ import { systemClock } from "../../runtime/system-clock.ts";
 import { HttpClient } from "../http1/client.ts";
 import { defaultHttp1Limits } from "../http1/limits.ts";
 import type { PeerLimits } from "../limits.ts";
-import type { LocalMember } from "../local-member.ts";
 import { PeerServer } from "../peer-server.ts";
 import { PeerTransport, type PeerTransportOptions } from "../peer-transport.ts";
 import type { RequestOptions } from "../requests/cluster.ts";
 import { createPeerRoutes } from "../routes.ts";
 import { SnapshotDir } from "../snapshot/snapshot-dir.ts";
-import { stubMember } from "./stub-member.ts";
+import { type StubOverrides, stubMember } from "./stub-member.ts";
 
 export const testCluster = 0xc1n as ClusterId;
 
@@ -40,7 +39,7 @@ export interface TestMemberOptions extends Partial<PeerTransportOptions> {
   readonly serverTls?: TlsOptions;
   readonly connectionsMax?: number;
   /** Overrides for the default member, which only records what it receives. */
-  readonly member?: Partial<LocalMember>;
+  readonly member?: StubOverrides;
   /** Replaces `disk` for incoming snapshots; `member` must then implement `receiveSnapshot`. */
   readonly snapshotDisk?: Disk;
 }

@@ -1,40 +1,29 @@
 /**
- * Creates a member from its data directory, or from the flags on first start. Opens the store and the WAL,
+ * Recovers a Raft member from its data directory, or creates it from the flags on first start. Opens the store and the WAL,
  * checks that they are consistent, and builds Raft's initial state.
  */
 
-import { AuthState } from "../../auth/auth-state.ts";
 import type { Backend } from "../../backend/backend.ts";
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
-import { Lessor } from "../../lease/lessor.ts";
+import type { Lessor } from "../../lease/lessor.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
-import { type ConfState, emptyConfState, type HardState } from "../../lib/raft-entry.ts";
+import type { ConfState, HardState } from "../../lib/raft-entry.ts";
 import { finish } from "../../lib/steps.ts";
-import { Cluster } from "../../membership/cluster.ts";
+import type { Cluster } from "../../membership/cluster.ts";
 import { computeClusterId, formatId, type Member } from "../../membership/member.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
-import { MvccStore } from "../../mvcc/store.ts";
 import type { RaftConfig } from "../../raft/config.ts";
 import { freshStart, type RaftStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
-import { Alarms } from "../../requests/alarm/alarms.ts";
-import type { AuditLog } from "../../server/audit/audit-log.ts";
-import { lastWrittenRevision, unknownStart } from "../../server/audit/timelines.ts";
-import { type AuthenticationOptions, noTokens } from "../../server/auth/authentication.ts";
-import { EtcdServer, type EtcdServerSettings } from "../../server/etcd-server.ts";
-import type { Peers } from "../../server/peers.ts";
-import { requestTimeoutMs } from "../../server/server-options.ts";
 import { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
-import { type InMemoryState, loadState } from "../../state/load-state.ts";
+import { type LoadedState, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
-import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 import { missingEntries } from "../../wal/missing-entries.ts";
 import type { Wal, WalBatch, WalContents } from "../../wal/wal.ts";
 import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../initial-members.ts";
+import { type LogFactory, requestTimeoutMs } from "../log.ts";
 import { type LocalState, localStateOf } from "./auto/validate-local-state.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 import type { Identity } from "./identity.ts";
@@ -45,22 +34,17 @@ import {
   otherUrls,
   wasBootstrapped,
 } from "./join-cluster.ts";
-
-export { BootstrapError } from "../../lib/bootstrap-error.ts";
+import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
+import { RaftLog } from "./raft-log.ts";
 
 export interface OpenedWal {
   readonly wal: Wal;
   readonly contents: WalContents;
 }
 
-export interface BootstrapOptions {
-  readonly settings: EtcdServerSettings;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: ServerMetrics;
+export interface RaftBootstrapOptions extends RaftEnvironment {
+  readonly settings: RaftSettings & OpenStateOptions["settings"];
   readonly stores: StoreSlots;
-  /** Default: the disk is never full. */
-  readonly diskSpace?: DiskSpaceMonitor | undefined;
   /** Whether a WAL already exists. */
   readonly hasWal: boolean;
   /** Opens the WAL, or creates one with `metadata` if none exists. */
@@ -80,20 +64,32 @@ export interface BootstrapOptions {
    */
   readonly bootstrapTimeoutMs: number;
   readonly finder: ClusterFinder;
-  /** Creates the peer connections once the member and cluster IDs are known. */
-  readonly connect: (ids: { readonly localId: MemberId; readonly clusterId: ClusterId }) => Peers;
+
   readonly maxLearners: number;
   readonly minLeaseTtlSeconds: number;
-  /** Default: no auth tokens can be issued. */
-  readonly authentication?: AuthenticationOptions;
-  readonly audit?: AuditLog | undefined;
+  /** Called once the stored state is known to be valid, before anything is written to the WAL. */
+  readonly beforeStart?: ((recovery: Recovery) => Promise<void>) | undefined;
   readonly raft: Pick<RaftConfig, "preVote" | "maxLogBytes" | "keepEntries" | "randomBelow">;
-  /** Returns 64 random bits. */
-  readonly random64: () => bigint;
-  readonly onFatal: (error: Error) => void;
-  readonly onRemoved: () => void;
+
   /** Overrides the construction of the Raft node, for tests. */
   readonly createNode?: (config: RaftConfig, start: RaftStart) => RawNode;
+}
+
+/** What was found in the data directory. */
+export interface Recovery {
+  readonly state: LoadedState;
+  /** Undefined unless this is the member's first start. */
+  readonly identity: Identity | undefined;
+  /** Index of the last entry in the WAL. */
+  readonly lastIndex: RaftIndex;
+}
+
+export interface RaftMember {
+  readonly state: LoadedState;
+  /** A previous process may have acknowledged the entries up to this index. */
+  readonly replayIndex: RaftIndex;
+  /** Returns the factory of this member's log, which communicates through `peers`. */
+  connect(peers: RaftPeers): LogFactory<RaftLog>;
 }
 
 /** Maximum size of a leader's uncommitted entries. Further proposals wait. */
@@ -101,7 +97,8 @@ const maxUncommittedBytes = 256 * 1024 * 1024;
 /** Unacknowledged appends to one follower. Less than a peer stream's queue holds, so that the leader waits and drops none. */
 const maxInflightBytes = 32 * 1024 * 1024;
 
-export async function bootstrap(options: BootstrapOptions): Promise<EtcdServer> {
+/** @throws BootstrapError if the flags contradict the cluster; LostDataError if the stored data is incomplete. */
+export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<RaftMember> {
   const { appliedIndex } = options.stores.current.position;
   if (!options.hasWal && appliedIndex > 0) {
     throw new LostDataError(
@@ -124,18 +121,15 @@ export async function bootstrap(options: BootstrapOptions): Promise<EtcdServer> 
 async function bootstrapWith(
   { wal, contents }: OpenedWal,
   fresh: Identity | undefined,
-  options: BootstrapOptions,
-): Promise<EtcdServer> {
-  const { settings, clock, logger, metrics, stores, onFatal, onRemoved, random64 } = options;
+  options: RaftBootstrapOptions,
+): Promise<RaftMember> {
+  const { settings, clock, logger, stores } = options;
   await recoverStores(stores, contents, logger);
   const backend = stores.current;
   const { nodeId: localId, clusterId } = decodeLogMetadata(contents.metadata);
-  const cluster = new Cluster(clusterId, localId, options.maxLearners);
-  const alarms = new Alarms();
-  const auth = new AuthState();
-  const lessor = new Lessor({ minTtlSeconds: options.minLeaseTtlSeconds });
-  const store = new MvccStore({ ...settings, backend, leases: lessor });
-  const confState = await load(store, { cluster, alarms, lessor, auth }, options);
+  const loading = openState(backend, { ...options, clusterId, localId });
+  const state = await new CooperativeScheduler(clock).toPromise(loading);
+  const { cluster, lessor, store, confState } = state;
   if (!fresh) await options.validate?.(localStateOf(cluster, contents, backend.position.appliedIndex));
   if (settings.auto && !options.forceNewCluster) checkNotRemoved(cluster);
 
@@ -145,7 +139,7 @@ async function bootstrapWith(
   const isFirst = contents.hardState === undefined && backend.position.appliedIndex === 0;
   const identity =
     fresh ?? (isFirst ? await resumeInterruptedBootstrap(options, localId, cluster.id) : undefined);
-  if (options.audit) await markAuditTimeline(options.audit, stores, identity, { cluster, contents });
+  await options.beforeStart?.({ state, identity, lastIndex: contents.lastIndex });
   const start = identity
     ? await firstStart(wal, identity.initialMembers)
     : await restart(options, { wal, contents, backend, lessor, confState, localId });
@@ -158,32 +152,16 @@ async function bootstrapWith(
   });
   const createNode = options.createNode ?? ((config, from) => new RawNode(config, from));
   const node = createNode(raftConfigOf(localId, wal, options), start);
-  return new EtcdServer({
-    settings,
-    clock,
-    logger,
-    metrics,
-    node,
-    wal,
-    stores,
-    diskSpace: options.diskSpace ?? new DiskSpaceMonitor(clock, logger, []),
-    store,
-    lessor,
-    alarms,
-    auth,
-    authentication: options.authentication ?? noTokens,
-    audit: options.audit,
-    cluster,
-    peers: options.connect({ localId, clusterId: cluster.id }),
-    remotes: identity?.remotes ?? [],
-    sha1,
-    random64,
-    onFatal,
-    onRemoved,
-  });
+  const remotes = identity?.remotes ?? [];
+  return {
+    state,
+    replayIndex: node.lastIndex,
+    connect: (peers) => (machine, listener) =>
+      new RaftLog({ ...options, node, wal, peers, remotes }, machine, listener),
+  };
 }
 
-function raftConfigOf(id: MemberId, wal: Wal, { settings, logger, raft }: BootstrapOptions): RaftConfig {
+function raftConfigOf(id: MemberId, wal: Wal, { settings, logger, raft }: RaftBootstrapOptions): RaftConfig {
   return {
     id,
     electionTicks: settings.electionTicks,
@@ -196,27 +174,8 @@ function raftConfigOf(id: MemberId, wal: Wal, { settings, logger, raft }: Bootst
   };
 }
 
-/**
- * Starts a new audit timeline if revisions may repeat: on the first start with this data directory, or with
- * an earlier copy of it.
- */
-async function markAuditTimeline(
-  audit: AuditLog,
-  stores: StoreSlots,
-  identity: Identity | undefined,
-  { cluster, contents }: { cluster: Cluster; contents: OpenedWal["contents"] },
-): Promise<void> {
-  const { appliedIndex, revision } = stores.current.position;
-  const unapplied = Math.max(0, contents.lastIndex - appliedIndex);
-  // A restore leaves no entries to apply and members that have not published their client URLs. No running cluster has both.
-  const isRestored = unapplied === 0 && cluster.members().every(({ clientUrls }) => clientUrls.length === 0);
-  if (identity?.initialMembers.length === 0) audit.timelineStarts(unknownStart);
-  else if (identity || isRestored) audit.timelineStarts(lastWrittenRevision(stores.current), revision);
-  else await audit.timelineResumes(revision + unapplied);
-}
-
 /** Determines the identity of a member that has no data yet. */
-async function identityFromFlags(options: BootstrapOptions): Promise<Identity> {
+async function identityFromFlags(options: RaftBootstrapOptions): Promise<Identity> {
   const { settings, initialClusterState, initialClusterToken } = options;
   const urlsByName = await options.initialCluster();
   const join: JoinOptions = {
@@ -251,7 +210,7 @@ async function identityFromFlags(options: BootstrapOptions): Promise<Identity> {
  * all its data from the leader.
  */
 async function resumeInterruptedBootstrap(
-  options: BootstrapOptions,
+  options: RaftBootstrapOptions,
   localId: MemberId,
   clusterId: ClusterId,
 ): Promise<Identity> {
@@ -274,7 +233,7 @@ async function resumeInterruptedBootstrap(
  * member and supplies its own URLs.
  */
 async function fetchRemotes(
-  { finder, settings, logger, bootstrapTimeoutMs }: BootstrapOptions,
+  { finder, settings, logger, bootstrapTimeoutMs }: RaftBootstrapOptions,
   clusterId: ClusterId,
   urlsByName: ReadonlyMap<string, readonly string[]>,
 ): Promise<readonly Member[]> {
@@ -319,19 +278,6 @@ async function recoverStores(stores: StoreSlots, { snapshot }: WalContents, logg
   await stores.removeOld();
 }
 
-/** Loads membership, alarms, auth state and leases from the store. */
-async function load(
-  store: MvccStore,
-  into: InMemoryState,
-  { clock, logger }: BootstrapOptions,
-): Promise<ConfState> {
-  const steps = loadState(store, into, logger);
-  const confState = await new Promise<ConfState | undefined>((resolve, reject) =>
-    new CooperativeScheduler(clock).run(steps, resolve, reject, () => false),
-  );
-  return confState ?? emptyConfState;
-}
-
 function save(wal: Wal, batch: WalBatch): Promise<void> {
   return new Promise((resolve, reject) => wal.save(batch, (error) => (error ? reject(error) : resolve())));
 }
@@ -357,7 +303,7 @@ interface RecoveredState {
   readonly localId: MemberId;
 }
 
-async function restart(options: BootstrapOptions, recovered: RecoveredState): Promise<RaftStart> {
+async function restart(options: RaftBootstrapOptions, recovered: RecoveredState): Promise<RaftStart> {
   const { wal, contents, backend, confState, localId } = recovered;
   const { appliedIndex, appliedTerm } = backend.position;
   const missing = missingEntries(contents, backend.position);

@@ -1,9 +1,9 @@
 /** Which peers are connected, and since when. etcd checks this before a membership change. */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
-import type { Peers } from "../../server/peers.ts";
+import type { RaftPeers } from "./options.ts";
 
-export type Connectivity = Pick<Peers, "activeSinceMs">;
+export type Connectivity = Pick<RaftPeers, "activeSinceMs">;
 
 /** Whether a peer has been connected continuously since `sinceMs`. */
 export function isConnectedSince(peers: Connectivity, id: MemberId, sinceMs: number): boolean {

@@ -10,8 +10,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
-import type { MemberReport } from "../../server/members/member-report.ts";
-import type { Peers } from "../../server/peers.ts";
+import type { PeerProgress, RaftPeers } from "./options.ts";
 
 const reportTimeoutMs = 1000;
 const pollIntervalMs = 100;
@@ -31,7 +30,7 @@ const exitTimeoutMs = 60_000;
 
 export interface DepartureOptions {
   readonly cluster: Cluster;
-  readonly peers: Pick<Peers, "report">;
+  readonly peers: Pick<RaftPeers, "report">;
   readonly clock: Clock;
   readonly commitIndex: () => RaftIndex;
   /** False without `auto`: the member is then removed as in etcd, without checking its peers. */
@@ -126,7 +125,7 @@ export class Departure {
     return members.filter((_, at) => (applied[at] ?? 0n) >= index);
   }
 
-  #reportOf(member: Member): Promise<MemberReport | undefined> {
+  #reportOf(member: Member): Promise<PeerProgress | undefined> {
     const report = this.#options.peers.report(member).catch(() => undefined);
     return Promise.race([report, this.#sleep(reportTimeoutMs)]);
   }

@@ -7,27 +7,27 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import { formatId } from "../../membership/member.ts";
-import type { Peers } from "../../server/peers.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { Timing } from "../log.ts";
 import { longestConnected } from "./connectivity.ts";
+import type { RaftPeers } from "./options.ts";
+import type { RaftLoop } from "./raft-loop.ts";
 
 export interface LeaderTransferOptions {
   readonly cluster: Cluster;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly peers: Peers;
-  readonly tickMs: number;
-  readonly leader: () => MemberId;
-  /** The leader's match index for a member. */
-  readonly matchOf: (id: MemberId) => number;
-  /** Starts the transfer in Raft. */
-  readonly transfer: (target: MemberId) => void;
+  readonly peers: RaftPeers;
+  readonly settings: Timing;
+  readonly node: Pick<RawNode, "leader" | "status">;
+  readonly loop: Pick<RaftLoop, "withNode">;
 }
 
 export class LeaderTransfer {
   readonly #options: LeaderTransferOptions;
 
   constructor(options: LeaderTransferOptions) {
-    this.#options = options;
+    this.#options = { ...options, logger: options.logger.at("replication/raft/leader-transfer.ts") };
   }
 
   /**
@@ -35,17 +35,17 @@ export class LeaderTransfer {
    * @throws EtcdError `notLeader`, `badLeaderTransferee` or `timeoutLeaderTransfer`.
    */
   async moveTo(target: MemberId, timeoutMs: number): Promise<void> {
-    const { cluster, clock, logger, leader, transfer, tickMs } = this.#options;
-    if (leader() !== cluster.localId) throw errors.notLeader();
+    const { cluster, clock, logger, node, loop, settings } = this.#options;
+    if (node.leader !== cluster.localId) throw errors.notLeader();
     const member = cluster.member(target);
     if (member === undefined || member.isLearner) throw errors.badLeaderTransferee();
     const ids = { "local-member-id": formatId(cluster.localId), "transferee-member-id": formatId(target) };
     logger.info("leadership transfer starting", ids);
     const startMs = clock.monotonicMs();
-    transfer(target);
-    while (leader() !== target) {
+    loop.withNode((raft) => raft.transferLeader(target));
+    while (node.leader !== target) {
       if (clock.monotonicMs() - startMs >= timeoutMs) throw errors.timeoutLeaderTransfer();
-      await new Promise<void>((resolve) => clock.after(tickMs / 4, resolve));
+      await new Promise<void>((resolve) => clock.after(settings.tickMs / 4, resolve));
     }
     logger.info("leadership transfer finished", {
       ...ids,
@@ -58,12 +58,12 @@ export class LeaderTransfer {
    * one. Never rejects.
    */
   async beforeStop(timeoutMs: number): Promise<void> {
-    const { cluster, leader, logger } = this.#options;
+    const { cluster, node, logger } = this.#options;
     const ids = {
       "local-member-id": formatId(cluster.localId),
-      "current-leader-member-id": formatId(leader()),
+      "current-leader-member-id": formatId(node.leader),
     };
-    if (leader() !== cluster.localId) {
+    if (node.leader !== cluster.localId) {
       logger.info("skipped leadership transfer; local server is not leader", ids);
       return;
     }
@@ -100,9 +100,9 @@ export class LeaderTransfer {
 
   /** For a leader whose disk is full. Never rejects. */
   async onDiskFull(timeoutMs: number): Promise<void> {
-    const { cluster, leader, logger } = this.#options;
+    const { cluster, node, logger } = this.#options;
     const voters = cluster.members().filter(({ isLearner }) => !isLearner);
-    if (leader() !== cluster.localId || voters.length <= 1) return;
+    if (node.leader !== cluster.localId || voters.length <= 1) return;
     const ids = { "local-member-id": formatId(cluster.localId) };
     logger.warn("leader's disk is full; transferring leadership", ids);
     await this.#transferToBestVoter(
@@ -129,7 +129,9 @@ export class LeaderTransfer {
 
   /** The connected voters with the highest match index. */
   #mostUpToDate(voters: readonly MemberId[]): MemberId[] {
-    const { cluster, peers, matchOf } = this.#options;
+    const { cluster, peers, node } = this.#options;
+    const { progress } = node.status();
+    const matchOf = (id: MemberId) => progress.get(id)?.match ?? 0;
     const connected = voters.filter((id) => id !== cluster.localId && peers.activeSinceMs(id) !== undefined);
     const furthest = Math.max(...connected.map(matchOf));
     return connected.filter((id) => matchOf(id) === furthest);

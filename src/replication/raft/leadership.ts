@@ -2,17 +2,24 @@
  * Tracks this member's view of leadership: the current leader, since when it has been known, and whether this
  * member can rely on being the leader. Callers decide what that means for reads, leases and proposals.
  */
+
 import type { EtcdError } from "../../errors/etcd-error.ts";
+import { formatGoDuration } from "../../lib/go-duration.ts";
 import { noMember, type Term } from "../../lib/ids.ts";
+import type { Cluster } from "../../membership/cluster.ts";
 import { formatId } from "../../membership/member.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
 import type { SoftState } from "../../raft/ready.ts";
-import { type EtcdServerDependencies, electionTimeoutMs } from "../../server/server-options.ts";
+import { electionTimeoutMs } from "../log.ts";
+import type { Connectivity } from "./connectivity.ts";
+import type { RaftEnvironment } from "./options.ts";
 import { timeoutError } from "./timeout-error.ts";
 
-export type LeadershipDependencies = Pick<
-  EtcdServerDependencies,
-  "settings" | "clock" | "logger" | "metrics" | "node" | "cluster" | "peers"
->;
+export interface LeadershipDependencies extends RaftEnvironment {
+  readonly node: Pick<RawNode, "role" | "term" | "leader" | "confState" | "tick">;
+  readonly cluster: Cluster;
+  readonly peers: Connectivity;
+}
 
 /**
  * Period after startup in which a member that has connected to a peer may fast-forward its first election.
@@ -32,6 +39,7 @@ export class Leadership {
   /** When the last leader was lost; initially the start time. */
   #leaderlessSinceMs = 0;
   #fastForwardUntilMs = 0;
+  #lastTickMs = 0;
   /** When to fail the unapplied proposals that were sent to an earlier leader. */
   #failLostAtMs = Number.POSITIVE_INFINITY;
 
@@ -42,6 +50,7 @@ export class Leadership {
   /** Call just before Raft starts. */
   start(nowMs: number): void {
     this.#leaderlessSinceMs = nowMs;
+    this.#lastTickMs = nowMs;
     this.#fastForwardUntilMs = this.#deps.settings.initialElectionTickAdvance
       ? nowMs + fastForwardWindowMs
       : 0;
@@ -109,20 +118,17 @@ export class Leadership {
     return this.#appliedLeaderTerm;
   }
 
-  /** Call after every change of role, leader or membership. */
-  update(): void {
+  /** Whether this member is the only voter. */
+  get isSoleVoter(): boolean {
     const { node, cluster } = this.#deps;
     const { voters, votersOutgoing } = node.confState;
-    const isSoleVoter = voters.length === 1 && votersOutgoing.length === 0 && voters[0] === cluster.localId;
-    this.#isSoleVoterLeader = isSoleVoter && this.isLeader && this.#appliedLeaderTerm === node.term;
+    return voters.length === 1 && votersOutgoing.length === 0 && voters[0] === cluster.localId;
   }
 
-  /**
-   * Whether a quorum confirmation requested in `term` still holds, that is, this member is still the leader
-   * in that term.
-   */
-  confirmed(term: Term): boolean {
-    return this.isLeader && this.#deps.node.term === term;
+  /** Call after every change of role, leader or membership. */
+  update(): void {
+    const { term } = this.#deps.node;
+    this.#isSoleVoterLeader = this.isSoleVoter && this.isLeader && this.#appliedLeaderTerm === term;
   }
 
   /** Returns the timeout error for a request that started at `startMs`. */
@@ -137,11 +143,35 @@ export class Leadership {
     });
   }
 
+  /** Call once per Raft tick. */
+  tick(nowMs: number): void {
+    if (this.isLeader) this.#reportLateHeartbeats(nowMs - this.#lastTickMs);
+    this.#lastTickMs = nowMs;
+    this.#fastForwardFirstElection(nowMs);
+  }
+
+  /** A leader sends no heartbeats while its event loop is blocked, so its followers may have started an election. */
+  #reportLateHeartbeats(sinceTickMs: number): void {
+    const { settings, logger, metrics, cluster } = this.#deps;
+    const expectedMs = 2 * settings.tickMs;
+    const peerCount = cluster.members().length - 1;
+    if (sinceTickMs <= expectedMs || peerCount <= 0) return;
+    metrics.heartbeatsLate.inc(peerCount);
+    logger.warn(
+      "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk",
+      {
+        "heartbeat-interval": formatGoDuration(settings.tickMs),
+        "expected-duration": formatGoDuration(expectedMs),
+        "exceeded-duration": formatGoDuration(sinceTickMs - expectedMs),
+      },
+    );
+  }
+
   /**
    * Fast-forwards the first election timeout. A member that is connected to a peer and has not heard from a
    * leader need not wait for all of it.
    */
-  fastForwardFirstElection(nowMs: number): void {
+  #fastForwardFirstElection(nowMs: number): void {
     const { cluster, peers, node, settings } = this.#deps;
     if (nowMs > this.#fastForwardUntilMs) return;
     const hasPeer = cluster.members().some(({ id }) => peers.activeSinceMs(id) !== undefined);

@@ -11,7 +11,8 @@ import type { RaftIndex } from "../../lib/ids.ts";
 import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import type { ApplyLoop } from "../../state/apply/apply-loop.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import type { Leadership } from "./leadership.ts";
 import type { RaftLoop } from "./raft-loop.ts";
 
 /**
@@ -30,11 +31,10 @@ interface Read {
 
 export interface LinearizableReadsOptions {
   readonly node: RawNode;
-  readonly applyLoop: ApplyLoop;
+  readonly machine: Pick<StateMachine, "whenApplied">;
   readonly clock: Clock;
-  readonly raftLoop: Pick<RaftLoop, "process">;
-  /** True on a leader that is the only voter and has committed an entry of its own term. */
-  readonly isSoleVoterLeader: () => boolean;
+  readonly loop: Pick<RaftLoop, "process">;
+  readonly leadership: Pick<Leadership, "isSoleVoterLeader">;
   /** Returns 64 random bits. */
   readonly random64: () => bigint;
   readonly metrics: Pick<ServerMetrics, "readIndexesSlow" | "readIndexesFailed">;
@@ -75,9 +75,9 @@ export class LinearizableReads {
    * quorum confirmation, not for apply.
    */
   add(ready: () => void, failed: (error: EtcdError) => void, needsState = true): void {
-    const { node, applyLoop, clock, isSoleVoterLeader } = this.#options;
-    if (isSoleVoterLeader()) {
-      if (needsState) applyLoop.whenApplied(node.commitIndex, ready);
+    const { node, machine, clock, leadership } = this.#options;
+    if (leadership.isSoleVoterLeader) {
+      if (needsState) machine.whenApplied(node.commitIndex, ready);
       else ready();
       return;
     }
@@ -97,7 +97,7 @@ export class LinearizableReads {
     this.#ready.add(reads.filter(({ needsState }) => !needsState));
     const round = { reads: reads.filter(({ needsState }) => needsState) };
     this.#confirmed.add(round);
-    this.#options.applyLoop.whenApplied(index, () => {
+    this.#options.machine.whenApplied(index, () => {
       this.#confirmed.delete(round);
       this.#ready.add(round.reads);
     });
@@ -170,7 +170,7 @@ export class LinearizableReads {
   #send(): void {
     this.#sentAtMs = this.#options.clock.monotonicMs();
     this.#options.node.readIndex(requestContext(this.#requestId));
-    this.#options.raftLoop.process();
+    this.#options.loop.process();
   }
 }
 

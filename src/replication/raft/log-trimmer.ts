@@ -2,29 +2,21 @@
  * Trims the log. Once enough entries have been applied, it syncs the backend, writes a snapshot record to the
  * WAL, and releases older in-memory entries and WAL segments. Clients never wait for this SQLite sync.
  */
+
 import type { Backend } from "../../backend/backend.ts";
-import type { RaftIndex, Term } from "../../lib/ids.ts";
+import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { ConfState } from "../../lib/raft-entry.ts";
-import type { LogHold, Wal } from "../../wal/wal.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { Wal } from "../../wal/wal.ts";
+import type { RaftSettings } from "./options.ts";
 
 export interface LogTrimmerOptions {
   readonly backend: Backend;
   readonly wal: Wal;
   readonly logger: Logger;
-  /** `--snapshot-count`: entries between two snapshots. */
-  readonly snapshotCount: number;
-  /** WAL growth that triggers a trim before `snapshotCount` is reached. */
-  readonly logBytesMax: number;
-  /** `--max-wals`: number of WAL segments to retain even if they are not needed; 0 retains all. */
-  readonly maxWals: number;
-  /** Returns the part of the WAL that backups still need. */
-  readonly logHold: (() => LogHold) | undefined;
-  /** The oldest entry that lagging followers may need; undefined without other members. */
-  readonly oldestNeededIndex: () => RaftIndex | undefined;
-  readonly confState: () => ConfState;
-  /** Called when all entries up to `index` are durable in the backend, so that Raft may discard them. */
-  readonly onSnapshot: (index: RaftIndex, term: Term, confState: ConfState) => void;
+  readonly node: Pick<RawNode, "confState" | "oldestNeededIndex" | "createSnapshot">;
+  readonly settings: RaftSettings;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -48,20 +40,23 @@ export class LogTrimmer {
   /** Consecutive trims on a full disk that freed nothing. */
   #futileTrims = 0;
 
-  constructor(options: LogTrimmerOptions, lastIndex: RaftIndex) {
+  constructor(options: LogTrimmerOptions) {
     this.#options = options;
-    this.#lastIndex = lastIndex;
+    this.#lastIndex = options.backend.durable.appliedIndex;
     this.#lastBytes = options.wal.sizeBytes;
   }
 
-  /** The applied index of the last snapshot. */
-  get snapshotIndex(): RaftIndex {
-    return this.#lastIndex;
+  /** Call when all entries up to `index` are in the backend. Trims the log if that is due. */
+  written(index: RaftIndex): void {
+    const { node } = this.#options;
+    // In a single-member cluster no peer needs entries, so Raft can discard them at once.
+    if (isSingleMember(node.confState)) node.createSnapshot(index, node.confState);
+    this.#trimIfDue();
   }
 
-  /** Trims the log if that is due. Call after each generation is written. */
-  poke(): void {
-    const { backend, wal, snapshotCount, logBytesMax } = this.#options;
+  #trimIfDue(): void {
+    const { backend, wal, settings } = this.#options;
+    const { snapshotCount, logBytesMax } = settings;
     if (this.#running || this.#stopped || this.#holds > 0) return;
     const due =
       backend.position.appliedIndex - this.#lastIndex >= snapshotCount ||
@@ -74,8 +69,8 @@ export class LogTrimmer {
    * WAL shrank.
    */
   async trimNow(): Promise<boolean> {
-    const { backend, wal, maxWals } = this.#options;
-    if (this.#running || this.#stopped || this.#holds > 0 || maxWals === 0) return false;
+    const { backend, wal, settings } = this.#options;
+    if (this.#running || this.#stopped || this.#holds > 0 || settings.maxWals === 0) return false;
     const isNew = backend.position.appliedIndex > this.#lastIndex;
     const mayHelp = this.#futileTrims < futileTrimsMax || wal.sizeBytes - this.#lastBytes >= worthwhileBytes;
     if (this.#futileTrims > 0 && !(isNew && mayHelp)) return false;
@@ -96,7 +91,7 @@ export class LogTrimmer {
     while (this.#running) await this.#running;
     return () => {
       this.#holds--;
-      this.poke();
+      this.#trimIfDue();
     };
   }
 
@@ -106,20 +101,21 @@ export class LogTrimmer {
   }
 
   async #trim({ isDiskFull }: { readonly isDiskFull: boolean }): Promise<void> {
-    const { backend, wal, maxWals, onSnapshot, logHold, oldestNeededIndex, onFatal, logger } = this.#options;
+    const { backend, wal, node, settings, onFatal, logger } = this.#options;
+    const { maxWals, logHold } = settings;
     try {
       const { appliedIndex, appliedTerm } = backend.position;
       // The configuration may be newer than that index. That is harmless, because replay applies the changes
       // to Raft again.
-      const confState = this.#options.confState();
+      const { confState } = node;
       await backend.sync();
       const snapshot = { index: appliedIndex, term: appliedTerm, confState };
       await new Promise<void>((resolve, reject) => {
         wal.save({ entries: [], snapshot, mustSync: true }, (error) => (error ? reject(error) : resolve()));
       });
-      onSnapshot(appliedIndex, appliedTerm, confState);
+      node.createSnapshot(appliedIndex, confState);
       const holds = logHold ? [logHold()] : [];
-      const needed = isDiskFull ? undefined : oldestNeededIndex();
+      const needed = isDiskFull ? undefined : node.oldestNeededIndex;
       if (needed !== undefined) holds.push({ after: (needed - 1) as RaftIndex, bytesMax: catchUpBytesMax });
       wal.release(appliedIndex, isDiskFull ? 1 : maxWals, ...holds);
       this.#lastIndex = appliedIndex;
@@ -132,4 +128,8 @@ export class LogTrimmer {
       this.#running = undefined;
     }
   }
+}
+
+function isSingleMember({ voters, votersOutgoing, learners, learnersNext }: ConfState): boolean {
+  return voters.length + votersOutgoing.length + learners.length + learnersNext.length === 1;
 }

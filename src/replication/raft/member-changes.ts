@@ -11,21 +11,18 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { clusterVersion } from "../../lib/versions.ts";
 import { type Cluster, ConfChangeType } from "../../membership/cluster.ts";
-import {
-  computeMemberId,
-  formatId,
-  type Member,
-  memberToJson,
-  type Sha1,
-  utf8,
-} from "../../membership/member.ts";
+import { computeMemberId, formatId, type Member, memberToJson, utf8 } from "../../membership/member.ts";
 import { rowMismatches } from "../../membership/raft-members.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import type { Peers } from "../../server/peers.ts";
-import type { Proposal, Proposals } from "../../state/apply/proposal.ts";
+import type { Proposal } from "../../state/apply/proposal.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import { sha1 } from "../initial-members.ts";
 import type { LeaderCalls } from "../leader-calls.ts";
+import type { Reconfiguration } from "../log.ts";
 import type { Departure } from "./departure.ts";
+import type { RaftPeers, RaftSettings } from "./options.ts";
+import type { RaftLoop } from "./raft-loop.ts";
 import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
 
 /** A learner is ready to vote once it has this fraction of the leader's log. */
@@ -35,21 +32,16 @@ const waitingMax = 1000;
 
 export interface MemberChangesOptions {
   readonly cluster: Cluster;
-  readonly node: RawNode;
-  readonly peers: Peers;
+  readonly node: Pick<RawNode, "role" | "term" | "commitIndex" | "status" | "proposeConfChange">;
+  readonly peers: RaftPeers;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly proposals: Proposals;
-  readonly sha1: Sha1;
+  readonly machine: Pick<StateMachine, "proposals" | "whenApplied">;
   readonly metrics: Pick<ServerMetrics, "learnersPromoted" | "promotionFailed">;
-  /** `--strict-reconfig-check`. */
-  readonly strict: boolean;
+  readonly settings: Pick<RaftSettings, "strictReconfigCheck">;
   readonly leaderCalls: LeaderCalls;
   readonly departure: Departure;
-  /** Resolves when everything committed so far is applied. */
-  readonly caughtUp: () => Promise<void>;
-  /** Makes the Raft loop process pending work. */
-  readonly process: () => void;
+  readonly loop: Pick<RaftLoop, "process">;
 }
 
 interface WaitingChange {
@@ -57,14 +49,14 @@ interface WaitingChange {
   readonly proposal: Proposal;
 }
 
-export class MemberChanges {
+export class MemberChanges implements Reconfiguration {
   readonly #options: MemberChangesOptions;
   #waiting: WaitingChange[] = [];
   /** Members whose promotion this member has proposed again. */
   readonly #repeated = new Set<MemberId>();
 
   constructor(options: MemberChangesOptions) {
-    this.#options = options;
+    this.#options = { ...options, logger: options.logger.at("replication/raft/member-changes.ts") };
   }
 
   /**
@@ -76,7 +68,7 @@ export class MemberChanges {
     isLearner: boolean,
     name = "",
   ): Promise<{ member: Member; members: Member[] }> {
-    const { clock, sha1 } = this.#options;
+    const { clock } = this.#options;
     const id = computeMemberId(sha1, peerUrls, "", Math.floor(clock.wallMs() / 1000));
     const member: Member = { id, peerUrls, isLearner, name, clientUrls: [] };
     this.#checkStrictly("member add", id, (context) => checkAdd(context, isLearner));
@@ -121,8 +113,8 @@ export class MemberChanges {
    * @throws EtcdError `notLeader` on a follower.
    */
   async promoteHere(id: MemberId): Promise<Member[]> {
-    const { caughtUp, node, metrics } = this.#options;
-    await caughtUp();
+    const { machine, node, metrics } = this.#options;
+    await new Promise<void>((resolve) => machine.whenApplied(node.commitIndex, resolve));
     if (node.role !== "leader") throw errors.notLeader();
     try {
       this.#checkReady(id);
@@ -186,10 +178,10 @@ export class MemberChanges {
   #checkStrictly(
     operation: string,
     id: MemberId,
-    check: (context: { cluster: Cluster; peers: Peers; nowMs: number }) => void,
+    check: (context: { cluster: Cluster; peers: RaftPeers; nowMs: number }) => void,
   ): void {
-    const { strict, cluster, peers, clock, logger } = this.#options;
-    if (!strict) return;
+    const { settings, cluster, peers, clock, logger } = this.#options;
+    if (!settings.strictReconfigCheck) return;
     try {
       check({ cluster, peers, nowMs: clock.monotonicMs() });
     } catch (error) {
@@ -203,19 +195,20 @@ export class MemberChanges {
   }
 
   #configure(type: ConfChange["type"], nodeId: MemberId, context: string): Promise<Member[]> {
-    const { proposals, clock } = this.#options;
+    const { machine, clock } = this.#options;
     if (this.#waiting.length >= waitingMax) return Promise.reject(errors.tooManyRequests());
     return new Promise((resolve, reject) => {
       const done = (error: EtcdError | undefined, members: unknown) =>
         error ? reject(error) : resolve(members as Member[]);
-      const { id, proposal } = proposals.register(clock.monotonicMs(), done);
+      const { id, proposal } = machine.proposals.register(clock.monotonicMs(), done);
       this.#waiting.push({ change: { id, type, nodeId, context: utf8(context) }, proposal });
       this.#proposeWaiting();
     });
   }
 
   #proposeWaiting(): void {
-    const { node, proposals, process } = this.#options;
+    const { node, machine, loop } = this.#options;
+    const { proposals } = machine;
     while (this.#waiting.length > 0) {
       const { change, proposal } = this.#waiting[0]!;
       if (proposals.isPending(proposal)) {
@@ -231,6 +224,6 @@ export class MemberChanges {
       }
       this.#waiting.shift();
     }
-    process();
+    loop.process();
   }
 }

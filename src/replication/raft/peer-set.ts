@@ -3,11 +3,11 @@ import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
-import type { Peers } from "../../server/peers.ts";
+import type { RaftPeers } from "./options.ts";
 
 export interface PeerSetOptions {
   readonly cluster: Cluster;
-  readonly peers: Pick<Peers, "add" | "remove">;
+  readonly peers: Pick<RaftPeers, "add" | "remove">;
   readonly clock: Clock;
   /**
    * Additional peer URLs by member name. An address may have changed while there was no leader to record it.

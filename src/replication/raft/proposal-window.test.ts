@@ -1,4 +1,5 @@
 /** Tests flow control on a follower whose leader is slower than its clients. */
+
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { startTestServer } from "../../../test/support/test-server.ts";
@@ -9,8 +10,8 @@ import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { freshStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
-import type { ApplyLoop } from "../../state/apply/apply-loop.ts";
 import { type Proposal, Proposals } from "../../state/apply/proposal.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { windowBytesMax } from "./proposal-window.ts";
 import { RaftLoop } from "./raft-loop.ts";
@@ -30,11 +31,14 @@ function startFollower() {
     logger: silentLogger,
     node,
     clock,
-    proposals,
     wal: { save: ignore } as unknown as Wal,
-    applyLoop: { push: ignore } as unknown as ApplyLoop,
+    machine: {
+      proposals,
+      apply: ignore,
+      admit: (entries: Entry[]) => entries.length,
+    } as unknown as StateMachine,
     tickMs: 100,
-    admit: (entries) => entries.length,
+
     send: (messages) => forwarded.push(...messages.filter(({ type }) => type === MessageType.prop)),
     onReadState: ignore,
     onSoftState: ignore,

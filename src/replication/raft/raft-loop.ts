@@ -1,6 +1,6 @@
 /**
  * Drives the Raft core. Batches the proposals and messages of one event-loop iteration, dispatches each Ready
- * to the WAL, the peers and the apply loop, and notifies the core once the WAL write is durable. Several
+ * to the WAL, the peers and the state machine, and notifies the core once the WAL write is durable. Several
  * Readys may be in flight to disk at once.
  */
 
@@ -11,8 +11,7 @@ import type { ConfState, Entry } from "../../lib/raft-entry.ts";
 import type { Message, Snapshot } from "../../lib/raft-message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
-import type { ApplyLoop } from "../../state/apply/apply-loop.ts";
-import type { Proposals } from "../../state/apply/proposal.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { LogReads } from "./log-reads.ts";
 import { ProposalWindow } from "./proposal-window.ts";
@@ -25,13 +24,7 @@ export interface RaftLoopOptions {
   readonly logger: Logger;
   /** `--heartbeat-interval`: the duration of one tick. */
   readonly tickMs: number;
-  /**
-   * Returns how many leading entries may be proposed now. The rest wait for the store or for watch delivery.
-   */
-  readonly admit: (entries: readonly Entry[]) => number;
-  readonly applyLoop: ApplyLoop;
-  /** The pending proposals. */
-  readonly proposals: Proposals;
+  readonly machine: StateMachine;
   readonly onReadState: (index: RaftIndex, context: Uint8Array) => void;
   readonly onSoftState: (state: SoftState) => void;
   /** Raft rejected these entries because this member was removed from the cluster. */
@@ -75,7 +68,7 @@ export class RaftLoop {
   constructor(options: RaftLoopOptions) {
     this.#options = options;
     this.staleness = new Staleness(options);
-    this.#window = new ProposalWindow(options.proposals);
+    this.#window = new ProposalWindow(options.machine.proposals);
     this.#logReads = new LogReads(options.wal, options.logger);
   }
 
@@ -101,9 +94,9 @@ export class RaftLoop {
    * not accepted.
    */
   proposeHere(entry: Entry): boolean {
-    const { node, proposals } = this.#options;
+    const { node, machine } = this.#options;
     if (this.#stopped || node.role !== "leader" || node.propose([entry]) !== undefined) return false;
-    proposals.sent([entry], node.term);
+    machine.proposals.sent([entry], node.term);
     this.#runSoon();
     return true;
   }
@@ -162,7 +155,8 @@ export class RaftLoop {
   /** Proposes queued entries in batches until the window, the store or Raft accepts no more. The rest stay queued. */
   #proposeAdmitted(): void {
     if (this.#paceTimer !== undefined) return;
-    const { node, proposals, admit, onRejected } = this.#options;
+    const { node, machine, onRejected } = this.#options;
+    const { proposals } = machine;
     const queued = this.#batch;
     this.#batch = [];
     this.#isBlocked = false;
@@ -174,7 +168,7 @@ export class RaftLoop {
       this.#isBlocked = length === 0;
       if (this.#isBlocked) break;
       const batch = queued.slice(start, start + length);
-      batch.length = admit(batch);
+      batch.length = machine.admit(batch);
       if (batch.length < length) this.#flushAfterPace();
       const dropReason = node.propose(batch);
       this.#isBlocked = dropReason !== undefined && dropReason !== "removed";
@@ -223,7 +217,7 @@ export class RaftLoop {
   }
 
   #handleReady(): void {
-    const { node, applyLoop, send, onSoftState, onReadState } = this.#options;
+    const { node, machine, send, onSoftState, onReadState } = this.#options;
     const ready = node.ready();
     if (ready.softState) {
       onSoftState(ready.softState);
@@ -234,11 +228,11 @@ export class RaftLoop {
     if (ready.snapshot) {
       // Raft has already adopted the snapshot's configuration, so older configuration changes must not be
       // applied on top of it.
-      applyLoop.pause();
+      machine.pause();
       this.#options.onSnapshot(ready.snapshot);
     }
     if (ready.hardState || ready.entries.length > 0 || ready.snapshot) this.#save(ready);
-    applyLoop.push(ready.committedEntries);
+    machine.apply(ready.committedEntries);
     for (const read of ready.logReads) {
       void this.#logReads.read(read).then((result) => this.withNode(() => node.logRead(read, result)));
     }

@@ -6,21 +6,13 @@
 
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
 import { assert } from "../../lib/assert.ts";
-import type { Clock } from "../../lib/clock.ts";
-import { formatGoDuration } from "../../lib/go-duration.ts";
-import { type ClusterId, noMember } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { SnapshotMetadata } from "../../lib/raft-entry.ts";
-import type { Message, Snapshot } from "../../lib/raft-message.ts";
-import { Cluster } from "../../membership/cluster.ts";
-import { confStateRow } from "../../membership/conf-state-row.ts";
+import type { Message } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import { memberBuckets } from "../../state/snapshot/etcd-buckets.ts";
-import { type ImportOptions, importDatabase } from "../../state/snapshot/import-database.ts";
-import { loadRaftData } from "../../state/snapshot/raft-data.ts";
-import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
-import { copyTimes } from "../../state/store/revision-times.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import type { RaftLoop } from "./raft-loop.ts";
 
 export interface IncomingSnapshot {
   /** Raft's MsgSnap. */
@@ -30,17 +22,16 @@ export interface IncomingSnapshot {
 }
 
 export interface SnapshotReceiverOptions {
-  readonly stores: StoreSlots;
-  readonly node: RawNode;
+  readonly machine: Pick<StateMachine, "prepareRestore" | "abortRestore">;
+  readonly node: Pick<RawNode, "commitIndex">;
+  readonly loop: Pick<RaftLoop, "receive" | "process">;
   readonly logger: Logger;
-  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+
   /**
    * Waits until no local snapshot record is being written, and blocks new ones until the returned function is
    * called.
    */
   readonly holdTrimmer: () => Promise<() => void>;
-  /** Steps the message into Raft and processes the result synchronously. */
-  readonly step: (message: Message) => void;
 }
 
 export class SnapshotReceiver {
@@ -52,7 +43,7 @@ export class SnapshotReceiver {
   #accepted = false;
 
   constructor(options: SnapshotReceiverOptions) {
-    this.#options = options;
+    this.#options = { ...options, logger: options.logger.at("replication/raft/receive-snapshot.ts") };
   }
 
   /**
@@ -60,26 +51,25 @@ export class SnapshotReceiver {
    * is unusable or another snapshot is in progress.
    */
   async receive({ message, open }: IncomingSnapshot): Promise<void> {
-    const { node, logger, stores, step } = this.#options;
+    const { node, logger, machine } = this.#options;
     const metadata = message.snapshot?.metadata;
     if (metadata === undefined) throw new Error("snapshot has no metadata");
     if (this.#busy) throw new Error("another snapshot is being installed");
     const fields = { from: formatId(message.from), "snapshot-index": metadata.index };
     if (metadata.index <= node.commitIndex) {
       logger.info("ignored stale snapshot", fields);
-      step(message);
+      this.#step(message);
       return;
     }
     this.#busy = true;
     this.#accepted = false;
     try {
       logger.info("receiving database snapshot", fields);
-      await this.#fill(message.snapshot!, open);
+      await machine.prepareRestore({ ...message.snapshot!, open });
       await this.#offer(message, metadata);
     } finally {
       if (!this.#accepted) {
-        // If the removal fails, it is repeated before another next store is created.
-        await stores.dropNext().finally(() => {
+        await machine.abortRestore().finally(() => {
           this.#busy = false;
         });
       }
@@ -99,49 +89,23 @@ export class SnapshotReceiver {
     this.#busy = false;
   }
 
-  async #fill({ metadata, data }: Snapshot, open: () => Promise<DatabaseFile>): Promise<void> {
-    const { stores, logger, clock } = this.#options;
-    const startMs = clock.monotonicMs();
-    const file = await open();
-    try {
-      const next = await stores.createNext();
-      await copyTimes(stores.current, next, clock);
-      const rows = [confStateRow(metadata.confState)];
-      const options = { index: metadata.index, term: metadata.term, rows, keepsLeaseTimes: true };
-      const { versions } = await importDatabase(
-        file,
-        next,
-        data.length === 0 ? options : withMembers(options, data),
-      );
-      await next.sync();
-      await stores.completeNext();
-      const took = formatGoDuration(clock.monotonicMs() - startMs);
-      logger.info("received database snapshot", { "snapshot-index": metadata.index, versions, took });
-    } finally {
-      await file.close();
-    }
+  /** Steps the message into Raft and processes the result synchronously. */
+  #step(message: Message): void {
+    const { loop } = this.#options;
+    loop.receive(message);
+    loop.process();
   }
 
   async #offer(message: Message, metadata: SnapshotMetadata): Promise<void> {
-    const { holdTrimmer, step } = this.#options;
+    const { holdTrimmer } = this.#options;
     // An older local snapshot record must not follow this one in the WAL.
     const release = await holdTrimmer();
     this.#offered = metadata;
     try {
-      step(message);
+      this.#step(message);
     } finally {
       this.#offered = undefined;
       if (!this.#accepted) release();
     }
   }
-}
-
-/** Takes the membership from the Raft snapshot data, the only place where etcd 3.5 keeps it up to date. */
-function withMembers(options: ImportOptions, data: Uint8Array): ImportOptions {
-  const cluster = new Cluster(0n as ClusterId, noMember, 0);
-  return {
-    ...options,
-    rows: [...(options.rows ?? []), ...loadRaftData(cluster, data)],
-    skipBuckets: memberBuckets,
-  };
 }

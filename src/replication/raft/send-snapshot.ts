@@ -8,12 +8,12 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Message } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
-import type { Peers } from "../../server/peers.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
+import type { RaftPeers } from "./options.ts";
 
 export interface SnapshotSenderOptions {
   readonly open: (reader: SnapshotReader) => Promise<DatabaseSnapshot>;
-  readonly peers: Pick<Peers, "sendSnapshot">;
+  readonly peers: Pick<RaftPeers, "sendSnapshot">;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly report: (to: MemberId, ok: boolean) => void;
@@ -32,7 +32,7 @@ export class SnapshotSender {
   readonly #failures = new Map<MemberId, number>();
 
   constructor(options: SnapshotSenderOptions) {
-    this.#options = options;
+    this.#options = { ...options, logger: options.logger.at("replication/raft/send-snapshot.ts") };
   }
 
   /**

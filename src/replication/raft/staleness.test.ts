@@ -23,13 +23,13 @@ function setUp() {
     },
   };
   let applied = 10;
-  const applyLoop = {
+  const machine = {
     whenApplied: (index: number, run: () => void) => {
       if (applied >= index) run();
       else waiting.push({ index, run });
     },
   };
-  const staleness = new Staleness({ node, applyLoop, clock: { wallMs: () => nowMs } });
+  const staleness = new Staleness({ node, machine, clock: { wallMs: () => nowMs } });
   return {
     node,
     staleness,

@@ -4,10 +4,11 @@
  * the commit index with ReadIndex, as a linearizable read does: any entry beyond the returned index was
  * committed after the probe was sent. While no entries arrive, contact with the leader is sufficient.
  */
+
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import type { ApplyLoop } from "../../state/apply/apply-loop.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
 
 const staleMs = 1000;
 const probeIntervalMs = staleMs / 2;
@@ -15,7 +16,7 @@ const probeBytes = 16;
 
 export interface StalenessOptions {
   readonly node: Pick<RawNode, "id" | "term" | "commitIndex" | "hasLeaderContact" | "readIndex">;
-  readonly applyLoop: Pick<ApplyLoop, "whenApplied">;
+  readonly machine: Pick<StateMachine, "whenApplied">;
   /** Uses the wall clock, because the monotonic clock may stop while the host is suspended. */
   readonly clock: Pick<Clock, "wallMs">;
 }
@@ -52,10 +53,10 @@ export class Staleness {
 
   /** Handles a ReadIndex response. Returns false if it does not belong to one of this class's probes. */
   handleReadState(index: RaftIndex, context: Uint8Array): boolean {
-    const { node, applyLoop } = this.#options;
+    const { node, machine } = this.#options;
     const probeMs = decodeProbe(node.id, context);
     if (probeMs === undefined) return false;
-    applyLoop.whenApplied(index, () => {
+    machine.whenApplied(index, () => {
       this.#caughtUpMs = probeMs;
       this.#caughtUpIndex = index;
       this.#caughtUpTerm = node.term;

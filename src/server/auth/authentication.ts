@@ -29,7 +29,7 @@ export interface AuthenticationOptions {
 /** The server interface that `Authentication` needs. */
 export interface AuthenticationHost extends TokenHost {
   /** Called when `isPendingEnable` becomes false. */
-  onReady(): void;
+  statusChanged(): void;
 }
 
 export interface AuthenticationDependencies {
@@ -106,7 +106,7 @@ export class Authentication {
     this.#options.onEnabled?.();
     if (this.#isReady) return;
     this.#isReady = true;
-    this.#host.onReady();
+    this.#host.statusChanged();
   }
 
   /** The identity for the server's own proposals that are authorized at apply time. */

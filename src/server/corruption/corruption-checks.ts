@@ -1,16 +1,16 @@
 /** Schedules the corruption checks and acts on their results. */
 
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { Timer } from "../../lib/clock.ts";
+import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import type { DiskSteps } from "../../lib/steps.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
-import type { RevisionHash } from "../../mvcc/types.ts";
+import { type ReplicatedLog, requestTimeoutMs, type Timing } from "../../replication/log.ts";
 import { alarmChange } from "../../requests/alarm/alarm.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
-import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
-import { type EtcdServerDependencies, requestTimeoutMs } from "../server-options.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import type { PeerQueries } from "../peers.ts";
 import type { CheckDependencies } from "./check-dependencies.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
 import { checkAgainstMajority, heal } from "./heal.ts";
@@ -33,14 +33,18 @@ const firstScrubDelayMs = 3_600_000;
 const healIntervalMs = 2_000;
 
 export interface CorruptionChecksOptions {
-  readonly parts: EtcdServerDependencies;
-  readonly isLeader: () => boolean;
-  readonly hash: () => DiskSteps<RevisionHash>;
-  readonly run: <T>(steps: DiskSteps<T>) => Promise<T>;
-  readonly compactionHashes: () => readonly CompactionHash[];
-  readonly linearize: () => Promise<void>;
-  /** Proposes a request without waiting for the result. */
-  readonly propose: (request: ProposedRequest) => void;
+  readonly settings: Timing & {
+    readonly corruption?: CorruptionSettings | undefined;
+    readonly auto?: { readonly replacesCorruptData: boolean } | undefined;
+  };
+  readonly machine: StateMachine;
+  readonly log: Pick<ReplicatedLog, "isLeader" | "readIndex">;
+  readonly peers: PeerQueries;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Stops the server, so that its data can be replaced. */
+  readonly onFatal: (error: Error) => void;
+  readonly server: { propose(request: ProposedRequest): void };
 }
 
 export class CorruptionChecks {
@@ -51,16 +55,17 @@ export class CorruptionChecks {
 
   constructor(options: CorruptionChecksOptions) {
     this.#options = options;
-    const { cluster, peers, logger, settings } = options.parts;
+    const { machine, peers, logger, settings } = options;
+    const { cluster } = machine;
     const log = logger.at("server/corruption/corruption-checks.ts");
     this.#check = {
       localId: cluster.localId,
       logger: log,
       timeoutMs: requestTimeoutMs(settings),
-      hashNow: () => options.run(options.hash()),
-      compactionHashes: options.compactionHashes,
+      hashNow: () => machine.scheduler.toPromise(machine.storage.store.hashByRevision(0)),
+      compactionHashes: () => machine.storage.hashes.latestFirst(),
       fetchPeerHashes: (revision) => fetchPeerHashes({ cluster, peers, logger: log }, revision),
-      linearize: options.linearize,
+      linearize: () => new Promise((resolve, reject) => options.log.readIndex(resolve, reject)),
       raiseAlarm: (id) => this.#raise(id),
     };
   }
@@ -78,14 +83,14 @@ export class CorruptionChecks {
   }
 
   get #replacesData(): boolean {
-    return this.#options.parts.settings.auto?.replacesCorruptData === true;
+    return this.#options.settings.auto?.replacesCorruptData === true;
   }
 
   /**
    * With `--initial-cluster-state auto`, members are compared once a day unless an interval is configured.
    */
   get #intervals(): CorruptionSettings {
-    const { corruption, auto } = this.#options.parts.settings;
+    const { corruption, auto } = this.#options.settings;
     const { checkMs = 0, compactHashCheckMs = 0 } = corruption ?? {};
     return { checkMs: checkMs || (auto ? scrubIntervalMs : 0), compactHashCheckMs };
   }
@@ -93,7 +98,7 @@ export class CorruptionChecks {
   start(): void {
     const { logger } = this.#check;
     const { checkMs, compactHashCheckMs } = this.#intervals;
-    const { auto } = this.#options.parts.settings;
+    const { auto } = this.#options.settings;
     if (checkMs > 0) {
       logger.info("enabled corruption checking", {
         "local-member-id": formatId(this.#check.localId),
@@ -123,16 +128,17 @@ export class CorruptionChecks {
   }
 
   #scheduleHealing(): void {
-    const { parts, isLeader } = this.#options;
+    const { machine, log, onFatal } = this.#options;
     const healing = {
       check: this.#check,
-      isLeader,
+      isLeader: () => log.isLeader,
       disarmAlarm: () => {
-        for (const { memberID } of parts.alarms.list(AlarmType.CORRUPT)) this.#change(memberID, "DEACTIVATE");
+        for (const { memberID } of machine.alarms.list(AlarmType.CORRUPT))
+          this.#change(memberID, "DEACTIVATE");
       },
-      replaceData: parts.onFatal,
+      replaceData: onFatal,
     };
-    const isNeeded = () => parts.alarms.has(AlarmType.CORRUPT);
+    const isNeeded = () => machine.alarms.has(AlarmType.CORRUPT);
     this.#every(healIntervalMs, () => heal(healing), { isDue: isNeeded });
   }
 
@@ -144,9 +150,12 @@ export class CorruptionChecks {
   #every(
     ms: number,
     check: () => Promise<unknown>,
-    { isDue = this.#options.isLeader, firstMs = ms }: { isDue?: () => boolean; firstMs?: number } = {},
+    {
+      isDue = () => this.#options.log.isLeader,
+      firstMs = ms,
+    }: { isDue?: () => boolean; firstMs?: number } = {},
   ): void {
-    const timer = this.#options.parts.clock.after(firstMs, () => {
+    const timer = this.#options.clock.after(firstMs, () => {
       this.#timers.delete(timer);
       void this.#attempt(check, isDue).then(() => {
         if (!this.#stopped) this.#every(ms, check, { isDue });
@@ -171,6 +180,6 @@ export class CorruptionChecks {
 
   #change(memberID: bigint, action: "ACTIVATE" | "DEACTIVATE"): void {
     if (this.#stopped) return;
-    this.#options.propose(alarmChange(action, memberID, AlarmType.CORRUPT));
+    this.#options.server.propose(alarmChange(action, memberID, AlarmType.CORRUPT));
   }
 }

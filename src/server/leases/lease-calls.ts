@@ -1,26 +1,26 @@
 /** Lease requests that only the leader can serve: forwards them to the leader, and serves those that peers forward. */
+
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
-import type { Steps } from "../../lib/steps.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import type { Member } from "../../membership/member.ts";
-import type { MvccStore } from "../../mvcc/store.ts";
 import type { LeaderCalls } from "../../replication/leader-calls.ts";
-import { type LeaseTimes, renewalBatchMax } from "../peers.ts";
-import type { EtcdServerDependencies } from "../server-options.ts";
+import type { ReplicatedLog } from "../../replication/log.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import { type LeaseTimes, type PeerQueries, renewalBatchMax } from "../peers.ts";
 import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
 
 /** The longest time for which renewals are buffered while an earlier batch is in flight. */
 const lingerMs = 10;
 
 export interface LeaseCallsOptions {
-  readonly deps: Pick<EtcdServerDependencies, "cluster" | "peers" | "lessor" | "clock">;
+  readonly machine: StateMachine;
+  readonly log: Pick<ReplicatedLog, "readIndex">;
+  readonly peers: PeerQueries;
+  readonly clock: Clock;
   readonly leaderCalls: LeaderCalls;
-  /** Returns the current store, which changes when a snapshot is installed. */
-  readonly store: () => MvccStore;
-  readonly linearizable: (ready: () => void, failed: (error: EtcdError) => void) => void;
-  readonly stepped: <T>(steps: Steps<T>) => Promise<T>;
   readonly manager: Pick<LeaseManager, "nowMs" | "keepAliveHere">;
 }
 
@@ -41,10 +41,9 @@ export class LeaseCalls {
    * @throws EtcdError `leaseNotFound`, or as `LeaderCalls.query` does.
    */
   times(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    const { deps, leaderCalls } = this.#options;
-    const { cluster, peers } = deps;
+    const { machine, peers, leaderCalls } = this.#options;
     const attempt = (leader: Member, signal: AbortSignal) =>
-      leader.id === cluster.localId
+      leader.id === machine.cluster.localId
         ? this.timesHere(id, withKeys)
         : peers.leaseTimes(leader, id, withKeys, signal);
     return leaderCalls.query(attempt, [errors.leaseNotFound]);
@@ -52,10 +51,10 @@ export class LeaseCalls {
 
   /** As `times`, but rejects with ErrNotLeader instead of forwarding. */
   async timesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    const { deps, store, linearizable, stepped, manager } = this.#options;
-    const { lessor } = deps;
-    await new Promise<void>((resolve, reject) => linearizable(resolve, reject));
-    const keys = withKeys ? await stepped(store().keysOfLease(id)) : [];
+    const { machine, log, manager } = this.#options;
+    const { lessor, scheduler } = machine;
+    await new Promise<void>((resolve, reject) => log.readIndex(resolve, reject));
+    const keys = withKeys ? await scheduler.toPromise(machine.storage.store.keysOfLease(id)) : [];
     const lease = lessor.timeToLive(id, manager.nowMs());
     if (!lessor.isPrimary) throw errors.notLeader();
     if (lease?.remainingSeconds === undefined) throw errors.leaseNotFound();
@@ -65,7 +64,7 @@ export class LeaseCalls {
 
   /** Forwards a renewal to the leader, batched with the renewals of all other streams. */
   renew(id: LeaseId, done: KeepAliveDone): void {
-    const { clock } = this.#options.deps;
+    const { clock } = this.#options;
     const batch = this.#batch;
     const waiters = batch.get(id);
     if (waiters) {
@@ -101,13 +100,12 @@ export class LeaseCalls {
   /** Sends `batch` unless it is empty or has already been sent. */
   #send(batch: Batch): void {
     if (batch !== this.#batch || batch.size === 0) return;
-    const { deps, leaderCalls } = this.#options;
-    const { cluster, peers, clock } = deps;
+    const { machine, peers, clock, leaderCalls } = this.#options;
     this.#batch = new Map();
     this.#batchesInFlight++;
     const ids = [...batch.keys()];
     const attempt = (leader: Member, signal: AbortSignal) =>
-      leader.id === cluster.localId ? this.renewHere(ids) : peers.renewLeases(leader, ids, signal);
+      leader.id === machine.cluster.localId ? this.renewHere(ids) : peers.renewLeases(leader, ids, signal);
     const complete = (error: EtcdError | undefined, ttls: readonly number[]) => {
       if (--this.#batchesInFlight === 0) this.#send(this.#batch);
       forEachYielding([...ids.entries()], clock, ([index, id]) => {

@@ -7,8 +7,8 @@ const tickMs = 100;
 
 function setUp() {
   const clock = new FakeClock();
-  const wal = { stalled: false, isStalled: () => wal.stalled };
-  const leaseClock = new LeaseClock({ clock, tickMs, walStallMonitor: wal });
+  const wal = { stalled: false };
+  const leaseClock = new LeaseClock({ clock, tickMs, isLogStalled: () => wal.stalled });
   const pass = (ms: number) => {
     for (let passed = 0; passed < ms; passed += tickMs) {
       clock.pause(tickMs);

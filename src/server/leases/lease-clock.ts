@@ -6,7 +6,6 @@
  * irrelevant.
  */
 import type { Clock } from "../../lib/clock.ts";
-import type { WalStallMonitor } from "../../replication/raft/wal-stall-monitor.ts";
 
 /** A process that misses more ticks than this is considered to have been paused. */
 const ticksMissedMax = 3;
@@ -15,7 +14,8 @@ export interface LeaseClockOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   /** `--heartbeat-interval`: how often `tick` is called, in milliseconds. */
   readonly tickMs: number;
-  readonly walStallMonitor: Pick<WalStallMonitor, "isStalled">;
+  /** Whether this member's log has been unable to write for longer than an election timeout. */
+  readonly isLogStalled: () => boolean;
 }
 
 export class LeaseClock {
@@ -44,6 +44,6 @@ export class LeaseClock {
 
   tick(): void {
     this.nowMs();
-    this.#isWalStalled = this.#options.walStallMonitor.isStalled(this.#readMs);
+    this.#isWalStalled = this.#options.isLogStalled();
   }
 }

@@ -10,14 +10,15 @@ import type { Lessor } from "../../lease/lessor.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { Steps } from "../../lib/steps.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
-import type { WalStallMonitor } from "../../replication/raft/wal-stall-monitor.ts";
+import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../../replication/log.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
 import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
-import { type EtcdServerSettings, electionTimeoutMs } from "../server-options.ts";
+import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
+import type { Authentication } from "../auth/authentication.ts";
+import type { Proposer } from "../propose/proposer.ts";
 import { LeaseClock } from "./lease-clock.ts";
 
 /** Interval between checks for expired leases and due checkpoints. */
@@ -32,24 +33,16 @@ const revocationWaitersMax = 100_000;
 export interface LeaseManagerOptions {
   readonly lessor: Lessor;
   readonly clock: Clock;
-  readonly settings: Pick<EtcdServerSettings, "tickMs" | "electionTicks">;
+  readonly settings: Timing;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
-  readonly walStallMonitor: Pick<WalStallMonitor, "isStalled">;
+  readonly log: Pick<ReplicatedLog, "verifyLeader" | "stalledMs">;
   readonly logger: Logger;
-  /** Proposes a request if this member is the leader, and otherwise fails it with ErrNotLeader. */
-  readonly proposeHere: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
-  /**
-   * Calls `then` once a quorum has confirmed that this member is the leader and, with `needsState`, all committed entries are
-   * applied. Concurrent calls share one heartbeat round. A single voter confirms synchronously.
-   */
-  readonly confirmLeadership: (
-    then: () => void,
-    failed: (error: EtcdError) => void,
-    needsState: boolean,
-  ) => void;
+  readonly proposer: Pick<Proposer, "proposeHere">;
+  readonly auth: Pick<Authentication, "asRoot">;
+  readonly scheduler: CooperativeScheduler;
   /** Forwards a renewal to the current leader. */
   readonly forwardRenewal: (id: LeaseId, done: KeepAliveDone) => void;
-  readonly runSteps: (steps: Steps<void>) => void;
+  readonly onFatal: (error: Error) => void;
 }
 
 /** Receives the result of a renewal: the lease's TTL in seconds, or 0 if the lease does not exist. */
@@ -77,9 +70,10 @@ export class LeaseManager {
   #resetBatch: CheckpointReset[] = [];
 
   constructor(options: LeaseManagerOptions) {
-    this.#options = options;
-    const { clock, settings, walStallMonitor } = options;
-    this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, walStallMonitor });
+    this.#options = { ...options, logger: options.logger.at("server/leases/lease-manager.ts") };
+    const { clock, settings, log } = options;
+    const isLogStalled = () => log.stalledMs > electionTimeoutMs(settings);
+    this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, isLogStalled });
   }
 
   /** The time to pass to the lessor, in milliseconds: see `LeaseClock`. */
@@ -89,8 +83,13 @@ export class LeaseManager {
 
   /** Call when this member is the leader and has applied all entries of earlier terms. */
   promote(): void {
-    const { lessor, settings, runSteps } = this.#options;
-    runSteps(lessor.promote(this.nowMs(), electionTimeoutMs(settings)));
+    const { lessor, settings, scheduler, onFatal } = this.#options;
+    scheduler.run(
+      lessor.promote(this.nowMs(), electionTimeoutMs(settings)),
+      () => {},
+      onFatal,
+      () => false,
+    );
   }
 
   demote(): void {
@@ -129,7 +128,7 @@ export class LeaseManager {
    * a new leader may have revoked the lease in the meantime.
    */
   keepAliveHere(id: LeaseId, done: KeepAliveDone): void {
-    this.#options.confirmLeadership(
+    this.#options.log.verifyLeader(
       () => this.#renew(id, done),
       () => done(errors.notLeader(), 0),
       false,
@@ -164,14 +163,14 @@ export class LeaseManager {
   }
 
   #renew(id: LeaseId, done: KeepAliveDone): void {
-    const { lessor, confirmLeadership } = this.#options;
+    const { lessor, log } = this.#options;
     const renewal = lessor.renew(id, this.nowMs());
     if (renewal.kind !== "notFound") {
       this.#complete(id, renewal, done);
       return;
     }
     // The grant may be committed but not yet applied here.
-    confirmLeadership(
+    log.verifyLeader(
       () => this.#complete(id, lessor.renew(id, this.nowMs()), done),
       (error) => done(error, 0),
       true,
@@ -219,7 +218,7 @@ export class LeaseManager {
     if (batch.length === 0) return;
     this.#resetBatch = [];
     const checkpoints = batch.map(({ id }) => ({ id, remainingTtlSeconds: 0 }));
-    this.#options.proposeHere(checkpointRequest(checkpoints), (error) => {
+    this.#propose(checkpointRequest(checkpoints), (error) => {
       // A revocation or a demotion has already taken the waiters of the others.
       const pending = batch.filter((reset) => this.#resets.get(reset.id) === reset);
       for (const { id } of pending) this.#resets.delete(id);
@@ -266,11 +265,11 @@ export class LeaseManager {
 
   /** If a revocation fails, the lessor returns the lease again later, provided that this member is still the leader. */
   #startRevocations(expired: readonly LeaseId[]): void {
-    const { confirmLeadership, logger } = this.#options;
+    const { log, logger } = this.#options;
     const ids = expired.filter((id) => !this.#revoking.has(id));
     if (ids.length === 0) return;
     for (const id of ids) this.#revoking.add(id);
-    confirmLeadership(
+    log.verifyLeader(
       () => {
         for (const id of ids) this.#revoke(id);
       },
@@ -285,13 +284,13 @@ export class LeaseManager {
   }
 
   #revoke(id: LeaseId): void {
-    const { lessor, proposeHere, logger, metrics } = this.#options;
+    const { lessor, logger, metrics } = this.#options;
     // Leadership may have been lost and regained, and another leader may have renewed the lease in between.
     if (!lessor.isExpired(id, this.nowMs())) {
       this.#revoking.delete(id);
       return;
     }
-    proposeHere({ kind: leaseRevoke, request: id, bytes: encodeLeaseId(id) }, (error) => {
+    this.#propose({ kind: leaseRevoke, request: id, bytes: encodeLeaseId(id) }, (error) => {
       this.#revoking.delete(id);
       if (!error) metrics.leasesExpired.inc();
       else if (error.message !== errors.leaseNotFound.text) {
@@ -307,13 +306,19 @@ export class LeaseManager {
   }
 
   #proposeCheckpoint(checkpoints: LeaseCheckpoint[]): Promise<void> {
-    const { proposeHere, logger } = this.#options;
+    const { logger } = this.#options;
     return new Promise((resolve) => {
-      proposeHere(checkpointRequest(checkpoints), (error) => {
+      this.#propose(checkpointRequest(checkpoints), (error) => {
         if (error) logger.warn("failed to checkpoint leases", { error: error.message });
         resolve();
       });
     });
+  }
+
+  /** Fails with ErrNotLeader unless this member is the leader. */
+  #propose(request: ProposedRequest, done: ProposalDone<unknown>): void {
+    const { proposer, auth } = this.#options;
+    proposer.proposeHere({ ...request, caller: auth.asRoot }, done);
   }
 }
 

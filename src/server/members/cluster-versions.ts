@@ -2,13 +2,19 @@
  * The cluster version is the lowest server version of any member. The leader determines and proposes it, and
  * only a downgrade lowers it. Until all members have responded, it is the minimum supported cluster version.
  */
+
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatMinor, isBefore, isSame, type MinorVersion, parseVersion } from "../../lib/minor-version.ts";
 import { clusterVersion, etcdVersion, minClusterVersion } from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
-import type { Peers } from "../peers.ts";
+import type { ReplicatedLog } from "../../replication/log.ts";
+import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
+import { clusterVersionSet } from "../../requests/cluster/version-set.ts";
+import { proposalOf } from "../../requests/message-kind.ts";
+import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { PeerQueries } from "../peers.ts";
 
 /** Interval between checks of the cluster version. */
 const roundMs = 4_000;
@@ -16,16 +22,13 @@ const defaultDowngradeCheckMs = 5_000;
 
 export interface ClusterVersionsOptions {
   readonly cluster: Cluster;
-  readonly peers: Pick<Peers, "versions">;
+  readonly peers: Pick<PeerQueries, "versions">;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly isLeader: () => boolean;
-  /** Proposes a cluster version. */
-  readonly propose: (version: string) => void;
-  /** Interval between checks for a completed downgrade; 0 disables them. */
-  readonly downgradeCheckMs?: number | undefined;
-  /** Proposes to end the downgrade. */
-  readonly endDowngrade: () => void;
+  readonly log: Pick<ReplicatedLog, "isLeader">;
+  readonly server: { propose(request: ProposedRequest): void };
+  /** `downgradeCheckMs` is the interval between checks for a completed downgrade; 0 disables them. */
+  readonly settings: { readonly downgradeCheckMs?: number | undefined };
 }
 
 export class ClusterVersions {
@@ -35,7 +38,7 @@ export class ClusterVersions {
   #pendingVersions: Promise<(string | undefined)[]> | undefined;
 
   constructor(options: ClusterVersionsOptions) {
-    this.#options = options;
+    this.#options = { ...options, logger: options.logger.at("server/members/cluster-versions.ts") };
   }
 
   /** Called when this member has become the leader and applied all earlier entries. */
@@ -48,10 +51,10 @@ export class ClusterVersions {
 
   /** Must be called on every Raft tick. */
   tick(nowMs: number): void {
-    const { isLeader, cluster } = this.#options;
+    const { log, cluster } = this.#options;
     const { version, downgrade } = cluster;
     const [roundIsDue, checkIsDue] = [nowMs >= this.#nextRoundMs, nowMs >= this.#nextCheckMs];
-    if ((!roundIsDue && !checkIsDue) || !isLeader()) return;
+    if ((!roundIsDue && !checkIsDue) || !log.isLeader) return;
     if (roundIsDue) this.#nextRoundMs = nowMs + roundMs;
     if (checkIsDue) this.#nextCheckMs = nowMs + this.#checkMs;
     if (roundIsDue && (version !== clusterVersion || downgrade.enabled)) {
@@ -61,7 +64,7 @@ export class ClusterVersions {
   }
 
   get #checkMs(): number {
-    const { downgradeCheckMs = defaultDowngradeCheckMs } = this.#options;
+    const { downgradeCheckMs = defaultDowngradeCheckMs } = this.#options.settings;
     return downgradeCheckMs > 0 ? downgradeCheckMs : Number.POSITIVE_INFINITY;
   }
 
@@ -79,7 +82,7 @@ export class ClusterVersions {
       },
     );
     void this.#pendingVersions.then((versions) => {
-      if (this.#options.isLeader()) then([etcdVersion, ...versions]);
+      if (this.#options.log.isLeader) then([etcdVersion, ...versions]);
     });
   }
 
@@ -95,22 +98,22 @@ export class ClusterVersions {
   }
 
   #propose(versions: readonly (string | undefined)[]): void {
-    const { cluster, propose, logger } = this.#options;
+    const { cluster, server, logger } = this.#options;
     const { enabled, targetVersion } = cluster.downgrade;
     const target = enabled ? parseVersion(targetVersion) : undefined;
     const decided = decideClusterVersion(cluster.version, versions, target);
     if (decided === "invalid downgrade target") {
       logger.error("Failed to monitor cluster version", { error: decided });
-    } else if (decided !== undefined) propose(decided);
+    } else if (decided !== undefined) server.propose(proposalOf(clusterVersionSet, { ver: decided }));
   }
 
   #endDowngrade(versions: readonly (string | undefined)[]): void {
-    const { cluster, logger, endDowngrade } = this.#options;
+    const { cluster, logger, server } = this.#options;
     const { enabled, targetVersion } = cluster.downgrade;
     const target = enabled ? parseVersion(targetVersion) : undefined;
     if (target === undefined || !versions.every((version) => hasMinorVersion(version, target))) return;
     logger.info("the cluster has been downgraded", { "cluster-version": targetVersion });
-    endDowngrade();
+    server.propose(proposalOf(downgradeInfoSet, { enabled: false }));
   }
 }
 

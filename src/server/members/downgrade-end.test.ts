@@ -4,6 +4,7 @@ import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { Cluster } from "../../membership/cluster.ts";
+import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
 import { ClusterVersions } from "./cluster-versions.ts";
 
 /** Milliseconds until a single-member leader that already runs the target version ends the downgrade. */
@@ -19,11 +20,12 @@ async function endsAfter(downgradeCheckMs: number | undefined, waitMs: number): 
     peers: { versions: () => Promise.reject(new Error("nobody")) },
     clock,
     logger: silentLogger,
-    downgradeCheckMs,
-    isLeader: () => true,
-    propose: () => {},
-    endDowngrade: () => {
-      ended ??= clock.monotonicMs() - startMs;
+    settings: { downgradeCheckMs },
+    log: { isLeader: true },
+    server: {
+      propose: ({ kind }) => {
+        if (kind === downgradeInfoSet) ended ??= clock.monotonicMs() - startMs;
+      },
     },
   });
   versions.onLeaderReady();

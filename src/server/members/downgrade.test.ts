@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { startTestServer, testSettings } from "../../../test/support/test-server.ts";
 import { errors } from "../../errors/table.ts";
-import type { EtcdServerSettings } from "../etcd-server.ts";
+import type { RaftServerSettings } from "../raft-server.ts";
 
-async function started(settings: Partial<EtcdServerSettings> = {}) {
+async function started(settings: Partial<RaftServerSettings> = {}) {
   const test = await startTestServer({ settings: { ...testSettings, ...settings } });
   await test.pass(200);
   const { downgrades } = test.server;

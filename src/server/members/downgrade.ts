@@ -3,10 +3,12 @@
  * version and the storage version (cluster-versions.ts), and members can be replaced with the older release.
  * The older members end the downgrade when no newer member is left.
  */
+
 import { errors } from "../../errors/table.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatMinor, type MinorVersion, parseVersion } from "../../lib/minor-version.ts";
 import type { Cluster } from "../../membership/cluster.ts";
+import type { ReplicatedLog } from "../../replication/log.ts";
 import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
@@ -14,17 +16,19 @@ import type { ProposedRequest } from "../../requests/request-kind.ts";
 export interface DowngradesOptions {
   readonly cluster: Cluster;
   readonly logger: Logger;
-  /** Resolves when this member has applied everything that was committed at the time of the call. */
-  readonly linearize: () => Promise<void>;
-  /** Proposes a request and waits for the result. */
-  readonly propose: (request: ProposedRequest) => Promise<void>;
+  readonly log: Pick<ReplicatedLog, "readIndex">;
+  readonly server: { proposeAndWait(request: ProposedRequest): Promise<void> };
 }
 
 export class Downgrades {
   readonly #options: DowngradesOptions;
 
   constructor(options: DowngradesOptions) {
-    this.#options = options;
+    this.#options = { ...options, logger: options.logger.at("server/members/downgrade.ts") };
+  }
+
+  #linearize(): Promise<void> {
+    return new Promise((resolve, reject) => this.#options.log.readIndex(resolve, reject));
   }
 
   /**
@@ -47,9 +51,9 @@ export class Downgrades {
 
   /** Cancels the downgrade. As in etcd, the client gets no error if there is none or if cancelling fails. */
   async cancel(): Promise<void> {
-    const { cluster, logger, linearize } = this.#options;
+    const { cluster, logger } = this.#options;
     try {
-      await linearize();
+      await this.#linearize();
       if (!cluster.downgrade.enabled) throw errors.noInflightDowngrade();
       await this.#set({ enabled: false, ver: "" });
     } catch (error) {
@@ -58,11 +62,11 @@ export class Downgrades {
   }
 
   async #validated(version: string): Promise<MinorVersion> {
-    const { cluster, linearize } = this.#options;
+    const { cluster } = this.#options;
     const target = parseVersion(version) ?? parseVersion(`${version}.0`);
     if (target === undefined) throw errors.wrongDowngradeVersionFormat();
     if (cluster.version === undefined) throw errors.clusterVersionUnavailable();
-    await linearize();
+    await this.#linearize();
     const current = parseVersion(cluster.version);
     if (target.major !== current?.major || target.minor !== current.minor - 1) {
       throw errors.invalidDowngradeTargetVersion();
@@ -72,6 +76,6 @@ export class Downgrades {
   }
 
   #set(info: { readonly enabled: boolean; readonly ver: string }): Promise<void> {
-    return this.#options.propose(proposalOf(downgradeInfoSet, info));
+    return this.#options.server.proposeAndWait(proposalOf(downgradeInfoSet, info));
   }
 }

@@ -5,7 +5,7 @@
 import type { MemberId } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
-import type { Peers } from "../peers.ts";
+import type { PeerQueries } from "../peers.ts";
 import type { MemberReport } from "./member-report.ts";
 
 /** `status` is missing if the member was not queried or did not respond. */
@@ -15,7 +15,7 @@ export interface MemberState extends MemberReport {
 
 export interface MemberStatesOptions {
   readonly cluster: Cluster;
-  readonly peers: Pick<Peers, "report">;
+  readonly peers: Pick<PeerQueries, "report">;
   readonly own: () => MemberReport;
 }
 

@@ -1,19 +1,20 @@
 /** Publishes this member's name and client URLs through Raft, retrying until it succeeds. */
 import { formatId } from "../../membership/member.ts";
+import { electionTimeoutMs, requestTimeoutMs } from "../../replication/log.ts";
 import { clusterMemberAttrSet } from "../../requests/cluster/member-attr-set.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
-import { type EtcdServerDependencies, electionTimeoutMs, requestTimeoutMs } from "../server-options.ts";
+import type { EtcdServerOptions } from "../server-options.ts";
 
-export interface PublishDependencies {
-  readonly isStopping: () => boolean;
-  readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
+export interface Publisher {
+  readonly isStopped: boolean;
+  propose(request: ProposedRequest, done: ProposalDone<unknown>): void;
 }
 
 /** Resolves when the attributes are applied; never resolves if the server stops first. */
 export function publish(
-  { settings, cluster, clock, logger }: EtcdServerDependencies,
-  { isStopping, propose }: PublishDependencies,
+  { settings, state: { cluster }, clock, logger }: EtcdServerOptions,
+  server: Publisher,
 ): Promise<void> {
   const { name, advertiseClientUrls } = settings;
   const request = proposalOf(clusterMemberAttrSet, {
@@ -25,12 +26,12 @@ export function publish(
     let isDone = false;
     let retryDelayMs = electionTimeoutMs(settings);
     const attempt = () => {
-      if (isStopping() || isDone) return;
+      if (server.isStopped || isDone) return;
       // Peer connections are unstable just after startup and may drop a proposal. Proposing twice is
       // harmless.
       const retry = clock.after(retryDelayMs, attempt);
       retryDelayMs = Math.min(2 * retryDelayMs, requestTimeoutMs(settings));
-      propose(request, (error) => {
+      server.propose(request, (error) => {
         if (isDone) return;
         if (!error) {
           isDone = true;

@@ -1,17 +1,19 @@
 /** Submits requests to the log: admission checks, registration of pending proposals, and timeouts. */
+
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Term } from "../../lib/ids.ts";
 import { isBefore, parseVersion } from "../../lib/minor-version.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
 import type { TurnClock } from "../../lib/turn-clock.ts";
+import type { Cluster } from "../../membership/cluster.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
-import type { Leadership } from "../../replication/raft/leadership.ts";
-import type { RaftLoop } from "../../replication/raft/raft-loop.ts";
+import { type ReplicatedLog, requestTimeoutMs } from "../../replication/log.ts";
 import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
-import { type Done, type Proposal, Proposals } from "../../state/apply/proposal.ts";
-import { type SlowTraces, traceAfterMs } from "../metrics/slow-traces.ts";
-import { type EtcdServerDependencies, requestTimeoutMs } from "../server-options.ts";
+import type { Done, Proposal, Proposals } from "../../state/apply/proposal.ts";
+import type { EtcdServerSettings } from "../server-options.ts";
 
 /** Maximum number of pending proposals. Further ones are rejected, as etcd does when apply falls behind. */
 const pendingProposalsMax = 100_000;
@@ -25,39 +27,18 @@ const pendingRevokesMax = pendingProposalsMax + 10_000;
 const failuresPerTurn = 500;
 
 export interface ProposerOptions {
-  readonly deps: EtcdServerDependencies;
+  readonly settings: EtcdServerSettings;
+  readonly clock: Clock;
   readonly metrics: ServerMetrics;
   readonly turnClock: TurnClock;
-  readonly leadership: Leadership;
-  readonly raftLoop: RaftLoop;
+  readonly cluster: Cluster;
+  readonly log: ReplicatedLog;
   readonly pending: Proposals;
-  readonly isStopped: () => boolean;
-}
-
-/**
- * Creates the table of pending proposals. Completions are reported to the metrics, the slow-request traces
- * and the audit log.
- */
-export function createProposals(
-  deps: EtcdServerDependencies,
-  turnClock: TurnClock,
-  slowTraces: SlowTraces,
-  revision: () => number,
-  isPermitted: (request: ProposedRequest) => boolean,
-): Proposals {
-  const { cluster, metrics, audit } = deps;
-  return new Proposals(cluster.localId, deps.random64(), ({ request, startMs, isApplied }, error, result) => {
-    if (request === undefined) return;
-    audit?.recordProposal(request, error, result, revision(), isPermitted);
-    const nowMs = turnClock.now();
-    // As in etcd, `success` means that the request passed through Raft, even if applying it returned an error.
-    metrics.requestSeconds.of(request.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);
-    if (nowMs - startMs > traceAfterMs && !error) slowTraces.proposal(request, startMs, nowMs);
-  });
 }
 
 export class Proposer {
   readonly #options: ProposerOptions;
+  #isStopped = false;
 
   constructor(options: ProposerOptions) {
     this.#options = options;
@@ -65,30 +46,33 @@ export class Proposer {
 
   propose<Request, Result>(request: ProposedRequest<Request, Result>, done: ProposalDone<Result>): void {
     const entry = this.#entry(request, done as Done);
-    if (entry) this.#options.raftLoop.propose(entry);
+    if (entry) this.#options.log.propose(entry);
   }
 
   /** As `propose`, but fails with ErrNotLeader unless this member is the leader. */
   proposeHere(request: ProposedRequest, done: (error: EtcdError | undefined) => void): void {
     const entry = this.#entry(request, done);
-    if (!entry || this.#options.raftLoop.proposeHere(entry)) return;
+    if (!entry || this.#options.log.proposeAsLeader(entry)) return;
     this.#options.pending.finish(entry.decoded as Proposal, errors.notLeader());
   }
 
-  /** Fails entries that Raft rejected because this member was removed. */
+  /** Fails entries that the log dropped because this member was removed. */
   rejected(entries: readonly Entry[]): void {
     this.#options.metrics.proposalsFailed.inc(entries.length);
     this.#options.pending.failEntries(entries, errors.stopped);
   }
 
   tick(nowMs: number): void {
-    const { deps, leadership, pending } = this.#options;
-    const beforeMs = nowMs - requestTimeoutMs(deps.settings);
-    const errorFor = (startMs: number) => leadership.timeoutError(startMs);
+    const { settings, log, pending } = this.#options;
+    const beforeMs = nowMs - requestTimeoutMs(settings);
+    const errorFor = (startMs: number) => log.timeoutError(startMs);
     this.#failInBatches((limit) => pending.expire(beforeMs, errorFor, limit));
-    const lostBefore = leadership.lostBefore(nowMs);
-    if (lostBefore === undefined) return;
-    this.#failInBatches((limit) => pending.failSentBefore(lostBefore, errors.timeoutDueToLeaderFail, limit));
+  }
+
+  /** Fails the proposals that were sent to a leader before `term`. */
+  failSentBefore(term: Term): void {
+    const { pending } = this.#options;
+    this.#failInBatches((limit) => pending.failSentBefore(term, errors.timeoutDueToLeaderFail, limit));
   }
 
   /**
@@ -96,13 +80,15 @@ export class Proposer {
    * would take almost a second.
    */
   #failInBatches(failBatch: (limit: number) => number): void {
-    const { deps, metrics } = this.#options;
+    const { clock, metrics } = this.#options;
     const count = failBatch(failuresPerTurn);
     if (count > 0) metrics.proposalsFailed.inc(count);
-    if (count === failuresPerTurn) deps.clock.nextTurn(() => this.#failInBatches(failBatch));
+    if (count === failuresPerTurn) clock.nextTurn(() => this.#failInBatches(failBatch));
   }
 
-  failAll(): void {
+  /** Fails all pending and later proposals. */
+  stop(): void {
+    this.#isStopped = true;
     this.#options.pending.failAll(errors.stopped());
   }
 
@@ -114,17 +100,16 @@ export class Proposer {
     }
     const entry = this.#options.pending.entry(request, this.#options.turnClock.now(), done);
     // As in etcd, the limit applies to the encoded entry, including the request ID and the caller.
-    if (entry.data.length <= this.#options.deps.settings.maxRequestBytes) return entry;
+    if (entry.data.length <= this.#options.settings.maxRequestBytes) return entry;
     this.#options.pending.finish(entry.decoded as Proposal, errors.requestTooLarge());
     return undefined;
   }
 
   #admissionError({ kind }: ProposedRequest): (() => EtcdError) | undefined {
-    const { isStopped, deps } = this.#options;
-    const { prioritizesRevokes } = deps.settings;
-    if (isStopped()) return errors.stopped;
-    if (kind.since !== undefined && !isVersionAtLeast(deps.cluster.version, kind.since))
-      return errors.notCapable;
+    const { settings, cluster } = this.#options;
+    const { prioritizesRevokes } = settings;
+    if (this.#isStopped) return errors.stopped;
+    if (kind.since !== undefined && !isVersionAtLeast(cluster.version, kind.since)) return errors.notCapable;
     const hasPriority = prioritizesRevokes === true && kind === leaseRevoke;
     const pendingMax = hasPriority ? pendingRevokesMax : pendingProposalsMax;
     return this.#options.pending.count >= pendingMax ? errors.tooManyRequests : undefined;

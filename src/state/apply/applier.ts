@@ -125,7 +125,7 @@ export class Applier {
     let permissionCheck: Steps<void> | undefined;
     const outcome = this.#attempt(entry, () => {
       this.#checkAlarms(proposed);
-      if (context.auth.enabled) permissionCheck = kind.authorize(context, request, caller);
+      if (context.auth.state.enabled) permissionCheck = kind.authorize(context, request, caller);
       return permissionCheck ? undecided : kind.apply(context, request, entry, isAwaited(applying));
     });
     return permissionCheck
@@ -206,7 +206,7 @@ export class Applier {
 /** Whether the caller of a request passes the immediate permission checks in the current state. Changes nothing. */
 export function isPermitted(context: ApplyContext, { kind, request, caller }: ProposedRequest): boolean {
   try {
-    if (context.auth.enabled) kind.authorize(context, request, caller);
+    if (context.auth.state.enabled) kind.authorize(context, request, caller);
     return true;
   } catch (error) {
     if (error instanceof EtcdError) return false;

@@ -8,7 +8,7 @@ import type { Pause } from "../../lib/steps.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
 import type { ApplyState, MembershipState } from "../../requests/apply-state.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
-import type { Authentication } from "../../server/auth/authentication.ts";
+
 import type { Proposals } from "./proposal.ts";
 
 /** Committed entries that have no effect because they need a corrupt row. */
@@ -28,7 +28,7 @@ export interface EntryRejections {
 export interface ApplyContext extends ApplyState, MembershipContext {
   /** The current store. Replaced when a snapshot from the leader is installed. */
   store: KeyValueStore;
-  readonly auth: Authentication;
+
   /** Undefined if corruption is always fatal. */
   readonly rejections?: EntryRejections | undefined;
   /**

@@ -24,7 +24,7 @@ function createApplier() {
     store: new MvccStore({ backend: new MemoryBackend({}), leases: { has: () => false } }),
     proposals: new Proposals(local, 0n),
     alarms: new Alarms(),
-    auth: { enabled: false },
+    auth: { state: { enabled: false } },
     cluster,
     logger,
     onApplied: () => {},

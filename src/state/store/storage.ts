@@ -1,61 +1,54 @@
 /**
- * A store together with its writer, compaction runner, log trimmer and snapshot factory. Installing a
+ * A store together with its writer, compaction runner and snapshot factory. Installing a
  * leader's snapshot replaces the entire `Storage`.
  */
 
 import type { Backend } from "../../backend/backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
+import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { ConfState } from "../../lib/raft-entry.ts";
-import type { DiskSteps } from "../../lib/steps.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { MvccStore } from "../../mvcc/store.ts";
-import type { RawNode } from "../../raft/raw-node.ts";
-import { LogTrimmer } from "../../replication/raft/log-trimmer.ts";
-import type { LogHold, Wal } from "../../wal/wal.ts";
-import { SnapshotFactory, type SnapshotFactoryOptions } from "../snapshot/database-snapshot.ts";
+import type { CooperativeScheduler } from "../cooperative-scheduler.ts";
+import { SnapshotFactory } from "../snapshot/database-snapshot.ts";
+import type { StoreSlots } from "../snapshot/store-slots.ts";
 import { CompactionHashes } from "./compaction-hashes.ts";
 import { type CompactionPaceSettings, CompactionRunner } from "./compaction-runner.ts";
+import type { DiskSpaceMonitor } from "./disk-space-monitor.ts";
 import { RevisionTimes } from "./revision-times.ts";
 import { StoreWriter, type StoreWriterLimits } from "./store-writer.ts";
+
+export interface StorageSettings {
+  readonly storeLimits: StoreWriterLimits;
+  /** `--snapshot-count`: the most entries that one generation spans. */
+  readonly snapshotCount: number;
+  /** If undefined, compaction does not sleep between batches. */
+  readonly compactionPace?: CompactionPaceSettings | undefined;
+  /**
+   * Set when old entries are replayed without clients or peers. Revision times and compaction hashes are then not
+   * recorded, and no periodic work runs.
+   */
+  readonly isOffline?: boolean;
+}
 
 export interface StorageOptions {
   readonly backend: Backend;
   readonly store: MvccStore;
-  readonly wal: Wal;
-  readonly node: RawNode;
+  readonly settings: StorageSettings;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: ServerMetrics;
-  readonly limits: StoreWriterLimits;
-  readonly snapshotCount: number;
-  readonly logBytesMax: number;
-  readonly maxWals: number;
-  readonly logHold: (() => LogHold) | undefined;
-  readonly createTemporaryFile: SnapshotFactoryOptions["createTemporaryFile"];
-  readonly compactionPace: CompactionPaceSettings | undefined;
+  readonly scheduler: CooperativeScheduler;
+  readonly diskSpace: DiskSpaceMonitor;
+  readonly stores: Pick<StoreSlots, "createTemporaryFile">;
   /** Whether the entries being applied may have been committed more than a second ago. */
   readonly isBehind: () => boolean;
-  readonly runSteps: <T>(
-    steps: DiskSteps<T>,
-    done: (value: T) => void,
-    failed: (error: EtcdError) => void,
-    isCancelled: () => boolean,
-  ) => void;
-  /** Called when the overlay exceeds its limit. */
-  readonly onFull: () => void;
-  /** Called when the overlay has capacity again. */
-  readonly onCapacity: () => void;
-  /** Called when the disk is full. Resolves when to retry; rejects if the server stops. */
-  readonly whenFull: (error: Error) => Promise<void>;
-  /**
-   * Called before about `bytes` are written to the store. Returns undefined to proceed, or a promise to await
-   * first, which rejects if the server stops.
-   */
-  readonly beforeWrite: (bytes: number) => Promise<void> | undefined;
+  /** Called with true when the overlay exceeds its limit, and with false when it has capacity again. */
+  readonly onBackpressure: (isOn: boolean) => void;
+  /** Called when all entries up to `index` are in the backend. */
+  readonly onWritten: (index: RaftIndex) => void;
   /** Corruption has prevented the write of a generation. No later generation is written. */
   readonly onCorruptWrite: (error: BackendCorruptError) => void;
   readonly onFatal: (error: Error) => void;
@@ -73,7 +66,7 @@ export class Storage {
   readonly writer: StoreWriter;
   readonly compaction: CompactionRunner;
   readonly hashes: CompactionHashes;
-  readonly trimmer: LogTrimmer;
+
   readonly snapshots: SnapshotFactory;
   readonly times: RevisionTimes;
   readonly #clock: Clock;
@@ -81,41 +74,44 @@ export class Storage {
   #isHalted = false;
 
   constructor(options: StorageOptions) {
-    const { backend, store, clock, logger, metrics, onFatal, node } = options;
+    const { backend, store, settings, clock, logger, metrics, scheduler, diskSpace, stores, onFatal } =
+      options;
+    const whenFull = (error: Error) => diskSpace.whenFull(error);
     this.backend = backend;
     this.store = store;
     this.#clock = clock;
     this.times = new RevisionTimes(store, clock, options.isBehind);
     this.writer = new StoreWriter({
       store,
-      recordTimes: () => unlessCorrupt(() => this.times.record()),
+      recordTimes: () => {
+        if (!settings.isOffline) unlessCorrupt(() => this.times.record());
+      },
       backend,
       clock,
-      limits: options.limits,
-      entriesMax: options.snapshotCount,
-      whenFull: options.whenFull,
-      beforeWrite: options.beforeWrite,
+      limits: settings.storeLimits,
+      entriesMax: settings.snapshotCount,
+      whenFull,
+      beforeWrite: (bytes) => diskSpace.waitForWalHeadroom(bytes),
       onFatal: (error) =>
         error instanceof BackendCorruptError ? options.onCorruptWrite(error) : onFatal(error),
-      onFull: options.onFull,
-      onCapacity: options.onCapacity,
+      onFull: () => options.onBackpressure(true),
+      onCapacity: () => options.onBackpressure(false),
       onWritten: (applied) => {
-        if (isSingleMember(node.confState)) node.createSnapshot(applied, node.confState);
         this.compaction.poke();
-        this.trimmer.poke();
+        options.onWritten(applied);
       },
       onCommitTime: (seconds) => metrics.backendCommitSeconds.observe(seconds),
     });
     this.hashes = hashesOf(options);
     this.compaction = new CompactionRunner({
-      pace: options.compactionPace,
+      pace: settings.compactionPace,
       releaseHolds: () => void this.snapshots.spoolAll(),
       before: (revision, signal) => this.hashes.compute(revision, signal),
       backend,
       store,
       clock,
       logger: logger.at("state/store/compaction-runner.ts"),
-      whenFull: options.whenFull,
+      whenFull,
       onFatal,
       onFinished: (removed, tookMs) => {
         metrics.compactedKeys.inc(removed);
@@ -123,31 +119,17 @@ export class Storage {
         metrics.lastCompactionAtSeconds.set(Math.floor(clock.wallMs() / 1000));
       },
     });
-    this.trimmer = new LogTrimmer(
-      {
-        backend,
-        wal: options.wal,
-        logger: logger.at("replication/raft/log-trimmer.ts"),
-        snapshotCount: options.snapshotCount,
-        logBytesMax: options.logBytesMax,
-        maxWals: options.maxWals,
-        logHold: options.logHold,
-        oldestNeededIndex: () => node.oldestNeededIndex,
-        confState: () => node.confState,
-        onSnapshot: (index, _term, confState) => node.createSnapshot(index, confState),
-        onFatal,
-      },
-      backend.durable.appliedIndex,
-    );
+
     this.snapshots = new SnapshotFactory({
       backend,
-      createTemporaryFile: options.createTemporaryFile,
+      createTemporaryFile: stores.createTemporaryFile?.bind(stores),
       holdWrites: () => this.writer.hold(),
       holdCompaction: () => this.compaction.hold(),
-      runSteps: options.runSteps,
+      runSteps: scheduler.run.bind(scheduler),
       monotonicMs: () => clock.monotonicMs(),
     });
-    this.#countKeys(options.runSteps);
+    if (settings.isOffline) return;
+    this.#countKeys(scheduler);
     this.#scheduleRowEviction();
   }
 
@@ -160,12 +142,12 @@ export class Storage {
   }
 
   /** Counts the keys if the store does not already know the count, which is rare. */
-  #countKeys(runSteps: StorageOptions["runSteps"]): void {
+  #countKeys(scheduler: CooperativeScheduler): void {
     const failed = (error: Error): void => {
       // Restart the count if it was expired because it blocked a compaction for too long.
-      if (!this.#isHalted && error.message === errors.compacted().message) this.#countKeys(runSteps);
+      if (!this.#isHalted && error.message === errors.compacted().message) this.#countKeys(scheduler);
     };
-    runSteps(
+    scheduler.run(
       this.store.countKeys(),
       () => {},
       failed,
@@ -185,7 +167,7 @@ export class Storage {
   async stop(options: { readonly flush: boolean }): Promise<void> {
     this.#beginStop();
     await this.compaction.stop();
-    await this.trimmer.stop();
+
     if (options.flush) await this.writer.stop();
   }
 
@@ -194,7 +176,6 @@ export class Storage {
     this.#beginStop();
     await this.writer.halt();
     await this.compaction.stop();
-    await this.trimmer.stop();
   }
 
   /** Closes a halted store once it has no readers, or after `retireGraceMs` at the latest. */
@@ -208,17 +189,10 @@ export class Storage {
   }
 }
 
-/**
- * In a single-member cluster no peer needs entries, so Raft can discard them as soon as the store has them.
- */
-function isSingleMember({ voters, votersOutgoing, learners, learnersNext }: ConfState): boolean {
-  return voters.length + votersOutgoing.length + learners.length + learnersNext.length === 1;
-}
-
-function hashesOf({ store, logger, runSteps }: StorageOptions): CompactionHashes {
+function hashesOf({ store, logger, scheduler }: StorageOptions): CompactionHashes {
   return new CompactionHashes({
     logger: logger.at("state/store/compaction-hashes.ts"),
     hash: (revision, previous) => store.hashByRevision(revision, previous),
-    run: (steps) => new Promise((resolve, reject) => runSteps(steps, resolve, reject, () => false)),
+    run: (steps) => scheduler.toPromise(steps),
   });
 }

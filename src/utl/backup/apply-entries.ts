@@ -135,12 +135,11 @@ async function applyUpTo(
 ): Promise<readonly Entry[]> {
   for (const [at, entry] of entries.entries()) {
     if (revision === undefined || replay.position.revision < revision || !dataRequestOf(entry)) {
-      replay.apply(entry);
+      const pending = replay.apply(entry);
+      if (pending !== undefined) await pending;
     } else if (!(await replay.applyWithin(revision, entry))) {
       return entries.slice(at);
     }
-    const backpressure = replay.waitForCapacity();
-    if (backpressure !== undefined) await backpressure;
   }
   return [];
 }

@@ -145,10 +145,7 @@ async function replay(backend: Backend, { entries, rejected }: RebuildSource): P
       reject: (index) => void failed.add(index),
     },
   });
-  for (const entry of entries) {
-    replay.apply(entry);
-    await replay.waitForCapacity();
-  }
+  for (const entry of entries) await replay.apply(entry);
   await replay.finish();
   return entries.filter(({ index }) => failed.has(index)).map(describe);
 }

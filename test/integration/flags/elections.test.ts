@@ -68,8 +68,8 @@ describe("--initial-election-tick-advance", () => {
     } as unknown as LeadershipDependencies;
     const leadership = new Leadership(deps);
     leadership.start(0);
-    leadership.fastForwardFirstElection(100);
-    leadership.fastForwardFirstElection(200);
+    leadership.tick(100);
+    leadership.tick(200);
     return count;
   }
 

@@ -9,7 +9,7 @@ import { authUserGrantRole } from "../../../src/requests/auth/user-grant-role.ts
 import { put } from "../../../src/requests/kv/put.ts";
 import { type MessageKind, proposalOf } from "../../../src/requests/message-kind.ts";
 import type { ProposedRequest } from "../../../src/requests/request-kind.ts";
-import type { EtcdServer } from "../../../src/server/etcd-server.ts";
+import type { RaftServer } from "../../../src/server/raft-server.ts";
 import { MembersCheck } from "../check/members-check.ts";
 import { Truth } from "../check/truth.ts";
 import { bytesOf } from "../clients/workload.ts";
@@ -17,7 +17,7 @@ import { withOneBehind } from "../scenarios/one-behind.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import type { EtcdBug } from "./etcd-bug.ts";
 
-type Plant = (server: EtcdServer, member: SimMember) => void;
+type Plant = (server: RaftServer, member: SimMember) => void;
 
 const appliedBy = ({ server }: SimMember): number => server?.raftStatus().appliedIndex ?? 0;
 
@@ -111,10 +111,10 @@ const keepsUsers: Plant = ({ auth }) => {
 };
 
 const removesFirst: Plant = (server, member) => {
-  const { receiveSnapshot } = server;
-  server.receiveSnapshot = async (incoming) => {
+  const { receiveSnapshot } = server.log;
+  server.log.receiveSnapshot = async (incoming) => {
     await member.stores?.dropNext();
-    await receiveSnapshot.call(server, incoming);
+    await receiveSnapshot.call(server.log, incoming);
   };
 };
 

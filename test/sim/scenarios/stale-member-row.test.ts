@@ -4,13 +4,13 @@ import { it } from "node:test";
 import { emptyConfState } from "../../../src/lib/raft-entry.ts";
 import { membershipBuckets } from "../../../src/membership/cluster.ts";
 import { formatId, memberToJson, utf8 } from "../../../src/membership/member.ts";
-import type { EtcdServer } from "../../../src/server/etcd-server.ts";
+import type { RaftServer } from "../../../src/server/raft-server.ts";
 import { SimCluster, urlOf } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
 
 /** Makes a server load m3 as a learner. Without Raft's configuration, the server trusts that row. */
-function misrecord({ cluster }: EtcdServer, knowsRaft: boolean): void {
+function misrecord({ cluster }: RaftServer, knowsRaft: boolean): void {
   const members = cluster.members();
   const rows = members.map((member) => {
     const json = memberToJson({ ...member, isLearner: member.peerUrls.includes(urlOf("m3")) });

@@ -5,8 +5,8 @@ import { type AutoStart, runAutoBootstrap } from "../../../src/replication/raft/
 import { RecordFile } from "../../../src/replication/raft/auto/bootstrap-record.ts";
 import type { AutoClient, AutoFlags, Unjoined } from "../../../src/replication/raft/auto/protocol.ts";
 import { SplitBrainMonitor } from "../../../src/replication/raft/auto/validate-local-state.ts";
-import { type BootstrapOptions, bootstrap } from "../../../src/replication/raft/bootstrap.ts";
-import type { EtcdServer } from "../../../src/server/etcd-server.ts";
+import type { RaftServer, RaftServerOptions } from "../../../src/server/raft-server.ts";
+import { createRaftServer } from "../../../src/server/raft-server.ts";
 import type { Network } from "./network.ts";
 import type { MemberHooks, SimMember } from "./sim-member.ts";
 
@@ -44,7 +44,7 @@ export class SimAutoHost {
   }
 
   /** Resolves with undefined if the member is stopped first. Rejects with the error that a process would exit with. */
-  async bootstrap(makeOptions: () => Promise<BootstrapOptions>): Promise<EtcdServer | undefined> {
+  async bootstrap(makeOptions: () => Promise<RaftServerOptions>): Promise<RaftServer | undefined> {
     const { member, logger, random, hooks } = this.#options;
     const flags = {
       name: member.name,
@@ -64,7 +64,7 @@ export class SimAutoHost {
       this.status = status;
     };
     publish(undefined);
-    return runAutoBootstrap<BootstrapOptions, EtcdServer>(
+    return runAutoBootstrap<RaftServerOptions, RaftServer>(
       {
         flags: inputs.flags,
         replacesData: true,
@@ -101,10 +101,10 @@ export class SimAutoHost {
     );
   }
 
-  async #start(options: BootstrapOptions, start: AutoStart, client: AutoClient): Promise<EtcdServer> {
+  async #start(options: RaftServerOptions, start: AutoStart, client: AutoClient): Promise<RaftServer> {
     const { settings: flags, identity } = start;
     const { urlsByName, token } = start.initialCluster ?? flags;
-    const server = await bootstrap({
+    const server = await createRaftServer({
       ...options,
       settings: { ...options.settings, auto: flags },
       initialCluster: async () => urlsByName,
@@ -154,7 +154,8 @@ export class SimAutoHost {
           urls,
           timeoutMs,
           (to) =>
-            to.server?.join(request, { address: member.peerUrl }) ?? Promise.reject(new Error("no member")),
+            to.server?.log.admission?.join(request, { address: member.peerUrl }) ??
+            Promise.reject(new Error("no member")),
         ),
     };
   }

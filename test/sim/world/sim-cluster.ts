@@ -4,7 +4,7 @@ import { createLogger, type Logger } from "../../../src/lib/logger.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
-import type { EtcdServer, EtcdServerSettings } from "../../../src/server/etcd-server.ts";
+import type { RaftServer, RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { Events } from "./events.ts";
 import { Network } from "./network.ts";
 import { type MemberHooks, SimMember } from "./sim-member.ts";
@@ -15,7 +15,7 @@ export interface SimClusterOptions {
   readonly size: number;
   /** `--initial-cluster-state auto`. */
   readonly isAuto?: boolean;
-  readonly settings?: Partial<EtcdServerSettings>;
+  readonly settings?: Partial<RaftServerSettings>;
   readonly hooks?: Partial<MemberHooks>;
   readonly log?: (line: string) => void;
 }
@@ -129,7 +129,7 @@ export class SimCluster {
     return this.members.filter(({ isRunning }) => isRunning);
   }
 
-  get servers(): EtcdServer[] {
+  get servers(): RaftServer[] {
     return this.members.flatMap(({ server }) => (server === undefined ? [] : [server]));
   }
 

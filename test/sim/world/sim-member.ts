@@ -16,10 +16,10 @@ import type { RaftConfig } from "../../../src/raft/config.ts";
 import type { RaftStart } from "../../../src/raft/log/start.ts";
 import type { RawNode } from "../../../src/raft/raw-node.ts";
 import type { BootstrapStatus } from "../../../src/replication/raft/auto/protocol.ts";
-import { type BootstrapOptions, bootstrap } from "../../../src/replication/raft/bootstrap.ts";
 import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes } from "../../../src/rpc/services.ts";
-import type { EtcdServer, EtcdServerSettings } from "../../../src/server/etcd-server.ts";
+import type { RaftServer, RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
+import { createRaftServer } from "../../../src/server/raft-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { openWal, walExists } from "../../../src/wal/open.ts";
 import type { Wal } from "../../../src/wal/wal.ts";
@@ -45,7 +45,7 @@ export interface SimMemberOptions {
   readonly events: Events;
   readonly network: Network;
   readonly logger: Logger;
-  readonly settings: Partial<EtcdServerSettings>;
+  readonly settings: Partial<RaftServerSettings>;
   readonly initialClusterState: "new" | "existing" | "auto";
   readonly hooks: MemberHooks;
 }
@@ -57,7 +57,7 @@ export interface MemberHooks {
   /** Called when a store is opened. */
   onStore(store: DurableStore, member: SimMember): void;
   /** Called when a server has been created, before it starts. */
-  onServer(server: EtcdServer, member: SimMember): void;
+  onServer(server: RaftServer, member: SimMember): void;
   onRemoved(member: SimMember): void;
   /** Overrides the inputs of the `auto` state machine. */
   patchAuto?(inputs: AutoInputs): AutoInputs;
@@ -96,9 +96,9 @@ export class SimMember implements Station {
   #isRunning = false;
   /** Shutdown was requested, and the process has not exited yet. */
   isStopping = false;
-  #peers: SimPeers | undefined;
+  peers: SimPeers | undefined;
   clock: MemberClock | undefined;
-  server: EtcdServer | undefined;
+  server: RaftServer | undefined;
   routes: GrpcRoutes | undefined;
   stores: SimSlots | undefined;
   id: MemberId | undefined;
@@ -168,7 +168,7 @@ export class SimMember implements Station {
     const server =
       initialClusterState === "auto"
         ? await this.auto.bootstrap(() => this.#bootstrapOptions())
-        : await bootstrap(await this.#bootstrapOptions());
+        : await createRaftServer(await this.#bootstrapOptions());
     if (this.incarnation !== incarnation || !this.#isRunning) return;
     if (server === undefined) {
       this.crash("kill");
@@ -187,7 +187,7 @@ export class SimMember implements Station {
   }
 
   bootstrapStatus(caller: MemberId): BootstrapStatus {
-    const status = this.server?.bootstrapStatus(caller) ?? this.auto.status;
+    const status = this.server?.log.bootstrapStatus(caller) ?? this.auto.status;
     if (status === undefined) throw new Error("connection refused");
     return status;
   }
@@ -198,7 +198,7 @@ export class SimMember implements Station {
       const { network, hooks } = this.#options;
       for (const other of hooks.others(this)) {
         if (!other.isUp || network.isCut(this, other) || network.isCut(other, this)) continue;
-        if (this.id !== undefined && other.server?.isRemoved(this.id)) this.server?.wasRemoved();
+        if (this.id !== undefined && other.server?.log.isRemoved(this.id)) this.server?.log.wasRemoved();
       }
       this.#scheduleRedial();
     });
@@ -283,10 +283,10 @@ export class SimMember implements Station {
     const { server, clock } = this;
     if (server === undefined) return;
     clock?.run(() => {
-      if (server.isRemoved(message.from)) (from as SimMember).notifyRemoved();
+      if (server.log.isRemoved(message.from)) (from as SimMember).notifyRemoved();
       else {
-        this.#peers?.recordContact(message.from);
-        server.receive(message);
+        this.peers?.recordContact(message.from);
+        server.log.receive(message);
       }
     });
   }
@@ -294,23 +294,23 @@ export class SimMember implements Station {
   /** Called when a peer reports that this member was removed. */
   notifyRemoved(): void {
     const { server, clock } = this;
-    clock?.run(() => server?.wasRemoved());
+    clock?.run(() => server?.log.wasRemoved());
   }
 
   reportUnreachable(id: MemberId): void {
     const { server, clock } = this;
-    clock?.run(() => server?.reportUnreachable(id));
+    clock?.run(() => server?.log.reportUnreachable(id));
   }
 
   async receiveSnapshot(message: Message, bytes: Uint8Array): Promise<void> {
     const disk = new FaultDisk();
     disk.put("snap/db", bytes);
-    await this.server?.receiveSnapshot({ message, open: () => DatabaseFile.open(disk, "snap/db") });
+    await this.server?.log.receiveSnapshot({ message, open: () => DatabaseFile.open(disk, "snap/db") });
   }
 
   // The dependencies of a new process.
 
-  async #bootstrapOptions(): Promise<BootstrapOptions> {
+  async #bootstrapOptions(): Promise<RaftServerOptions> {
     const { events, logger, settings, hooks, initialClusterState } = this.#options;
     const { incarnation } = this;
     const clock = this.clock!;
@@ -344,8 +344,8 @@ export class SimMember implements Station {
       },
       connect: ({ localId }) => {
         this.id = localId;
-        this.#peers = new SimPeers(this.#options.network, this);
-        return this.#peers;
+        this.peers = new SimPeers(this.#options.network, this);
+        return this.peers;
       },
       maxLearners: 2,
       minLeaseTtlSeconds: 2,
@@ -439,7 +439,7 @@ export class SimMember implements Station {
   }
 }
 
-const defaultSettings: EtcdServerSettings = {
+const defaultSettings: RaftServerSettings = {
   name: "",
   advertiseClientUrls: ["http://client:2379"],
   tickMs,

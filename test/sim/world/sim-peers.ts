@@ -6,8 +6,9 @@ import { isPause } from "../../../src/lib/steps.ts";
 import type { MemberVersions } from "../../../src/lib/versions.ts";
 import type { Member } from "../../../src/membership/member.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "../../../src/replication/raft/auto/protocol.ts";
+import type { OutgoingSnapshot } from "../../../src/replication/raft/options.ts";
 import type { MemberReport } from "../../../src/server/members/member-report.ts";
-import type { LeaseTimes, OutgoingSnapshot, PeerHash, Peers } from "../../../src/server/peers.ts";
+import type { LeaseTimes, PeerHash, Peers } from "../../../src/server/peers.ts";
 import type { Network } from "./network.ts";
 import type { SimMember } from "./sim-member.ts";
 
@@ -131,13 +132,13 @@ export class SimPeers implements Peers {
   }
 
   promote(leader: Member, id: MemberId): Promise<Member[]> {
-    return this.#request(leader.id, ({ server }) => server.members.promoteHere(id));
+    return this.#request(leader.id, ({ server }) => server.log.reconfiguration.promoteHere(id));
   }
 
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
     return this.#request(
       leader.id,
-      ({ server }) => server.joinHere(request, origin) ?? Promise.reject(errors.notLeader()),
+      ({ server }) => server.log.admission?.joinHere(request, origin) ?? Promise.reject(errors.notLeader()),
     );
   }
 

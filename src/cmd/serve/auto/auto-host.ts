@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { parseInitialCluster } from "../../../config/bootstrap.ts";
 import type { Config } from "../../../config/config.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { requestTimeoutMs } from "../../../replication/log.ts";
 import {
   type AutoHost,
   type AutoStart,
@@ -15,7 +16,6 @@ import type { UrlsByName } from "../../../replication/raft/auto/protocol.ts";
 import { joinCluster } from "../../../replication/raft/join-cluster.ts";
 import { nodeDisk } from "../../../runtime/disk.ts";
 import { systemClock } from "../../../runtime/system-clock.ts";
-import { requestTimeoutMs } from "../../../server/server-options.ts";
 import { walExists } from "../../../wal/open.ts";
 import { initialClusterOf } from "../discover.ts";
 import { localAddressOf } from "../local-address.ts";

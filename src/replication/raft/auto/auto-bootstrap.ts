@@ -1,10 +1,10 @@
 /** The state machine of `--initial-cluster-state auto`, shared by the server and the simulation. DESIGN.md has the diagram. */
 import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import type { AutoSettings } from "../../../server/server-options.ts";
 import type { Identity } from "../identity.ts";
 import { clusterOf, type RecordStore } from "./bootstrap-record.ts";
 import { isLostData } from "./lost-data.ts";
+import type { AutoSettings } from "./protocol.ts";
 import { type AutoClient, type AutoFlags, type Claim, statusHeader, type UrlsByName } from "./protocol.ts";
 import { type BootstrapListener, type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
 import { type LocalState, ShutdownRequestedError, validateLocalState } from "./validate-local-state.ts";

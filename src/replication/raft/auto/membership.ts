@@ -2,17 +2,20 @@
  * The membership changes that running members make under `--initial-cluster-state auto`: the leader admits members, and each member
  * keeps its own entry up to date. All of them are written to the audit log.
  */
+
 import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
 import { errors } from "../../../errors/table.ts";
 import type { Clock } from "../../../lib/clock.ts";
+import { noMember } from "../../../lib/ids.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Cluster } from "../../../membership/cluster.ts";
 import { formatId, type Member } from "../../../membership/member.ts";
 import type { RequestOrigin } from "../../../requests/request-kind.ts";
-import type { AuditLog } from "../../../server/audit/audit-log.ts";
-import type { Peers } from "../../../server/peers.ts";
 import type { LeaderCalls } from "../../leader-calls.ts";
+import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../../log.ts";
 import type { MemberChanges } from "../member-changes.ts";
+import type { RaftPeers } from "../options.ts";
+import type { AutoSettings, MembershipAudit } from "./protocol.ts";
 import {
   AutoUnsupportedError,
   type JoinOrigin,
@@ -26,19 +29,15 @@ const reconcileTicks = 5;
 
 export interface AdmissionOptions {
   readonly cluster: Cluster;
-  readonly peers: Peers;
+  readonly peers: RaftPeers;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly audit: AuditLog | undefined;
+  readonly audit?: MembershipAudit | undefined;
   readonly changes: MemberChanges;
   readonly leaderCalls: LeaderCalls;
-  readonly isLeader: () => boolean;
-  /** Resolves when a quorum has confirmed this leader and everything committed until then is applied. */
-  readonly linearize: () => Promise<void>;
-  /** `--initial-cluster-token`. */
-  readonly token: string;
-  readonly tickMs: number;
-  readonly electionTimeoutMs: number;
+  readonly log: Pick<ReplicatedLog, "isLeader" | "readIndex">;
+  readonly auto: AutoSettings;
+  readonly settings: Timing;
 }
 
 /** Adds members as learners, one at a time. A returning member has lost its disk, so its old ID is removed first. */
@@ -47,7 +46,7 @@ export class Admission {
   #isBusy = false;
 
   constructor(options: AdmissionOptions) {
-    this.#options = options;
+    this.#options = { ...options, logger: options.logger.at("replication/raft/auto/membership.ts") };
   }
 
   /**
@@ -72,7 +71,7 @@ export class Admission {
     if (this.#isBusy) return rejected("the cluster is adding another member");
     this.#isBusy = true;
     try {
-      await this.#options.linearize();
+      await this.#linearize();
       return await this.#admit(request, callOf(origin));
     } catch (error) {
       if (isStrictCheckError(error)) return rejected((error as Error).message + this.#adviceOnInactive());
@@ -83,11 +82,12 @@ export class Admission {
   }
 
   #rejectForeign(request: JoinRequest, origin: JoinOrigin): JoinResponse | undefined {
-    const { cluster, token, audit } = this.#options;
+    const { cluster, auto, audit } = this.#options;
     let reason: string;
     if (request.tokenDigest === "")
       reason = "the join request has no cluster token: upgrade the joining member";
-    else if (request.tokenDigest !== tokenDigest("join", token)) reason = "--initial-cluster-token mismatch";
+    else if (request.tokenDigest !== tokenDigest("join", auto.token))
+      reason = "--initial-cluster-token mismatch";
     else if (request.clusterId !== cluster.id) reason = "cluster ID mismatch";
     else return undefined;
     audit?.recordDenial(callOf(origin), undefined, new EtcdError(GrpcCode.permissionDenied, reason));
@@ -145,14 +145,14 @@ export class Admission {
    * caller. A quorum must exist too: otherwise the removal would wait in the log and hit a member that has got its disk back.
    */
   async #isLost({ id }: Member): Promise<boolean> {
-    const { linearize, peers, clock, tickMs, electionTimeoutMs } = this.#options;
-    const endMs = clock.monotonicMs() + 2 * electionTimeoutMs;
+    const { peers, clock, settings } = this.#options;
+    const endMs = clock.monotonicMs() + 2 * electionTimeoutMs(settings);
     while (peers.activeSinceMs(id) === undefined) {
       if (clock.monotonicMs() >= endMs) {
-        await linearize();
+        await this.#linearize();
         return peers.activeSinceMs(id) === undefined;
       }
-      await new Promise<void>((resolve) => clock.after(tickMs, resolve));
+      await new Promise<void>((resolve) => clock.after(settings.tickMs, resolve));
     }
     return false;
   }
@@ -169,7 +169,11 @@ export class Admission {
 
   /** A former leader's proposal would go to the next leader, which may have admitted another member meanwhile. */
   #requireLeader(): void {
-    if (!this.#options.isLeader()) throw errors.notLeader();
+    if (!this.#options.log.isLeader) throw errors.notLeader();
+  }
+
+  #linearize(): Promise<void> {
+    return new Promise((resolve, reject) => this.#options.log.readIndex(resolve, reject));
   }
 }
 
@@ -177,10 +181,9 @@ export interface ReconcilerOptions {
   readonly cluster: Cluster;
   readonly changes: Pick<MemberChanges, "update" | "promote">;
   readonly logger: Logger;
-  readonly audit: AuditLog | undefined;
-  readonly hasLeader: () => boolean;
-  /** `--initial-advertise-peer-urls`. */
-  readonly peerUrls: readonly string[];
+  readonly audit?: MembershipAudit | undefined;
+  readonly log: Pick<ReplicatedLog, "leader">;
+  readonly auto: AutoSettings;
 }
 
 /** Records this member's current peer URLs in the cluster, and promotes it once it has caught up. */
@@ -191,7 +194,7 @@ export class MembershipReconciler {
   #isBusy = false;
 
   constructor(options: ReconcilerOptions) {
-    this.#options = options;
+    this.#options = { ...options, logger: options.logger.at("replication/raft/auto/membership.ts") };
   }
 
   /** Resolves when this member is a voter and the cluster has its current peer URLs. */
@@ -201,10 +204,11 @@ export class MembershipReconciler {
 
   /** Must be called on every Raft tick. */
   tick(): void {
-    const { cluster, hasLeader, logger, peerUrls, changes, audit } = this.#options;
+    const { cluster, log, logger, auto, changes, audit } = this.#options;
+    const { peerUrls } = auto;
     if (this.#isBusy || this.#ticks++ % reconcileTicks !== 0) return;
     const local = cluster.member(cluster.localId);
-    if (local === undefined || !hasLeader()) return;
+    if (local === undefined || log.leader === noMember) return;
     const hasMoved = !sameUrls(local.peerUrls, peerUrls);
     if (!hasMoved && !local.isLearner) {
       this.#reconciled.resolve();
@@ -223,7 +227,8 @@ export class MembershipReconciler {
    * the port, which frees its old URL.
    */
   async #move(local: Member): Promise<void> {
-    const { changes, peerUrls, logger, audit } = this.#options;
+    const { changes, auto, logger, audit } = this.#options;
+    const { peerUrls } = auto;
     logger.info("updating the peer URLs of this member", {
       "member-id": formatId(local.id),
       "old-peer-urls": local.peerUrls,
@@ -243,7 +248,7 @@ export class MembershipReconciler {
 
 /** Records a change that succeeded, or that timed out and so may still be committed. */
 async function audited<T>(
-  audit: AuditLog | undefined,
+  audit: MembershipAudit | undefined,
   call: RequestOrigin | undefined,
   action: "add" | "remove" | "promote" | "update",
   { id, name, peerUrls }: Pick<Member, "name" | "peerUrls"> & Partial<Pick<Member, "id">>,

@@ -1,7 +1,10 @@
 /** The messages that members with `--initial-cluster-state auto` exchange. See proto/etclitepb/join.proto. */
+
 import { createHash } from "node:crypto";
+import type { EtcdError } from "../../../errors/etcd-error.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../../lib/ids.ts";
 import type { Member } from "../../../membership/member.ts";
+import type { RequestOrigin } from "../../../requests/request-kind.ts";
 
 /** `--initial-cluster`: peer URLs by member name. */
 export type UrlsByName = ReadonlyMap<string, readonly string[]>;
@@ -146,3 +149,24 @@ export const statusHeader = ({ name, token, urlsByName }: AutoFlags) => ({
   tokenDigest: tokenDigest("status", token),
   initialCluster: formatCluster(urlsByName),
 });
+
+/** The settings of a member that runs with `--initial-cluster-state auto`. */
+export interface AutoSettings extends AutoFlags {
+  /**
+   * `--replace-damaged-data`: on corruption, the server exits with an error that identifies it, so that the
+   * data can be replaced.
+   */
+  readonly replacesCorruptData: boolean;
+  /**
+   * The bootstrap decision, for initial members that have not seen it yet. Undefined if this member did not
+   * take part in it.
+   */
+  readonly decision: BootstrapDecision | undefined;
+}
+
+/** The audit log, as automatic membership changes use it. */
+export interface MembershipAudit {
+  /** `uncertain` is the error of a change that timed out and may still be committed. */
+  memberChanged(call: RequestOrigin | undefined, details: object, uncertain?: EtcdError): void;
+  recordDenial(call: RequestOrigin, username: string | undefined, error: EtcdError): void;
+}

@@ -3,15 +3,13 @@ import { describe, it } from "node:test";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { emptyConfState } from "../../lib/raft-entry.ts";
-import { createMessage, MessageType } from "../../lib/raft-message.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { indexes, putRequest, term } from "../../mvcc/testing/requests.ts";
-import type { RawNode } from "../../raft/raw-node.ts";
-import { MemorySlots } from "../../state/snapshot/store-slots.ts";
-import { openBytes, snapshotOf } from "../../state/snapshot/testing/snapshot-file.ts";
-import { RevisionTimes } from "../../state/store/revision-times.ts";
-import { SnapshotReceiver } from "./receive-snapshot.ts";
+import { RevisionTimes } from "../store/revision-times.ts";
+import { fillNextStore } from "./next-store.ts";
+import { MemorySlots } from "./store-slots.ts";
+import { openBytes, snapshotOf } from "./testing/snapshot-file.ts";
 
 const secondMs = 1000;
 const startMs = Date.UTC(2026, 0, 1);
@@ -49,17 +47,10 @@ describe("a leader's snapshot", () => {
 
     const stores = new MemorySlots(() => new MemoryBackend(), own.backend);
     const metadata = { index: 5000 as RaftIndex, term: 1 as Term, confState: emptyConfState };
-    const receiver: SnapshotReceiver = new SnapshotReceiver({
-      stores,
-      node: { commitIndex: 0 } as RawNode,
-      logger: silentLogger,
-      clock: { monotonicMs: () => 0, wallMs: () => clock.nowMs },
-      holdTrimmer: async () => () => {},
-      step: () => receiver.accept(metadata),
-    });
-    const snapshot = { metadata, data: new Uint8Array(0) };
-    const message = createMessage({ type: MessageType.snap, snapshot });
-    await receiver.receive({ message, open: () => openBytes(snapshotOf(leader.backend)) });
+    await fillNextStore(
+      { stores, logger: silentLogger, clock: { monotonicMs: () => 0, wallMs: () => clock.nowMs } },
+      { metadata, data: new Uint8Array(0), open: () => openBytes(snapshotOf(leader.backend)) },
+    );
     stores.useNext();
 
     const installedMs = clock.nowMs;

@@ -1,0 +1,115 @@
+/**
+ * The interface between a server and the log that it replicates. raft/ implements it with etcd's Raft protocol,
+ * and memory/ for several members in one process. See DESIGN.md.
+ */
+import type { EtcdError } from "../errors/etcd-error.ts";
+import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
+import type { Entry } from "../lib/raft-entry.ts";
+import type { Member } from "../membership/member.ts";
+import type { StateMachine } from "../state/state-machine.ts";
+
+/** One member's handle on the log. It delivers every committed entry to the member's state machine, in order. */
+export interface ReplicatedLog {
+  readonly term: Term;
+  /** `noMember` if this member knows of no leader. */
+  readonly leader: MemberId;
+  readonly isLeader: boolean;
+  /** Time since this member learned of the current leader, or since it lost the last one. */
+  readonly leaderAgeMs: number;
+  /** The highest index that this member knows to be committed. */
+  readonly commitIndex: RaftIndex;
+  /** How long this member has had entries to store without completing a write. */
+  readonly stalledMs: number;
+  /** Local storage that the log occupies. */
+  readonly sizeBytes: number;
+  /** Undefined if members cannot be added or removed. */
+  readonly reconfiguration: Reconfiguration | undefined;
+
+  /** Starts replication and the calls to the listener. */
+  start(): void;
+
+  /**
+   * Queues the entry of a pending proposal. It is appended at most once, after `StateMachine.admit` has
+   * accepted it, and not at all if the proposal completes first. Without a leader it waits for one.
+   */
+  propose(entry: Entry): void;
+
+  /**
+   * Appends an entry immediately if this member is the leader; it is never forwarded to another leader.
+   * Returns false if the entry was not accepted.
+   */
+  proposeAsLeader(entry: Entry): boolean;
+
+  /**
+   * Calls `ready`, possibly synchronously, once the state machine has applied every entry that was committed
+   * at the time of the call. Otherwise calls `failed` with `timeout`, `unhealthy` or `stopped`.
+   */
+  readIndex(ready: () => void, failed: (error: EtcdError) => void): void;
+
+  /**
+   * Calls `ready` once this member is known to have been the leader of its current term at some time after the
+   * call. With `needsState`, also waits as `readIndex` does. Otherwise calls `failed` with `notLeader`, `timeout`
+   * or `stopped`.
+   */
+  verifyLeader(ready: () => void, failed: (error: EtcdError) => void, needsState: boolean): void;
+
+  /**
+   * Resolves when `target` is the leader. Without a target, a leader steps down in favour of any suitable
+   * member, and the result never rejects.
+   * @throws EtcdError `notLeader`, `badLeaderTransferee` or `timeoutLeaderTransfer`.
+   */
+  transferLeadership(target?: MemberId): Promise<void>;
+
+  /** Returns the error for a proposal that started at `startMs` and timed out. It names the likely cause. */
+  timeoutError(startMs: number): EtcdError;
+
+  /** Stops delivering entries, and fails pending and later reads with `stopped`. May be called repeatedly. */
+  stop(): void;
+
+  /** Releases the log's resources. Call after `stop`. */
+  close(): Promise<void>;
+}
+
+/** Receives the events of a `ReplicatedLog`. */
+export interface LogListener {
+  /** Called once per heartbeat interval. */
+  tick(nowMs: number): void;
+  /** The leader, this member's role or the membership may have changed. */
+  statusChanged(): void;
+  /** This member has become the leader and has applied all entries of earlier terms. */
+  leaderReady(): void;
+  /** This member has reapplied the entries that it had before a restart. */
+  replayed(): void;
+  /** These proposed entries will never be appended. */
+  dropped(entries: readonly Entry[]): void;
+  /** Proposals that were sent to a leader before `term` and are not applied yet never will be. */
+  proposalsLost(term: Term): void;
+  /** This member was removed from the cluster. It should keep running until `safeToExit` resolves. */
+  memberRemoved(safeToExit: Promise<void>): void;
+  /** The log has stopped because of an unrecoverable error. */
+  failed(error: Error): void;
+}
+
+/** Creates a member's handle on the log. */
+export type LogFactory<Log extends ReplicatedLog> = (machine: StateMachine, listener: LogListener) => Log;
+
+/** Membership changes. Each resolves with the resulting members once it is applied, and rejects with etcd's errors. */
+export interface Reconfiguration {
+  add(peerUrls: readonly string[], isLearner: boolean): Promise<{ member: Member; members: Member[] }>;
+  remove(id: MemberId): Promise<Member[]>;
+  update(id: MemberId, peerUrls: readonly string[]): Promise<Member[]>;
+  /** `token` is the caller's auth token, which a follower forwards to the leader. */
+  promote(id: MemberId, token?: string): Promise<Member[]>;
+}
+
+export interface Timing {
+  /** `--heartbeat-interval`. */
+  readonly tickMs: number;
+  /** `--election-timeout`, in heartbeat intervals. */
+  readonly electionTicks: number;
+}
+
+export const electionTimeoutMs = ({ tickMs, electionTicks }: Timing): number => tickMs * electionTicks;
+
+/** @see etcd's `ServerConfig.ReqTimeout` */
+export const requestTimeoutMs = (timing: Timing): number => 5_000 + 2 * electionTimeoutMs(timing);

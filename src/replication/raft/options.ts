@@ -1,0 +1,99 @@
+/** The settings and dependencies of a `RaftLog`. */
+import type { Clock } from "../../lib/clock.ts";
+import type { MemberId } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { Message } from "../../lib/raft-message.ts";
+import type { Pause } from "../../lib/steps.ts";
+import type { Member } from "../../membership/member.ts";
+import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import type { LogHold } from "../../wal/wal.ts";
+import type { Timing } from "../log.ts";
+import type {
+  AutoSettings,
+  JoinOrigin,
+  JoinRequest,
+  JoinResponse,
+  MembershipAudit,
+} from "./auto/protocol.ts";
+
+export interface RaftSettings extends Timing {
+  readonly name: string;
+  /** `--snapshot-count`: entries between two snapshot records in the WAL. */
+  readonly snapshotCount: number;
+  /** WAL growth that triggers a snapshot record before `snapshotCount` is reached. */
+  readonly logBytesMax: number;
+  /** `--max-wals`: number of WAL segments to retain even if they are not needed; 0 retains all. */
+  readonly maxWals: number;
+  /** Returns the part of the WAL that must be retained for backups. Called whenever the WAL is trimmed. */
+  readonly logHold?: (() => LogHold) | undefined;
+  /** `--strict-reconfig-check`. */
+  readonly strictReconfigCheck: boolean;
+  /** `--initial-election-tick-advance`: shortens the first election timeout once a peer is connected. */
+  readonly initialElectionTickAdvance: boolean;
+  /** For `--initial-cluster-state auto`. */
+  readonly auto?: AutoSettings | undefined;
+}
+
+export interface RaftEnvironment {
+  readonly settings: RaftSettings;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: ServerMetrics;
+  readonly diskSpace: DiskSpaceMonitor;
+  readonly audit?: MembershipAudit | undefined;
+  /** Returns 64 random bits. */
+  readonly random64: () => bigint;
+}
+
+/** A snapshot to send to a peer: the Raft message, and the store in etcd's database file format. */
+export interface OutgoingSnapshot {
+  readonly message: Message;
+  /** Size of the database file. */
+  readonly totalBytes: number;
+  /** Yields the file in chunks, interleaved with pauses. */
+  readonly chunks: Generator<Uint8Array | Pause, void, undefined>;
+}
+
+/** The transport for Raft messages, snapshots and membership requests. */
+export interface RaftPeers {
+  /**
+   * Sends each message to its recipient, on a best-effort basis. Must not be used for MsgSnap. An entry's
+   * `decoded` field is not transmitted.
+   */
+  send(messages: readonly Message[]): void;
+  /**
+   * Sends a snapshot and calls `done` once, with whether the peer received all of it. No chunk is read after
+   * that.
+   */
+  sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void;
+  /** Connects to a member, or updates its URLs if it is already known. */
+  add(member: Member): void;
+  remove(id: MemberId): void;
+  /**
+   * Stops reading appends from the leader until `resumeAppends`, as backpressure when the store cannot keep
+   * up. Heartbeats and other messages are not affected.
+   */
+  pauseAppends(): void;
+  resumeAppends(): void;
+  /**
+   * Returns when the connection to a member was established, in milliseconds on the server's monotonic clock;
+   * undefined if it is not connected.
+   */
+  activeSinceMs(id: MemberId): number | undefined;
+  /** Fetches a member's progress. Rejects if it is unreachable. */
+  report(member: Member): Promise<PeerProgress>;
+  /**
+   * Forwards MemberPromote with the caller's auth token and returns the resulting members. Rejects with
+   * ErrLearnerNotReady, ErrMemberNotFound or ErrMemberNotLearner if the leader reports it, and with another error if
+   * it is unreachable.
+   */
+  promote(leader: Member, id: MemberId, token: string | undefined): Promise<Member[]>;
+  /** Forwards a join request to the leader. Rejects if the member is unreachable or not the leader. */
+  join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;
+}
+
+/** An etcd member reports no status. */
+export interface PeerProgress {
+  readonly status?: { readonly raftAppliedIndex?: bigint | undefined };
+}

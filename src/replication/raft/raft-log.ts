@@ -1,0 +1,407 @@
+/** `ReplicatedLog` on etcd's Raft protocol: connects the Raft core to the WAL, the peers and the state machine. */
+
+import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import type { EtcdError } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
+import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import type { ConfState, Entry } from "../../lib/raft-entry.ts";
+import { type Message, MessageType } from "../../lib/raft-message.ts";
+import type { Cluster } from "../../membership/cluster.ts";
+import type { Member } from "../../membership/member.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { SoftState } from "../../raft/ready.ts";
+import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
+import type { Wal } from "../../wal/wal.ts";
+import { LeaderCalls } from "../leader-calls.ts";
+import { electionTimeoutMs, type LogListener, type ReplicatedLog, requestTimeoutMs } from "../log.ts";
+import { Admission, MembershipReconciler } from "./auto/membership.ts";
+import { type Joined, statusHeader } from "./auto/protocol.ts";
+import { Departure } from "./departure.ts";
+import { LeaderTransfer } from "./leader-transfer.ts";
+import { Leadership } from "./leadership.ts";
+import { LinearizableReads } from "./linearizable-reads.ts";
+import { LogTrimmer } from "./log-trimmer.ts";
+import { MemberChanges } from "./member-changes.ts";
+import type { RaftEnvironment, RaftPeers } from "./options.ts";
+import { PeerSet } from "./peer-set.ts";
+import { RaftLoop } from "./raft-loop.ts";
+import { type IncomingSnapshot, SnapshotReceiver } from "./receive-snapshot.ts";
+import { SnapshotSender } from "./send-snapshot.ts";
+import { WalStallMonitor } from "./wal-stall-monitor.ts";
+
+export interface RaftLogOptions extends RaftEnvironment {
+  readonly node: RawNode;
+  readonly wal: Wal;
+  readonly peers: RaftPeers;
+  /** The members that this member learned of when it joined. */
+  readonly remotes: readonly Member[];
+}
+
+export class RaftLog implements ReplicatedLog, EntrySource {
+  readonly reconfiguration: MemberChanges;
+  /** Admits joining members. Undefined unless this member runs with `--initial-cluster-state auto`. */
+  readonly admission: Admission | undefined;
+  readonly #options: RaftLogOptions;
+  readonly #machine: StateMachine;
+  readonly #listener: LogListener;
+  readonly #cluster: Cluster;
+  readonly #loop: RaftLoop;
+  readonly #leadership: Leadership;
+  readonly #leaderCalls: LeaderCalls;
+  readonly #reads: LinearizableReads;
+  readonly #sender: SnapshotSender;
+  readonly #receiver: SnapshotReceiver;
+  readonly #transfer: LeaderTransfer;
+  readonly #departure: Departure;
+  readonly #peerSet: PeerSet;
+  readonly #walStall: WalStallMonitor;
+  readonly #reconciler: MembershipReconciler | undefined;
+  /** Replaced together with the store when a snapshot is installed. */
+  #trimmer: LogTrimmer;
+  #isStopped = false;
+  #isRemoved = false;
+
+  constructor(options: RaftLogOptions, machine: StateMachine, listener: LogListener) {
+    const { node, settings, clock, peers } = options;
+    const { cluster } = machine;
+    const timeoutMs = electionTimeoutMs(settings);
+    const shared = { ...options, cluster, machine };
+    this.#options = options;
+    this.#machine = machine;
+    this.#listener = listener;
+    this.#cluster = cluster;
+    this.#leadership = new Leadership(shared);
+    this.#leaderCalls = new LeaderCalls({ cluster, clock, log: node, timeoutMs: requestTimeoutMs(settings) });
+    const loop = this.#createLoop();
+    this.#loop = loop;
+    this.#reads = new LinearizableReads({ ...shared, loop, leadership: this.#leadership });
+    this.#trimmer = this.#createTrimmer();
+    this.#sender = new SnapshotSender({
+      ...shared,
+      open: (reader) => machine.snapshot(reader),
+      report: (to, ok) => loop.withNode(() => node.reportSnapshot(to, ok)),
+    });
+    this.#receiver = new SnapshotReceiver({ ...shared, loop, holdTrimmer: () => this.#trimmer.hold() });
+    this.#transfer = new LeaderTransfer({ ...shared, loop });
+    this.#departure = new Departure({
+      ...shared,
+      commitIndex: () => node.commitIndex,
+      checksPeers: settings.auto !== undefined,
+    });
+    this.#peerSet = new PeerSet({
+      cluster,
+      peers,
+      clock,
+      urlsByName: settings.auto?.urlsByName,
+      removalDelayMs: 2 * timeoutMs,
+    });
+    this.#walStall = new WalStallMonitor({
+      node,
+      electionTimeoutMs: timeoutMs,
+      transferLeadership: (stalledMs) => void this.#transfer.onWalStalled(stalledMs, timeoutMs),
+    });
+    const leaderCalls = this.#leaderCalls;
+    this.reconfiguration = new MemberChanges({ ...shared, loop, leaderCalls, departure: this.#departure });
+    const auto = settings.auto && {
+      ...shared,
+      auto: settings.auto,
+      changes: this.reconfiguration,
+      log: this,
+    };
+    this.admission = auto && new Admission({ ...auto, leaderCalls });
+    this.#reconciler = auto && new MembershipReconciler(auto);
+    options.diskSpace.onFull = () => void this.#transfer.onDiskFull(timeoutMs);
+    machine.attach(this);
+  }
+
+  #createLoop(): RaftLoop {
+    const { node, wal, clock, logger, settings } = this.#options;
+    return new RaftLoop({
+      node,
+      wal,
+      clock,
+      logger: logger.at("replication/raft/raft-loop.ts"),
+      tickMs: settings.tickMs,
+      machine: this.#machine,
+      onReadState: (index, context) => this.#reads.confirmed(index, context),
+      onSoftState: (state) => this.#softStateChanged(state),
+      onRejected: (entries) => this.#listener.dropped(entries),
+      onTick: () => this.#tick(),
+      send: (messages) => this.#send(messages),
+      onSnapshot: ({ metadata }) => this.#receiver.accept(metadata),
+      install: () => this.#install(),
+      onFatal: (error) => this.#listener.failed(error),
+    });
+  }
+
+  #createTrimmer(): LogTrimmer {
+    const { node, wal, logger, settings, diskSpace } = this.#options;
+    return new LogTrimmer({
+      node,
+      wal,
+      settings,
+      backend: this.#machine.storage.backend,
+      logger: logger.at("replication/raft/log-trimmer.ts"),
+      onFatal: (error) => {
+        // Shutdown aborts the writes that wait for disk space.
+        if (!(this.#isStopped && diskSpace.isFull)) this.#listener.failed(error);
+      },
+    });
+  }
+
+  // ReplicatedLog.
+
+  get term(): Term {
+    return this.#options.node.term;
+  }
+
+  get leader(): MemberId {
+    return this.#options.node.leader;
+  }
+
+  get isLeader(): boolean {
+    return this.#options.node.role === "leader";
+  }
+
+  get leaderAgeMs(): number {
+    return this.#leadership.unchangedMs(this.#options.clock.monotonicMs());
+  }
+
+  get commitIndex(): RaftIndex {
+    return this.#options.node.commitIndex;
+  }
+
+  get stalledMs(): number {
+    return this.#walStall.stalledMs(this.#options.clock.monotonicMs());
+  }
+
+  get sizeBytes(): number {
+    return this.#options.wal.sizeBytes;
+  }
+
+  start(): void {
+    const { node, clock, remotes } = this.#options;
+    const cluster = this.#cluster;
+    this.#leadership.start(clock.monotonicMs());
+    this.#peerSet.addRemotes(remotes);
+    this.membershipChanged();
+    this.#loop.start();
+    this.#loop.process();
+    let replayIndex = node.commitIndex;
+    if (this.#leadership.isSoleVoter) {
+      replayIndex = node.lastIndex;
+      node.campaign();
+      this.#loop.process();
+    }
+    this.#machine.whenApplied(replayIndex, () => {
+      if (cluster.member(cluster.localId) !== undefined) this.#listener.replayed();
+    });
+  }
+
+  propose(entry: Entry): void {
+    this.#loop.propose(entry);
+  }
+
+  proposeAsLeader(entry: Entry): boolean {
+    return this.#loop.proposeHere(entry);
+  }
+
+  readIndex(ready: () => void, failed: (error: EtcdError) => void): void {
+    const { diskSpace, settings } = this.#options;
+    // A follower with a full WAL disk cannot catch up. Fail at once, so that the client retries elsewhere.
+    const isStuck = diskSpace.isFull && !this.isLeader && this.stalledMs > electionTimeoutMs(settings);
+    if (isStuck) failed(errors.unhealthy());
+    else if (this.#isStopped || this.#isRemoved) failed(errors.stopped());
+    else this.#reads.add(ready, failed);
+  }
+
+  verifyLeader(ready: () => void, failed: (error: EtcdError) => void, needsState: boolean): void {
+    const { term } = this;
+    const confirmed = () => (this.isLeader && this.term === term ? ready() : failed(errors.notLeader()));
+    if (this.#isStopped || this.#isRemoved) failed(errors.stopped());
+    else this.#reads.add(confirmed, failed, needsState);
+  }
+
+  transferLeadership(target?: MemberId): Promise<void> {
+    const { settings } = this.#options;
+    return target === undefined
+      ? this.#transfer.beforeStop(electionTimeoutMs(settings))
+      : this.#transfer.moveTo(target, requestTimeoutMs(settings));
+  }
+
+  timeoutError(startMs: number): EtcdError {
+    return this.#leadership.timeoutError(startMs);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#loop.stop();
+    this.#leaderCalls.stop();
+    void this.#trimmer.stop();
+    this.#reads.failAll(errors.stopped());
+  }
+
+  async close(): Promise<void> {
+    await this.#trimmer.stop();
+    await this.#options.wal.close();
+  }
+
+  // Inputs from the peer transport.
+
+  /** Handles a Raft message other than MsgSnap. */
+  receive(message: Message): void {
+    if (message.to !== this.#cluster.localId || message.type === MessageType.snap) return;
+    if (!this.isRemoved(message.from)) this.#loop.receive(message);
+  }
+
+  /**
+   * Handles a snapshot from the leader. Resolves when the file is no longer needed; rejects if it could not
+   * be used.
+   */
+  receiveSnapshot(snapshot: IncomingSnapshot): Promise<void> {
+    return this.#isStopped ? Promise.reject(errors.stopped()) : this.#receiver.receive(snapshot);
+  }
+
+  /** Reports that a message to member `id` was lost. */
+  reportUnreachable(id: MemberId): void {
+    this.#loop.reportUnreachable(id);
+  }
+
+  /**
+   * Whether messages from a member must be ignored because it was removed. A removed leader is exempt, so
+   * that it can transfer leadership.
+   */
+  isRemoved(id: MemberId): boolean {
+    return this.#cluster.isRemoved(id) && id !== this.leader;
+  }
+
+  /** Call when this member learns of its own removal, by applying it or from a peer. */
+  wasRemoved(): void {
+    if (this.#isRemoved) return;
+    this.#isRemoved = true;
+    this.#departure.markRemoved();
+    this.#listener.memberRemoved(this.#departure.waitUntilSafeToExit());
+  }
+
+  /** Undefined unless this member runs with `--initial-cluster-state auto`. */
+  bootstrapStatus(caller: MemberId): Joined | undefined {
+    const { settings, node, peers } = this.#options;
+    const cluster = this.#cluster;
+    if (settings.auto === undefined) return undefined;
+    const progress = this.isLeader ? node.status().progress.get(caller) : undefined;
+    return {
+      kind: "joined",
+      ...statusHeader(settings.auto),
+      clusterId: cluster.id,
+      memberId: cluster.localId,
+      members: cluster.members(),
+      hasLeader: node.leader !== noMember,
+      leaderId: node.leader,
+      last: { term: node.lastTerm, index: node.lastIndex },
+      decision: settings.auto.decision,
+      caller: {
+        isRemoved: cluster.isRemoved(caller),
+        isConnected: peers.activeSinceMs(caller) !== undefined,
+        matchIndex: progress?.match ?? (0 as RaftIndex),
+      },
+    };
+  }
+
+  /**
+   * Resolves when this member has fully joined the cluster. With `--initial-cluster-state auto`, that is when
+   * it becomes a voter.
+   */
+  get joined(): Promise<void> {
+    return this.#reconciler?.reconciled ?? Promise.resolve();
+  }
+
+  // EntrySource.
+
+  applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
+    return this.#loop.applyConfChange(change);
+  }
+
+  entriesApplied(index: RaftIndex): void {
+    this.#loop.applied(index);
+  }
+
+  entriesWritten(index: RaftIndex): void {
+    this.#trimmer.written(index);
+  }
+
+  leaderEntryApplied(term: Term): void {
+    if (!this.#leadership.entryApplied(term)) return;
+    this.#statusChanged();
+    if (!this.isLeader || term !== this.term) return;
+    this.#listener.leaderReady();
+    this.reconfiguration.repeatPromotions();
+  }
+
+  membershipChanged(): void {
+    const cluster = this.#cluster;
+    this.#peerSet.sync();
+    this.#statusChanged();
+    if (cluster.isRemoved(cluster.localId)) this.wasRemoved();
+  }
+
+  setBackpressure(isOn: boolean): void {
+    if (isOn) this.#options.peers.pauseAppends();
+    else this.#options.peers.resumeAppends();
+  }
+
+  isBehind(): boolean {
+    return this.#loop.staleness.isBehind();
+  }
+
+  reclaimDiskSpace(): Promise<boolean> {
+    return this.#trimmer.trimNow();
+  }
+
+  // Events from the Raft loop.
+
+  #send(messages: readonly Message[]): void {
+    const { peers } = this.#options;
+    const isSnapshot = ({ type }: Message) => type === MessageType.snap;
+    if (!messages.some(isSnapshot)) {
+      peers.send(messages);
+      return;
+    }
+    peers.send(messages.filter((message) => !isSnapshot(message)));
+    for (const message of messages.filter(isSnapshot)) this.#sender.send(message);
+  }
+
+  #softStateChanged(state: SoftState): void {
+    this.#leadership.softStateChanged(state);
+    this.#statusChanged();
+    if (state.leader === noMember) return;
+    this.#reads.leaderChanged();
+    this.reconfiguration.retry();
+  }
+
+  #statusChanged(): void {
+    this.#leadership.update();
+    this.#listener.statusChanged();
+  }
+
+  #tick(): void {
+    const { clock, settings } = this.#options;
+    const nowMs = clock.monotonicMs();
+    this.#leadership.tick(nowMs);
+    this.#reads.tick(requestTimeoutMs(settings));
+    this.#listener.tick(nowMs);
+    const lostBefore = this.#leadership.lostBefore(nowMs);
+    if (lostBefore !== undefined) this.#listener.proposalsLost(lostBefore);
+    this.reconfiguration.retry();
+    this.#reconciler?.tick();
+    this.#walStall.tick(nowMs);
+  }
+
+  /** Called once the snapshot record is durable. The receiver holds the old trimmer, so no trim is running. */
+  #install(): Promise<void> {
+    void this.#trimmer.stop();
+    return this.#machine.commitRestore(() => {
+      this.#trimmer = this.#createTrimmer();
+      this.#receiver.installed();
+    });
+  }
+}

@@ -1,0 +1,56 @@
+/** Creates a server that replicates with Raft. */
+import type { ClusterId, MemberId } from "../lib/ids.ts";
+import { bootstrapRaft, type RaftBootstrapOptions, type Recovery } from "../replication/raft/bootstrap.ts";
+import type { RaftSettings } from "../replication/raft/options.ts";
+import type { RaftLog } from "../replication/raft/raft-log.ts";
+import type { StoreSlots } from "../state/snapshot/store-slots.ts";
+import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
+import type { AuditLog } from "./audit/audit-log.ts";
+import { lastWrittenRevision, unknownStart } from "./audit/timelines.ts";
+import { EtcdServer } from "./etcd-server.ts";
+import type { Peers } from "./peers.ts";
+import type { EtcdServerOptions, EtcdServerSettings } from "./server-options.ts";
+
+export type RaftServer = EtcdServer<RaftLog>;
+export type RaftServerSettings = EtcdServerSettings & RaftSettings;
+
+export interface RaftServerOptions
+  extends Omit<RaftBootstrapOptions, "settings" | "audit" | "diskSpace" | "beforeStart">,
+    Pick<EtcdServerOptions, "authentication" | "audit" | "onFatal" | "onRemoved"> {
+  readonly settings: RaftServerSettings;
+  /** Default: the disk is never full. */
+  readonly diskSpace?: DiskSpaceMonitor | undefined;
+  /** Creates the peer connections once the member and cluster IDs are known. */
+  readonly connect: (ids: { readonly localId: MemberId; readonly clusterId: ClusterId }) => Peers;
+}
+
+/**
+ * Recovers or bootstraps a member, and returns its server, not yet started.
+ * @throws BootstrapError if the flags contradict the cluster; LostDataError if the stored data is incomplete.
+ */
+export async function createRaftServer(options: RaftServerOptions): Promise<RaftServer> {
+  const { clock, logger, audit, stores } = options;
+  const diskSpace = options.diskSpace ?? new DiskSpaceMonitor(clock, logger, []);
+  const beforeStart = audit && ((recovery: Recovery) => markAuditTimeline(audit, stores, recovery));
+  const { state, replayIndex, connect } = await bootstrapRaft({ ...options, diskSpace, beforeStart });
+  const peers = options.connect({ localId: state.cluster.localId, clusterId: state.cluster.id });
+  return new EtcdServer({ ...options, diskSpace, state, replayIndex, peers }, connect(peers));
+}
+
+/**
+ * Starts a new audit timeline if revisions may repeat: on the first start with this data directory, or with
+ * an earlier copy of it.
+ */
+async function markAuditTimeline(
+  audit: AuditLog,
+  stores: StoreSlots,
+  { state: { cluster }, identity, lastIndex }: Recovery,
+): Promise<void> {
+  const { appliedIndex, revision } = stores.current.position;
+  const unapplied = Math.max(0, lastIndex - appliedIndex);
+  // A restore leaves no entries to apply and members that have not published their client URLs. No running cluster has both.
+  const isRestored = unapplied === 0 && cluster.members().every(({ clientUrls }) => clientUrls.length === 0);
+  if (identity?.initialMembers.length === 0) audit.timelineStarts(unknownStart);
+  else if (identity || isRestored) audit.timelineStarts(lastWrittenRevision(stores.current), revision);
+  else await audit.timelineResumes(revision + unapplied);
+}

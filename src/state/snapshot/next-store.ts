@@ -1,0 +1,64 @@
+/** Builds a member's next store from a snapshot. */
+import type { DatabaseFile } from "../../bbolt/database-file.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { formatGoDuration } from "../../lib/go-duration.ts";
+import { type ClusterId, noMember } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { Snapshot } from "../../lib/raft-message.ts";
+import { Cluster } from "../../membership/cluster.ts";
+import { confStateRow } from "../../membership/conf-state-row.ts";
+import { copyTimes } from "../store/revision-times.ts";
+import { memberBuckets } from "./etcd-buckets.ts";
+import { type ImportOptions, importDatabase } from "./import-database.ts";
+import { loadRaftData } from "./raft-data.ts";
+import type { StoreSlots } from "./store-slots.ts";
+
+/** A snapshot's position in the log, and its database file. */
+export interface SnapshotFile extends Snapshot {
+  /** Opens the database file. It is complete, and its checksum, if any, has been verified. */
+  open(): Promise<DatabaseFile>;
+}
+
+export interface NextStoreOptions {
+  readonly stores: StoreSlots;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
+  readonly logger: Logger;
+}
+
+/** Creates the next store, imports the snapshot into it, syncs it and marks it as complete. */
+export async function fillNextStore(
+  { stores, clock, logger }: NextStoreOptions,
+  { metadata, data, open }: SnapshotFile,
+): Promise<void> {
+  const startMs = clock.monotonicMs();
+  const file = await open();
+  try {
+    const next = await stores.createNext();
+    await copyTimes(stores.current, next, clock);
+    const rows = [confStateRow(metadata.confState)];
+    const options = { index: metadata.index, term: metadata.term, rows, keepsLeaseTimes: true };
+    const { versions } = await importDatabase(
+      file,
+      next,
+      data.length === 0 ? options : withMembers(options, data),
+    );
+    await next.sync();
+    await stores.completeNext();
+    const took = formatGoDuration(clock.monotonicMs() - startMs);
+    logger
+      .at("state/snapshot/next-store.ts")
+      .info("received database snapshot", { "snapshot-index": metadata.index, versions, took });
+  } finally {
+    await file.close();
+  }
+}
+
+/** Takes the membership from the Raft snapshot data, the only place where etcd 3.5 keeps it up to date. */
+function withMembers(options: ImportOptions, data: Uint8Array): ImportOptions {
+  const cluster = new Cluster(0n as ClusterId, noMember, 0);
+  return {
+    ...options,
+    rows: [...(options.rows ?? []), ...loadRaftData(cluster, data)],
+    skipBuckets: memberBuckets,
+  };
+}
