@@ -5,10 +5,10 @@
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import type { Entry } from "../src/codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../src/codec/raftpb/message.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../src/lib/ids.ts";
 import { Metrics } from "../src/lib/metrics.ts";
-import type { Entry } from "../src/lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../src/lib/raft-message.ts";
 import { FaultDisk } from "../src/lib/testing/fault-disk.ts";
 import { silentLogger } from "../src/lib/testing/silent-logger.ts";
 import { PeerServer } from "../src/peers/peer-server.ts";

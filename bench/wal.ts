@@ -6,8 +6,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { type Entry, EntryType } from "../src/codec/raftpb/entry.ts";
 import type { MemberId, RaftIndex, Term } from "../src/lib/ids.ts";
-import { type Entry, EntryType } from "../src/lib/raft-entry.ts";
 import { FrameBuffer } from "../src/wal/frame-buffer.ts";
 import { openWal } from "../src/wal/open.ts";
 import type { Wal } from "../src/wal/wal.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
-import { EntryType } from "../lib/raft-entry.ts";
 import { listErrorsOf, readCatalog } from "./catalog.ts";
 import { EntriesWriter } from "./entries-file.ts";
 import { type Goal, planRestore } from "./plan-restore.ts";

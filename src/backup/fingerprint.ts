@@ -2,8 +2,9 @@
  * Decides whether two logs are the same. Cluster IDs cannot: they are derived from names and URLs, and a copied data directory keeps
  * its ID. Every request carries a random ID, so two logs that hold the same request at the same index are equal up to that index.
  */
+
+import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
 import { compareBytes } from "../lib/compare-bytes.ts";
-import { type Entry, EntryType } from "../lib/raft-entry.ts";
 import type { History } from "./histories.ts";
 import { BadFileError, forEachEntry, tryRead } from "./read-files.ts";
 import type { BackupTarget } from "./target.ts";

@@ -1,7 +1,7 @@
 /** Reads and verifies backup files, and distinguishes a bad file from an unreachable target. */
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { crc32 } from "node:zlib";
-import type { Entry } from "../lib/raft-entry.ts";
+import type { Entry } from "../codec/raftpb/entry.ts";
 import { checksumBytes, readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";

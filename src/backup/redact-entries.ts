@@ -5,8 +5,8 @@
 
 import { DecodeError } from "../codec/protowire-read.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
+import { EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import { EntryType } from "../lib/raft-entry.ts";
 import { kindOf } from "../requests/all-kinds.ts";
 import type { EntryRun } from "../wal/entry-runs.ts";
 import { entryOverheadBytes, readRecords, writeEntry } from "../wal/records.ts";

@@ -4,8 +4,6 @@
  * skipped.
  */
 import type { MemberId } from "../lib/ids.ts";
-import { type Entry, EntryType } from "../lib/raft-entry.ts";
-import { noBytes } from "../lib/raft-message.ts";
 import {
   asV2,
   type ConfChange,
@@ -14,6 +12,8 @@ import {
   type ConfChangeType,
   type ConfChangeV2,
 } from "./conf-change.ts";
+import { type Entry, EntryType } from "./raftpb/entry.ts";
+import { noBytes } from "./raftpb/message.ts";
 
 /** Encodes a raftpb.ConfChange. Zero scalars are included, as etcd's encoder did for years. */
 export function encodeConfChange(change: ConfChange): Uint8Array {

@@ -5,14 +5,6 @@
  * implementation sends such input.
  */
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import {
-  type ConfState,
-  type Entry,
-  EntryType,
-  type HardState,
-  type SnapshotMetadata,
-} from "../lib/raft-entry.ts";
-import type { Snapshot } from "../lib/raft-message.ts";
 import { DecodeError, noBytes, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
@@ -25,6 +17,14 @@ import {
   writeLength,
   writeVarint,
 } from "./protowire-write.ts";
+import {
+  type ConfState,
+  type Entry,
+  EntryType,
+  type HardState,
+  type SnapshotMetadata,
+} from "./raftpb/entry.ts";
+import type { Snapshot } from "./raftpb/message.ts";
 
 /** Writes a scalar with its tag, even if it is zero. */
 export function writeScalar(buffer: Uint8Array, at: number, tag: number, value: number): number {

@@ -1,7 +1,5 @@
 /** raftpb.Message: the message type exchanged between members. */
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry } from "../lib/raft-entry.ts";
-import { type Message, MessageType, type Snapshot } from "../lib/raft-message.ts";
 import { DecodeError, noBytes, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
@@ -23,6 +21,8 @@ import {
   writeScalar,
   writeSnapshot,
 } from "./raft-log.ts";
+import type { Entry } from "./raftpb/entry.ts";
+import { type Message, MessageType, type Snapshot } from "./raftpb/message.ts";
 
 /** Writes all scalars even when zero, except `vote`, which is set only in local messages. */
 export function encodeMessage(message: Message): Uint8Array {

@@ -4,8 +4,6 @@ import { describe, it } from "node:test";
 import { create, fromBinary, isFieldSet, toBinary } from "@bufbuild/protobuf";
 import * as raftpb from "../gen/raftpb/raft_pb.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from "../lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../lib/raft-message.ts";
 import { DecodeError } from "./protowire-read.ts";
 import {
   decodeConfState,
@@ -20,6 +18,8 @@ import {
   encodeSnapshotMetadata,
 } from "./raft-log.ts";
 import { decodeMessage, encodeMessage, messageSize } from "./raft-message.ts";
+import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from "./raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "./raftpb/message.ts";
 import { forSeeds, randomMessage } from "./testing/random-message.ts";
 
 const none = new Uint8Array(0);

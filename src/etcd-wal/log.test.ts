@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { encodeEntry, encodeHardState } from "../codec/raft-log.ts";
+import { type Entry, EntryType, emptyConfState, type SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { type Entry, EntryType, emptyConfState, type SnapshotMetadata } from "../lib/raft-entry.ts";
 import { FaultDisk } from "../lib/testing/fault-disk.ts";
 import { type AppliedEntryFilter, readEtcdLog } from "./read-log.ts";
 import { encodeFrame, nextCrc, RecordType } from "./record.ts";

@@ -1,9 +1,9 @@
 /** Reads etcd's WAL, starting after the last entry applied to the database. */
 import { DecodeError } from "../codec/protowire-read.ts";
 import { decodeEntry, decodeHardState } from "../codec/raft-log.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EtcdWalError } from "./errors.ts";
 import { type Frame, readFrames } from "./read-frames.ts";
 import { nextCrc, RecordType } from "./record.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { emptyConfState } from "../codec/raftpb/entry.ts";
+import type { Snapshot } from "../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { emptyConfState } from "../lib/raft-entry.ts";
-import type { Snapshot } from "../lib/raft-message.ts";
 import { FaultDisk } from "../lib/testing/fault-disk.ts";
 import { latestSnapshot, writeSnapshotFile } from "./snapshot-file.ts";
 

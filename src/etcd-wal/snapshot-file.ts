@@ -5,10 +5,10 @@
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
 import { bytesFieldSize, varintSize, writeBytesField, writeVarint } from "../codec/protowire-write.ts";
 import { decodeSnapshot, encodeSnapshot } from "../codec/raft-log.ts";
+import type { Snapshot } from "../codec/raftpb/message.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import type { Snapshot } from "../lib/raft-message.ts";
 
 const pattern = /^[0-9a-f]{16}-([0-9a-f]{16})\.snap$/;
 

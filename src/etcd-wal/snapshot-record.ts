@@ -6,8 +6,8 @@
 import { Reader } from "../codec/protowire-read.ts";
 import { bytesFieldSize, varintSize, writeBytesField, writeVarint } from "../codec/protowire-write.ts";
 import { decodeConfState, encodeConfState } from "../codec/raft-log.ts";
+import { emptyConfState, type SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { emptyConfState, type SnapshotMetadata } from "../lib/raft-entry.ts";
 
 /** @throws DecodeError if `bytes` is malformed. */
 export function decodeSnapshotRecord(bytes: Uint8Array): SnapshotMetadata {

@@ -1,8 +1,8 @@
 /** Writes an etcd-compatible WAL that starts at a snapshot. */
 import { encodeEntry, encodeHardState } from "../codec/raft-log.ts";
+import { type Entry, emptyConfState, type HardState, type SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { type Entry, emptyConfState, type HardState, type SnapshotMetadata } from "../lib/raft-entry.ts";
 import { encodeFrame, nextCrc, RecordType } from "./record.ts";
 import { segmentName } from "./segment-names.ts";
 import { encodeSnapshotRecord } from "./snapshot-record.ts";

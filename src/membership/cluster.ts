@@ -3,9 +3,9 @@
  * the rows to store; the caller persists them.
  */
 import type { MetaChange } from "../backend/backend.ts";
+import type { ConfState } from "../codec/raftpb/entry.ts";
 import { errors } from "../errors/table.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
-import type { ConfState } from "../lib/raft-entry.ts";
 import {
   compareIds,
   formatId,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { emptyConfState } from "../codec/raftpb/entry.ts";
 import type { MemberId } from "../lib/ids.ts";
-import { emptyConfState } from "../lib/raft-entry.ts";
 import { confStateFromJson, confStateRow, confStateToJson } from "./conf-state-row.ts";
 
 describe("conf state row", () => {

@@ -3,8 +3,8 @@
  * startup reads the voters from it.
  */
 import type { Backend, MetaChange } from "../backend/backend.ts";
+import type { ConfState } from "../codec/raftpb/entry.ts";
 import type { MemberId } from "../lib/ids.ts";
-import type { ConfState } from "../lib/raft-entry.ts";
 import { fromUtf8, utf8 } from "./member.ts";
 
 export const metaBucket = "meta";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MetaChange } from "../backend/backend.ts";
+import { type ConfState, emptyConfState } from "../codec/raftpb/entry.ts";
 import { errors } from "../errors/table.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
-import { type ConfState, emptyConfState } from "../lib/raft-entry.ts";
 import { Cluster, ConfChangeType, type MemberChange } from "./cluster.ts";
 import { formatId, fromUtf8, type Member, memberToJson, utf8 } from "./member.ts";
 import { rowMismatches } from "./raft-members.ts";

@@ -5,8 +5,9 @@
  * such rows would reject clients although it is a voter, and would validate the next membership change
  * differently from its peers.
  */
+
+import type { ConfState } from "../codec/raftpb/entry.ts";
 import type { MemberId } from "../lib/ids.ts";
-import type { ConfState } from "../lib/raft-entry.ts";
 import type { Member } from "./member.ts";
 
 /** The ways in which a member's row can disagree with Raft. Each text completes the phrase "the member …". */

@@ -2,9 +2,10 @@
  * The local member as seen by the transport: it receives Raft messages and serves peer requests. Implemented
  * by `EtcdServer`. None of these methods is called from within `PeerTransport.send`.
  */
+
+import type { Message } from "../codec/raftpb/message.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { LeaseId, MemberId } from "../lib/ids.ts";
-import type { Message } from "../lib/raft-message.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import type { Member } from "../membership/member.ts";

@@ -5,10 +5,10 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { MessageType } from "../codec/raftpb/message.ts";
 import { concatBytes } from "../lib/concat-bytes.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import type { MemberId } from "../lib/ids.ts";
-import { MessageType } from "../lib/raft-message.ts";
 import { testCertificates as certificates } from "../transport/testing/certificates.ts";
 import {
   append,

@@ -2,12 +2,13 @@
  * Exchanges messages with the other members over etcd's peer protocol. `send` is the outgoing path; incoming
  * requests arrive through `routes.ts`. DESIGN.md shows the connections.
  */
+
+import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { assert } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { ClusterId, LeaseId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
-import { type Message, MessageType } from "../lib/raft-message.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import { formatId, type Member } from "../membership/member.ts";
 import { messageName } from "../raft/message.ts";

@@ -2,10 +2,11 @@
  * The connections to one peer: two outgoing streams, two incoming streams, and POST requests for messages
  * that have no stream or are too large for one.
  */
+
+import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import { type Message, MessageType } from "../lib/raft-message.ts";
 import { formatId } from "../membership/member.ts";
 import { messageName } from "../raft/message.ts";
 import type { OutgoingSnapshot } from "../replication/raft/options.ts";

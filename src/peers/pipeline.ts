@@ -3,10 +3,10 @@
  * or does not know this member yet.
  */
 import { encodeMessage } from "../codec/raft-message.ts";
+import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import { type Message, MessageType } from "../lib/raft-message.ts";
 import { formatId } from "../membership/member.ts";
 import { identityHeaders, type LocalIdentity } from "./cluster-headers.ts";
 import type { HttpClient } from "./http1/client.ts";

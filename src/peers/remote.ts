@@ -2,8 +2,9 @@
  * A member known only from its requests, because the entry that added it is not applied here yet. Messages to
  * it use the pipeline until then.
  */
+
+import type { Message } from "../codec/raftpb/message.ts";
 import type { MemberId } from "../lib/ids.ts";
-import type { Message } from "../lib/raft-message.ts";
 import type { PeerEnvironment } from "./peer.ts";
 import type { PeerSeries } from "./peer-metrics.ts";
 import { PeerStatus } from "./peer-status.ts";

@@ -2,7 +2,7 @@
  * Message handling for candidates and pre-candidates: counts votes, and reverts to follower on a message from
  * the current term's leader (Raft paper, 5.2).
  */
-import { type Message, MessageType } from "../lib/raft-message.ts";
+import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { countVote } from "./election.ts";
 import { stepFollower } from "./follower/follower.ts";
 import { holdProposal } from "./held-proposals.ts";

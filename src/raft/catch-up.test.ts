@@ -1,8 +1,8 @@
 /** Tests for catching up a follower with entries that the leader has evicted from memory. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { MessageType } from "../codec/raftpb/message.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { MessageType } from "../lib/raft-message.ts";
 import type { LogRead } from "./leader/catch-up.ts";
 import { Cluster } from "./testing/cluster.ts";
 

@@ -1,8 +1,8 @@
 /** Section 6.4 of Ongaro's dissertation: linearizable reads. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { MessageType } from "../codec/raftpb/message.ts";
 import type { MemberId } from "../lib/ids.ts";
-import { MessageType } from "../lib/raft-message.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 const memberId = (id: number) => BigInt(id) as MemberId;

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ConfChangeTransition, ConfChangeType } from "../codec/conf-change.ts";
+import { createMessage, MessageType } from "../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { createMessage, MessageType } from "../lib/raft-message.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 const memberId = (id: number) => BigInt(id) as MemberId;

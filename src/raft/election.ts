@@ -1,9 +1,10 @@
 /**
  * Elections (Raft paper, 5.2 and 5.4.1; dissertation 3.10, 4.2.3 and 9.6).
  */
+
+import { EntryType } from "../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { noMember, type Term } from "../lib/ids.ts";
-import { EntryType } from "../lib/raft-entry.ts";
-import { type Message, MessageType } from "../lib/raft-message.ts";
 import type { Raft } from "./raft.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
 

@@ -1,8 +1,8 @@
 /** Tests for the leader's flow control and log retention. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex } from "../lib/ids.ts";
-import { type Message, MessageType } from "../lib/raft-message.ts";
 import { Cluster, type ClusterOptions } from "./testing/cluster.ts";
 
 const id = (n: number) => BigInt(n) as MemberId;

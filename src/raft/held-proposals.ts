@@ -4,7 +4,7 @@
  * result, a leadership transfer drops no writes, and concurrent membership changes are all applied. A held
  * proposal is not in any log yet. It is released at most once, to this member's log or to the leader.
  */
-import type { Message } from "../lib/raft-message.ts";
+import type { Message } from "../codec/raftpb/message.ts";
 import type { Raft } from "./raft.ts";
 
 /** Enough for the proposal windows of two followers (replication/raft/proposal-window.ts). */

@@ -1,8 +1,8 @@
 /**
- * Classifies message types. The types are defined in lib/raft-message.ts, because `transport` and `codec`
+ * Classifies message types. The types are defined in codec/raftpb/message.ts, because `transport` and `codec`
  * also use them.
  */
-import { MessageType } from "../lib/raft-message.ts";
+import { MessageType } from "../codec/raftpb/message.ts";
 
 const local: ReadonlySet<MessageType> = new Set([
   MessageType.hup,

@@ -1,8 +1,8 @@
 /** Sections 5.3 to 5.6 of the Raft paper: logs and safety. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { type Message, MessageType } from "../lib/raft-message.ts";
 import { Cluster } from "./testing/cluster.ts";
 import { createEntry } from "./testing/member.ts";
 import { message, plain, sent } from "./testing/paper.ts";

@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { MessageType } from "../lib/raft-message.ts";
+import { MessageType } from "../codec/raftpb/message.ts";
 import { Cluster } from "./testing/cluster.ts";
 import { createEntry } from "./testing/member.ts";
 import { message, plain, sent } from "./testing/paper.ts";

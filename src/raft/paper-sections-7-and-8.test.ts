@@ -1,8 +1,8 @@
 /** Sections 7 (log compaction) and 8 (client interaction) of the Raft paper. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { createMessage, MessageType } from "../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { createMessage, MessageType } from "../lib/raft-message.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 const memberId = (id: number) => BigInt(id) as MemberId;

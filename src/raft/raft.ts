@@ -2,10 +2,11 @@
  * The state of one member (Raft paper, figure 2) and the operations shared by all roles. Role-specific
  * behavior is in the neighboring files; see DESIGN.md.
  */
+
+import type { ConfState } from "../codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../codec/raftpb/message.ts";
 import { assert, fail } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
-import type { ConfState } from "../lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../lib/raft-message.ts";
 import { checkConfig } from "./confchange/changer.ts";
 import type { ResolvedConfig } from "./config.ts";
 import { HeldProposals } from "./held-proposals.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { type Entry, EntryType, emptyConfState } from "../codec/raftpb/entry.ts";
+import { createMessage, MessageType } from "../codec/raftpb/message.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
-import { type Entry, EntryType, emptyConfState } from "../lib/raft-entry.ts";
-import { createMessage, MessageType } from "../lib/raft-message.ts";
 import type { RaftConfig } from "./config.ts";
 import { freshStart, type RaftStart } from "./log/start.ts";
 import { RawNode } from "./raw-node.ts";

@@ -5,10 +5,10 @@
 
 import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
 import { encodeConfChange, encodeConfChangeV2 } from "../codec/conf-change-wire.ts";
+import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from "../codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../codec/raftpb/message.ts";
 import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
-import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from "../lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../lib/raft-message.ts";
 import { acknowledgeSelf } from "./commit.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
 import { hup } from "./election.ts";

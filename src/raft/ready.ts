@@ -1,7 +1,8 @@
 /** Ready, the batch of work that the core passes to the server. */
+
+import type { Entry, HardState } from "../codec/raftpb/entry.ts";
+import { type Message, noEntries, type Snapshot } from "../codec/raftpb/message.ts";
 import type { MemberId } from "../lib/ids.ts";
-import type { Entry, HardState } from "../lib/raft-entry.ts";
-import { type Message, noEntries, type Snapshot } from "../lib/raft-message.ts";
 import type { LogRead } from "./leader/catch-up.ts";
 import { replicate } from "./leader/replicate.ts";
 import type { Raft, ReadState, Role } from "./raft.ts";

@@ -5,9 +5,9 @@
  */
 
 import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
+import { type ConfState, EntryType } from "../codec/raftpb/entry.ts";
+import { noBytes } from "../codec/raftpb/message.ts";
 import { noMember } from "../lib/ids.ts";
-import { type ConfState, EntryType } from "../lib/raft-entry.ts";
-import { noBytes } from "../lib/raft-message.ts";
 import { maybeCommit } from "./commit.ts";
 import { applyChange } from "./confchange/changer.ts";
 import { appendProposals } from "./leader/propose.ts";

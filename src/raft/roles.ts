@@ -1,8 +1,9 @@
 /** Role transitions (Raft paper, figure 4). */
+
+import { EntryType } from "../codec/raftpb/entry.ts";
+import { noBytes } from "../codec/raftpb/message.ts";
 import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
-import { EntryType } from "../lib/raft-entry.ts";
-import { noBytes } from "../lib/raft-message.ts";
 import type { Raft } from "./raft.ts";
 
 /** Becomes a follower in `term`. `leader` is `noMember` if unknown. */

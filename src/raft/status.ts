@@ -1,6 +1,7 @@
 /** A read-only view of a member's state, for metrics, Status calls and transcripts. */
+
+import type { ConfState } from "../codec/raftpb/entry.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import type { ConfState } from "../lib/raft-entry.ts";
 import type { Raft, Role } from "./raft.ts";
 import type { ProgressState } from "./tracker/progress.ts";
 

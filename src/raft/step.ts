@@ -2,8 +2,9 @@
  * The entry point for all messages. Applies the term rules common to all roles (Raft paper, 5.1), then
  * dispatches by role.
  */
+
+import { type Message, MessageType, noBytes } from "../codec/raftpb/message.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
-import { type Message, MessageType, noBytes } from "../lib/raft-message.ts";
 import { stepCandidate } from "./candidate.ts";
 import { handleVoteRequest, hasActiveLeader, learnCommit, rejectVote, transferContext } from "./election.ts";
 import { stepFollower } from "./follower/follower.ts";

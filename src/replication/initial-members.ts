@@ -1,8 +1,8 @@
 /** The initial members of a new cluster: their IDs, and the entries that start every member's log. */
 import { createHash } from "node:crypto";
 import { encodeConfChange } from "../codec/conf-change-wire.ts";
+import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { type Entry, EntryType } from "../lib/raft-entry.ts";
 import { ConfChangeType } from "../membership/cluster.ts";
 import {
   compareIds,

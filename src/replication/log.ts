@@ -2,9 +2,10 @@
  * The interface between a server and the log that it replicates. raft/ implements it with etcd's Raft protocol,
  * and memory/ for several members in one process. See DESIGN.md.
  */
+
+import type { Entry } from "../codec/raftpb/entry.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry } from "../lib/raft-entry.ts";
 import type { Member } from "../membership/member.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 

@@ -4,9 +4,9 @@
  * ClusterVersionSet. All other v2 requests have no effect.
  */
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
+import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
+import { noBytes } from "../codec/raftpb/message.ts";
 import type { V2Request } from "../codec/v2-request.ts";
-import { type Entry, EntryType } from "../lib/raft-entry.ts";
-import { noBytes } from "../lib/raft-message.ts";
 import { memberFromJson } from "../membership/member.ts";
 import { memberOfAttributes, versionKey } from "../membership/v2-store.ts";
 import { clusterMemberAttrSet } from "./cluster/member-attr-set.ts";

@@ -6,8 +6,8 @@
  * produce the same state on every member.
  */
 import type { Caller } from "../auth/caller.ts";
+import type { Entry } from "../codec/raftpb/entry.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
-import type { Entry } from "../lib/raft-entry.ts";
 import type { Steps } from "../lib/steps.ts";
 import type { ApplyState } from "./apply-state.ts";
 import type { OperationCounts } from "./operation-counts.ts";

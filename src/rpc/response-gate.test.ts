@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { ServerSendBudget } from "../lib/server-send-budget.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
+import { ServerSendBudget } from "../transport/send-budget.ts";
 import { runRead, runUnaryRead } from "./response-gate.ts";
 import type { RpcServer } from "./rpc-server.ts";
 

@@ -3,9 +3,9 @@
  * the send budget, and releases its reservation however it terminates.
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
-import type { ReadReservation } from "../lib/connection-send-budget.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import type { Gate } from "../state/cooperative-scheduler.ts";
+import type { ReadReservation } from "../transport/connection-send-budget.ts";
 import { deferCall, type GrpcCall } from "../transport/grpc.ts";
 import type { RpcServer } from "./rpc-server.ts";
 import { statusOf } from "./status-of.ts";

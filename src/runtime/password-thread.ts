@@ -1,7 +1,21 @@
 /** A thread that hashes and compares passwords. */
 import type { Worker } from "node:worker_threads";
-import type { PasswordThread, PasswordWork } from "../lib/password-work.ts";
 import { startWorker } from "./start-worker.ts";
+
+/** A job for a password hashing thread, which runs one job at a time. */
+export type PasswordWork =
+  | { readonly kind: "hash"; readonly password: string; readonly cost: number }
+  | { readonly kind: "match"; readonly password: string; readonly hash: string };
+
+export interface PasswordThread {
+  /**
+   * Resolves to the hash, or to whether the password matches. Rejects if the thread has exited, after which
+   * it cannot be reused.
+   */
+  run(work: PasswordWork): Promise<string | boolean>;
+  /** Terminates the thread, even during a job. */
+  end(): void;
+}
 
 class WorkerPasswordThread implements PasswordThread {
   readonly #worker: Worker;

@@ -9,7 +9,7 @@ import { timingSafeEqual } from "node:crypto";
 import { setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { genSaltSync, hashSync } from "bcryptjs";
-import type { PasswordWork } from "../lib/password-work.ts";
+import type { PasswordWork } from "./password-thread.ts";
 
 /**
  * Low enough to yield to the rest of the process under CPU contention, but not so low that other processes on

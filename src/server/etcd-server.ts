@@ -8,6 +8,7 @@ import type { Backend } from "../backend/backend.ts";
 import type { BackendCorruptError } from "../backend/errors.ts";
 import { type HeaderFields, headerPrefix } from "../codec/header.ts";
 import { create, toBinary } from "../codec/messages.ts";
+import type { Entry } from "../codec/raftpb/entry.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import {
@@ -29,7 +30,6 @@ import {
   type Term,
 } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import type { Entry } from "../lib/raft-entry.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import { TurnClock } from "../lib/turn-clock.ts";
 import { etcdVersion, type MemberVersions, storageVersionIn } from "../lib/versions.ts";

@@ -2,10 +2,10 @@
 
 import { AuthState, authBuckets } from "../auth/auth-state.ts";
 import type { Backend } from "../backend/backend.ts";
+import { type ConfState, emptyConfState } from "../codec/raftpb/entry.ts";
 import { Lessor, leaseBucket } from "../lease/lessor.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import { type ConfState, emptyConfState } from "../lib/raft-entry.ts";
 import type { Steps } from "../lib/steps.ts";
 import { Cluster, membershipBuckets } from "../membership/cluster.ts";
 import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-state-row.ts";

@@ -8,8 +8,8 @@
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import type { ConnectionSendBudget } from "../lib/connection-send-budget.ts";
 import type { Histogram } from "../lib/metrics.ts";
+import type { ConnectionSendBudget } from "./connection-send-budget.ts";
 import type { RequestAccount } from "./request-budget.ts";
 
 /**

@@ -1,7 +1,6 @@
 import type { Socket } from "node:net";
 import type { TlsOptions } from "node:tls";
 import { errors } from "../errors/table.ts";
-import { type SendLimits, ServerSendBudget } from "../lib/server-send-budget.ts";
 import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { defaultFetchLimits, type FetchLimits } from "./fetch/fetch-limits.ts";
@@ -24,6 +23,7 @@ import { parseListenUrl } from "./listen/listen-url.ts";
 import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
 import { RequestAccount, RequestBudget } from "./request-budget.ts";
+import { type SendLimits, ServerSendBudget } from "./send-budget.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
 /** Default memory budget for incomplete or unread requests, across all connections. */

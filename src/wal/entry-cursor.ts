@@ -1,6 +1,7 @@
 /** Reads committed entries from the segments of an open WAL, for a follower that is catching up. */
+
+import type { Entry } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry } from "../lib/raft-entry.ts";
 import { EntriesGoneError, type EntryRun, type LogPosition } from "./entry-runs.ts";
 import { LiveReader, type LiveReaderOptions } from "./live-reader.ts";
 import { readRecords } from "./records.ts";

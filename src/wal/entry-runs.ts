@@ -6,8 +6,9 @@
  * entry that is known to be committed. In that case one leader created both, and a leader never overwrites
  * its own entries (Raft paper, section 5.3).
  */
+
+import type { EntryType, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { EntryType, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { type RecordSink, readRecords } from "./records.ts";
 
 /** The position of a committed entry. All earlier entries are also committed. */

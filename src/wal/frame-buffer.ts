@@ -2,9 +2,10 @@
  * A frame under construction. Records are encoded directly into the write buffer and checksummed
  * incrementally, so that a flush only has to add the header.
  */
+
+import type { Entry } from "../codec/raftpb/entry.ts";
 import { assert } from "../lib/assert.ts";
 import { crc32cOfView } from "../lib/crc32c.ts";
-import type { Entry } from "../lib/raft-entry.ts";
 import {
   frameHeaderBytes,
   frameMaxBytes,

@@ -2,10 +2,11 @@
  * The `Wal` implementation. Batches are encoded into frames as they arrive, and one frame is written at a
  * time.
  */
+
+import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import { fail } from "../lib/assert.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EntryCursor } from "./entry-cursor.ts";
 import { frameTargetBytes } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";

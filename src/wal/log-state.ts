@@ -2,8 +2,9 @@
  * The state of the log at one point in time. Each segment starts with a copy, so that older segments can be
  * removed.
  */
+
+import type { HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import type { TermRuns } from "./term-runs.ts";
 
 export interface LogState {

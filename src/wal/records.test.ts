@@ -2,13 +2,19 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
+  type ConfState,
+  type Entry,
+  EntryType,
+  emptyConfState,
+  type HardState,
+} from "../codec/raftpb/entry.ts";
+import {
   ConfStateSchema,
   EntrySchema,
   HardStateSchema,
   SnapshotMetadataSchema,
 } from "../gen/raftpb/raft_pb.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { type ConfState, type Entry, EntryType, emptyConfState, type HardState } from "../lib/raft-entry.ts";
 import {
   entryOverheadBytes,
   hardStateRecord,

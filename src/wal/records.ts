@@ -10,9 +10,9 @@ import {
   readHardState,
   readSnapshotMetadata,
 } from "../codec/raft-log.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
+import { EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
-import { EntryType } from "../lib/raft-entry.ts";
 
 export const RecordKind = {
   /** The bytes of `WalOptions.metadata`. Appears in the first frame of a segment. */

@@ -1,6 +1,7 @@
 /** Rebuilds the log by replaying its records in write order. */
+
+import type { Entry, EntryType, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry, EntryType, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { emptyLogState, type LogState, snapshotReplacesLog } from "./log-state.ts";
 import { RecordError, type RecordSink, readRecords } from "./records.ts";
 import { TermRuns } from "./term-runs.ts";

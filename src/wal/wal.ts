@@ -1,10 +1,11 @@
 /**
  * The write-ahead log's interface and errors. `open.ts` opens a WAL, and DESIGN.md describes the file format.
  */
+
+import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import type { EntryCursor } from "./entry-cursor.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 

@@ -1,9 +1,9 @@
 /** Bugs that are injected one at a time, to check that the simulation detects each. */
 
+import { type Entry, EntryType } from "../../src/codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../src/codec/raftpb/message.ts";
 import { decodeTxnRequest } from "../../src/codec/txn-request.ts";
 import { type LeaseId, noMember, type RaftIndex, type Revision } from "../../src/lib/ids.ts";
-import { type Entry, EntryType } from "../../src/lib/raft-entry.ts";
-import { type Message, MessageType } from "../../src/lib/raft-message.ts";
 import type { Steps } from "../../src/lib/steps.ts";
 import type { ChangeSlice } from "../../src/mvcc/types.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";

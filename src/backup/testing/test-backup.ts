@@ -1,7 +1,7 @@
 /** Builds backups from short descriptions such as `snapshot 10` and `entries 11-20`. Files are valid, but hold no real data. */
 import { createHash } from "node:crypto";
+import { EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import { EntryType } from "../../lib/raft-entry.ts";
 import { historyEndingAt, readCatalog } from "../catalog.ts";
 import { EntriesWriter } from "../entries-file.ts";
 import { type History, sourcesAfter } from "../histories.ts";

@@ -1,8 +1,8 @@
 /** Finds the history that this member's log continues. Lists only the last few timelines, however large the backup is. */
 import { Reader } from "../../codec/protowire-read.ts";
 import { readEntry } from "../../codec/raft-log.ts";
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
 import type { EntryRun } from "../../wal/entry-runs.ts";
 import { LiveReader } from "../../wal/live-reader.ts";
 import { LogFollower } from "../../wal/log-follower.ts";

@@ -11,9 +11,9 @@
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeEntry, entrySize, writeEntry } from "../../codec/raft-log.ts";
 import { messageSize, writeMessage } from "../../codec/raft-message.ts";
+import type { Entry } from "../../codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import {
   checkMessage,

@@ -1,7 +1,8 @@
 /** Types and checks shared by both stream formats. */
+
+import type { ConfState } from "../../codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { ConfState } from "../../lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { ConfChangeError, checkConfig } from "../../raft/confchange/changer.ts";
 
 /**

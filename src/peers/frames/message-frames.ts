@@ -4,7 +4,7 @@
  */
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeMessage, messageSize, writeMessage } from "../../codec/raft-message.ts";
-import type { Message } from "../../lib/raft-message.ts";
+import type { Message } from "../../codec/raftpb/message.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import {
   checkMessage,

@@ -4,10 +4,10 @@ import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { encodeMessage } from "../../codec/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { errors } from "../../errors/table.ts";
 import { LeaseKeepAliveRequestSchema, LeaseKeepAliveResponseSchema } from "../../gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
-import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import type { Member } from "../../membership/member.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "../requests/leader.ts";
 import {

@@ -1,6 +1,7 @@
 /** POST /raft: receives one Raft message. */
+
+import { MessageType } from "../../codec/raftpb/message.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { MessageType } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
 import { checkCompatible } from "../cluster-headers.ts";
 import { FrameError } from "../frames/frame.ts";

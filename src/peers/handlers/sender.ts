@@ -1,7 +1,8 @@
 /** Identifies and validates the sender of a request that carries Raft messages. */
+
+import type { Message } from "../../codec/raftpb/message.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { Message } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
 import { parseId } from "../cluster-headers.ts";
 import type { Exchange } from "../http1/exchange.ts";

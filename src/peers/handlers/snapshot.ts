@@ -1,9 +1,9 @@
 /** POST /raft/snapshot: a MsgSnap followed by the database file, which is streamed to disk. */
 
+import { MessageType } from "../../codec/raftpb/message.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { MessageType } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
 import { checkCompatible } from "../cluster-headers.ts";
 import { FrameError } from "../frames/frame.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { SendQueue } from "./send-queue.ts";
 
 const app = (index: number, bytes: number): Message =>

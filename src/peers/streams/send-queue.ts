@@ -2,7 +2,7 @@
  * Messages waiting for a connection. Messages with entries have their own, lower-priority queue: a heartbeat
  * is small, and a late one causes an election. Raft tolerates reordering.
  */
-import { type Message, MessageType } from "../../lib/raft-message.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 
 export interface SendQueueLimits {
   readonly streamMessages: number;

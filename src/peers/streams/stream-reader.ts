@@ -1,9 +1,10 @@
 /** Opens a stream from one peer, reads messages from it, and reconnects when it closes. */
+
+import type { Message } from "../../codec/raftpb/message.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { isBefore } from "../../lib/minor-version.ts";
-import type { Message } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
 import {
   clusterIdMismatch,

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
+import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";

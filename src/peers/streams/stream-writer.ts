@@ -1,10 +1,10 @@
 /** Sends messages to one peer on a stream that the peer has opened. */
 import { Buffer } from "node:buffer";
+import type { Message } from "../../codec/raftpb/message.ts";
 import { assert } from "../../lib/assert.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { Message } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
 import { AppendEncoder } from "../frames/append-frames.ts";
 import { type FrameEncoder, linkHeartbeat } from "../frames/frame.ts";

@@ -1,10 +1,10 @@
 /** Test members with a transport but no Raft. They record what they receive. */
 import type { TlsOptions } from "node:tls";
+import { type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import { type Entry, emptyConfState } from "../../lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { type RecordedLine, recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";

@@ -19,8 +19,8 @@ import {
   isCancelled,
   leavesJoint,
 } from "../../codec/conf-change.ts";
+import type { ConfState } from "../../codec/raftpb/entry.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import type { ConfState } from "../../lib/raft-entry.ts";
 import { sortIds } from "../tracker/tracker.ts";
 
 /** The change is invalid for the current configuration. */

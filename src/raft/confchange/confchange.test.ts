@@ -13,10 +13,10 @@ import {
   encodeConfChange,
   encodeConfChangeV2,
 } from "../../codec/conf-change-wire.ts";
+import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { ConfChangeSchema, ConfChangeV2Schema } from "../../gen/raftpb/raft_pb.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { describeConfig } from "../reconfigure.ts";
 import { applyChange, ConfChangeError, checkConfig, enterJoint, leaveJoint, simple } from "./changer.ts";
 

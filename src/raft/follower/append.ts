@@ -1,6 +1,7 @@
 /** Handles AppendEntries from the leader (Raft paper, 5.3). */
+
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
 
 export function handleAppend(raft: Raft, message: Message): void {

@@ -2,8 +2,9 @@
  * Message handling for followers: processes the leader's messages and forwards client requests to it (Raft
  * paper, 5.1 and 8).
  */
+
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { noMember } from "../../lib/ids.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import { hup } from "../election.ts";
 import { holdProposal } from "../held-proposals.ts";
 import type { Raft } from "../raft.ts";

@@ -1,5 +1,5 @@
 /** Handles InstallSnapshot from the leader (Raft paper, section 7). */
-import { type Message, MessageType, type Snapshot } from "../../lib/raft-message.ts";
+import { type Message, MessageType, type Snapshot } from "../../codec/raftpb/message.ts";
 import { checkConfig } from "../confchange/changer.ts";
 import type { Raft } from "../raft.ts";
 

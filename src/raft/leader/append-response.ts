@@ -1,5 +1,5 @@
 /** Handles a follower's response to an append (Raft paper, 5.3). */
-import type { Message } from "../../lib/raft-message.ts";
+import type { Message } from "../../codec/raftpb/message.ts";
 import { maybeCommit } from "../commit.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";

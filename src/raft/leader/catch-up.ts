@@ -3,9 +3,10 @@
  * requests them in `Ready.logReads`, and the server returns them through `RawNode.logRead`. They are
  * committed, so a result stays valid however late it arrives.
  */
+
+import type { Entry } from "../../codec/raftpb/entry.ts";
+import { MessageType, noEntries } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
-import { MessageType, noEntries } from "../../lib/raft-message.ts";
 import { entryBytes } from "../log/window.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";

@@ -2,7 +2,7 @@
  * Handles a heartbeat response. It shows that the follower is reachable and still recognizes this leader, so
  * lost appends can be resent.
  */
-import type { Message } from "../../lib/raft-message.ts";
+import type { Message } from "../../codec/raftpb/message.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
 import { confirmReads, parseHeartbeatContext } from "./read-index.ts";

@@ -1,5 +1,5 @@
 /** Message handling for leaders. Responses from members outside the configuration are ignored. */
-import { type Message, MessageType } from "../../lib/raft-message.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { Raft } from "../raft.ts";
 import { handleAppendResponse } from "./append-response.ts";
 import { handleHeartbeatResponse } from "./heartbeat-response.ts";

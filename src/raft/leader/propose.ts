@@ -2,9 +2,9 @@
 
 import { ConfChangeType, type ConfChangeV2, leavesJoint } from "../../codec/conf-change.ts";
 import { confChangeOf } from "../../codec/conf-change-wire.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { type Message, noBytes } from "../../codec/raftpb/message.ts";
 import { noMember, type RaftIndex } from "../../lib/ids.ts";
-import { type Entry, EntryType } from "../../lib/raft-entry.ts";
-import { type Message, noBytes } from "../../lib/raft-message.ts";
 import { holdProposal } from "../held-proposals.ts";
 import type { Raft } from "../raft.ts";
 

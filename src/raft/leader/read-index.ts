@@ -2,9 +2,10 @@
  * ReadIndex: linearizable reads without a log entry (dissertation 6.4). The leader records its commit index,
  * and returns it after confirming that it was still the leader at some point after the request arrived.
  */
+
+import { EntryType } from "../../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
-import { EntryType } from "../../lib/raft-entry.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
 import type { PendingRead } from "../read-only.ts";
 

@@ -5,8 +5,9 @@
  * messages are generated with the next Ready. All proposals and acknowledgments of one event-loop iteration
  * thus produce one append per follower.
  */
+
+import { MessageType, noBytes, noEntries } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
-import { MessageType, noBytes, noEntries } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
 import { catchUp } from "./catch-up.ts";

@@ -2,8 +2,9 @@
  * Leadership transfer (dissertation 3.10): the leader stops accepting proposals, brings the target's log up
  * to date, and then sends it MsgTimeoutNow.
  */
+
+import { MessageType } from "../../codec/raftpb/message.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
-import { MessageType } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
 

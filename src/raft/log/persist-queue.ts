@@ -3,8 +3,9 @@
  * state, such as a granted vote or an append acknowledgment, is sent only after all earlier writes are
  * durable (dissertation 3.8), so that a crash cannot invalidate it.
  */
+
+import type { Message } from "../../codec/raftpb/message.ts";
 import { assert } from "../../lib/assert.ts";
-import type { Message } from "../../lib/raft-message.ts";
 
 export interface PersistRecord {
   readonly token: number;

@@ -12,10 +12,11 @@
  * committed never decreases; entries up to `committed` are never overwritten. Entries before `first` have
  * been evicted from memory: followers get them from the durable log (leader/catch-up.ts) or a snapshot.
  */
+
+import { type Entry, EntryType, type SnapshotMetadata } from "../../codec/raftpb/entry.ts";
+import type { Snapshot } from "../../codec/raftpb/message.ts";
 import { assert, fail, LostEntriesError } from "../../lib/assert.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { type Entry, EntryType, type SnapshotMetadata } from "../../lib/raft-entry.ts";
-import type { Snapshot } from "../../lib/raft-message.ts";
 import { PersistQueue } from "./persist-queue.ts";
 import type { LogStart } from "./start.ts";
 import { EntryWindow, entryBytes } from "./window.ts";

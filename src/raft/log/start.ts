@@ -1,6 +1,12 @@
 /** The persisted state from which a member starts. */
+
+import {
+  type ConfState,
+  type Entry,
+  emptyConfState,
+  type SnapshotMetadata,
+} from "../../codec/raftpb/entry.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { type ConfState, type Entry, emptyConfState, type SnapshotMetadata } from "../../lib/raft-entry.ts";
 
 export interface LogStart {
   /** The snapshot that precedes the first entry. Undefined if the log starts at index 1. */

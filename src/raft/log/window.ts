@@ -1,7 +1,8 @@
 /** The consecutive entries held in memory. Appending at the end and dropping from the front are cheap. */
+
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import { assert } from "../../lib/assert.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
 
 /** Estimated per-entry overhead in memory and on the wire. */
 const entryOverheadBytes = 32;

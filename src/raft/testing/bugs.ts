@@ -2,8 +2,9 @@
  * Nodes with one injected bug each, used to verify that the checker detects them. They are subclasses of
  * TestNode, so production code needs no test switches. Section numbers refer to the Raft paper unless noted.
  */
+
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import { majorityIndex } from "../quorum/majority.ts";
 import type { Ready } from "../ready.ts";
 import { TestNode } from "./member.ts";

@@ -2,9 +2,10 @@
  * Observes all members of a simulated cluster. Throws if a Raft safety property (figure 3 of the paper) or a
  * guarantee to peers or clients is violated.
  */
+
+import type { Entry } from "../../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import { jointVote } from "../quorum/joint.ts";
 import type { ReadState } from "../raft.ts";
 import type { Ready } from "../ready.ts";

@@ -1,8 +1,9 @@
 /** A cluster with manually controlled message delivery, for scripted tests. */
+
+import { type ConfState, type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
+import type { Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import { type ConfState, type Entry, emptyConfState } from "../../lib/raft-entry.ts";
-import type { Message, MessageType } from "../../lib/raft-message.ts";
 import type { RaftConfig } from "../config.ts";
 import { createEntry, type MemberHooks, type NodeClass, TestMember } from "./member.ts";
 

@@ -5,8 +5,8 @@
  */
 
 import { confChangeOf } from "../../codec/conf-change-wire.ts";
-import { type ConfState, type Entry, EntryType } from "../../lib/raft-entry.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
+import { type ConfState, type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { applyChange } from "../confchange/changer.ts";
 import type { RaftConfig } from "../config.ts";
 import type { RaftStart } from "../log/start.ts";

@@ -2,8 +2,9 @@
  * A simulated disk with durable state and in-flight writes, which a crash discards. Writes become durable in
  * order, as in a WAL.
  */
+
+import type { Entry, HardState, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Entry, HardState, SnapshotMetadata } from "../../lib/raft-entry.ts";
 import { freshStart, type RaftStart } from "../log/start.ts";
 import type { Ready } from "../ready.ts";
 import { emptyMachine, type MachineState, machineFromBytes } from "./machine.ts";

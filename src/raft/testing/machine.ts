@@ -1,5 +1,5 @@
 /** A minimal state machine that records the text of each applied entry. */
-import { type ConfState, emptyConfState, type SnapshotMetadata } from "../../lib/raft-entry.ts";
+import { type ConfState, emptyConfState, type SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 
 export interface MachineState {
   /** The applied index. */

@@ -1,10 +1,10 @@
 /** A member under test: a Raft core with a disk and a state machine, driven as a server would drive it. */
 
 import { confChangeOf } from "../../codec/conf-change-wire.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { AssertionError } from "../../lib/assert.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { type Entry, EntryType } from "../../lib/raft-entry.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import { ConfChangeError } from "../confchange/changer.ts";
 import type { RaftConfig } from "../config.ts";
 import type { RaftStart } from "../log/start.ts";

@@ -1,6 +1,7 @@
 /** Helpers for the tests of section 5 of the Raft paper. */
+
+import { createMessage, type Message, type MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId, Term } from "../../lib/ids.ts";
-import { createMessage, type Message, type MessageType } from "../../lib/raft-message.ts";
 import type { Cluster } from "./cluster.ts";
 
 export const memberId = (id: number) => BigInt(id) as MemberId;

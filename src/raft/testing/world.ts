@@ -2,10 +2,11 @@
  * The environment of a simulated cluster: members, clocks, disks and network, all derived from one seed and
  * observed by a Checker. simulation.ts drives the workload and faults.
  */
+
+import { emptyConfState } from "../../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import { emptyConfState } from "../../lib/raft-entry.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import type { RaftConfig } from "../config.ts";
 import { Checker, type CheckerOptions } from "./checker.ts";
 import { EventQueue } from "./events.ts";

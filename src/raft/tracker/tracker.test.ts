@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import { emptyConfState } from "../../lib/raft-entry.ts";
 import { Inflights } from "./inflights.ts";
 import { Progress } from "./progress.ts";
 import { Tracker } from "./tracker.ts";

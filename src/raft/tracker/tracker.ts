@@ -1,6 +1,7 @@
 /** Tracks the current configuration and each member's progress and vote. */
+
+import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { jointIndex, jointVote } from "../quorum/joint.ts";
 import type { VoteResult } from "../quorum/majority.ts";
 import type { InflightLimits } from "./inflights.ts";

@@ -3,11 +3,11 @@
  * when it is appended, and nothing is durable. The log is never trimmed, so it suits tests, not long-running servers.
  */
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import { type ConfState, type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import { type ConfState, type Entry, EntryType, emptyConfState } from "../../lib/raft-entry.ts";
 import { computeClusterId, type Member } from "../../membership/member.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
 import { bootstrapEntries, firstTerm, sha1 } from "../initial-members.ts";

@@ -5,12 +5,12 @@
 
 import type { Backend } from "../../backend/backend.ts";
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
+import type { ConfState, HardState } from "../../codec/raftpb/entry.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { LostDataError } from "../../lib/lost-data-error.ts";
-import type { ConfState, HardState } from "../../lib/raft-entry.ts";
 import { finish } from "../../lib/steps.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import { computeClusterId, formatId, type Member } from "../../membership/member.ts";

@@ -11,9 +11,9 @@
 import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
 import { encodeLeaseCheckpointRequest } from "../../codec/lease.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../../codec/raft-internal.ts";
+import { type ConfState, type Entry, EntryType, type HardState } from "../../codec/raftpb/entry.ts";
 import type { LeaseId, MemberId, RaftIndex } from "../../lib/ids.ts";
 import { noMember } from "../../lib/ids.ts";
-import { type ConfState, type Entry, EntryType, type HardState } from "../../lib/raft-entry.ts";
 import { ConfChangeType } from "../../membership/cluster.ts";
 import { memberFromJson, memberToJson, utf8 } from "../../membership/member.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";

@@ -4,9 +4,9 @@
  */
 
 import type { Backend } from "../../backend/backend.ts";
+import type { ConfState } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { ConfState } from "../../lib/raft-entry.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { RaftSettings } from "./options.ts";

@@ -1,8 +1,9 @@
 /** The settings and dependencies of a `RaftLog`. */
+
+import type { Message } from "../../codec/raftpb/message.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { Message } from "../../lib/raft-message.ts";
 import type { Pause } from "../../lib/steps.ts";
 import type { Member } from "../../membership/member.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";

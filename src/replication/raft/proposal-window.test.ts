@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { startTestServer } from "../../../test/support/test-server.ts";
+import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { type Entry, EntryType, emptyConfState } from "../../lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { freshStart } from "../../raft/log/start.ts";

@@ -3,7 +3,7 @@
  * queue between them drops what does not fit. Each member therefore limits what it has proposed and not yet applied to
  * less than those queues hold, and the remaining proposals wait where their callers are.
  */
-import type { Entry } from "../../lib/raft-entry.ts";
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import { Proposal, type Proposals } from "../../state/apply/proposal.ts";
 
 /** Maximum size of one batch, which a follower sends as one MsgProp. A larger entry is a batch by itself. */

@@ -1,11 +1,11 @@
 /** `ReplicatedLog` on etcd's Raft protocol: connects the Raft core to the WAL, the peers and the state machine. */
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
-import type { ConfState, Entry } from "../../lib/raft-entry.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
 import type { RawNode } from "../../raft/raw-node.ts";

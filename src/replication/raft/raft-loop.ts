@@ -4,11 +4,11 @@
  * Readys may be in flight to disk at once.
  */
 
+import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
+import type { Message, Snapshot } from "../../codec/raftpb/message.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { ConfState, Entry } from "../../lib/raft-entry.ts";
-import type { Message, Snapshot } from "../../lib/raft-message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { StateMachine } from "../../state/state-machine.ts";

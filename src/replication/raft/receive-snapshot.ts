@@ -5,10 +5,10 @@
  */
 
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
+import type { SnapshotMetadata } from "../../codec/raftpb/entry.ts";
+import type { Message } from "../../codec/raftpb/message.ts";
 import { assert } from "../../lib/assert.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { SnapshotMetadata } from "../../lib/raft-entry.ts";
-import type { Message } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { StateMachine } from "../../state/state-machine.ts";

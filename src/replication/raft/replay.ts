@@ -4,12 +4,12 @@
  */
 import type { Backend, BackendPosition } from "../../backend/backend.ts";
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { minLeaseTtlSeconds } from "../../lease/lessor.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type ClusterId, noMember, type Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import type { ConfState, Entry } from "../../lib/raft-entry.ts";
 import { finish } from "../../lib/steps.ts";
 import { createServerMetrics } from "../../metrics/server-metrics.ts";
 import { applyChange } from "../../raft/confchange/changer.ts";

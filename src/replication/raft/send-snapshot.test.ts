@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import { type Message, MessageType } from "../../lib/raft-message.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { SnapshotSender } from "./send-snapshot.ts";

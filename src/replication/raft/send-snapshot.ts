@@ -2,11 +2,12 @@
  * Sends a snapshot to a member that needs compacted log entries. Raft chooses the recipient and is notified
  * of the result of every attempt.
  */
+
+import type { Message } from "../../codec/raftpb/message.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { Message } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
 import type { RaftPeers } from "./options.ts";

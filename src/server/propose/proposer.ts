@@ -1,11 +1,11 @@
 /** Submits requests to the log: admission checks, registration of pending proposals, and timeouts. */
 
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Term } from "../../lib/ids.ts";
 import { isBefore, parseVersion } from "../../lib/minor-version.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
 import type { TurnClock } from "../../lib/turn-clock.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";

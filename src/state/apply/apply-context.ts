@@ -1,9 +1,9 @@
 /** The state that applying an entry may modify, and the callbacks that it may invoke. */
 import type { BackendCorruptError } from "../../backend/errors.ts";
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import type { ConfState } from "../../codec/raftpb/entry.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import type { ConfState } from "../../lib/raft-entry.ts";
 import type { Pause } from "../../lib/steps.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
 import type { ApplyState, MembershipState } from "../../requests/apply-state.ts";

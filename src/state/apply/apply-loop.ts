@@ -4,9 +4,9 @@
  * entries wait for it.
  */
 
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { Applier } from "./applier.ts";

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { attributesRequest, encodeV2Request } from "../../codec/testing/v2-request.ts";
 import type { V2Request } from "../../codec/v2-request.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { Cluster, ConfChangeType } from "../../membership/cluster.ts";
 import { MvccStore } from "../../mvcc/store.ts";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { newWal, startTestServer } from "../../../test/support/test-server.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
+import { EntryType } from "../../codec/raftpb/entry.ts";
 import { Prng } from "../../lib/prng.ts";
-import { EntryType } from "../../lib/raft-entry.ts";
 import type { Wal } from "../../wal/wal.ts";
 
 /** Runs a new member on a clock that always starts at the same time, and returns its request IDs. */

@@ -3,10 +3,10 @@
  * once: with the result of its apply, a rejection or a timeout.
  */
 import { encodeRaftProposal } from "../../codec/raft-proposal.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
 
 export type Done = ProposalDone<unknown>;

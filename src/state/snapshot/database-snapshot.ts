@@ -8,10 +8,10 @@
 import type { BackendPosition } from "../../backend/backend.ts";
 import { planDatabase } from "../../bbolt/plan-database.ts";
 import { writeDatabase } from "../../bbolt/write-database.ts";
+import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { DiskFile } from "../../lib/disk.ts";
-import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
 import { storedConfState } from "../../membership/conf-state-row.ts";
 import type { LeaseTimesOption } from "./lease-times.ts";

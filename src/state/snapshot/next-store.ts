@@ -1,10 +1,10 @@
 /** Builds a member's next store from a snapshot. */
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
+import type { Snapshot } from "../../codec/raftpb/message.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import { type ClusterId, noMember } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { Snapshot } from "../../lib/raft-message.ts";
 import { Cluster } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import { copyTimes } from "../store/revision-times.ts";

@@ -5,9 +5,9 @@
  */
 import type { Backend, Generation } from "../../backend/backend.ts";
 import { isStoreFull } from "../../backend/errors.ts";
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
 import { WritePace } from "./write-pace.ts";
 

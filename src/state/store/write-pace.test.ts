@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { versionOverheadBytes } from "../../mvcc/overlay/generation.ts";
 import { WritePace } from "./write-pace.ts";
 

@@ -4,7 +4,7 @@
  * stall until that write finished, which takes seconds for random keys in a large store and a minute on an SD
  * card.
  */
-import type { Entry } from "../../lib/raft-entry.ts";
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import { versionOverheadBytes } from "../../mvcc/overlay/generation.ts";
 
 /**

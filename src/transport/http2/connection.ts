@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
-import type { ConnectionSendBudget } from "../../lib/connection-send-budget.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
+import type { ConnectionSendBudget } from "../connection-send-budget.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import type { RequestAccount } from "../request-budget.ts";
 import { BlockCache } from "./block-cache.ts";

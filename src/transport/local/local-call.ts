@@ -3,8 +3,8 @@
  * the same handlers as gRPC clients. As elsewhere in the transport, messages are bytes.
  */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { PendingResponse } from "../../lib/connection-send-budget.ts";
 import { goQuote } from "../../lib/go-quote.ts";
+import type { PendingResponse } from "../connection-send-budget.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer } from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
 

@@ -15,7 +15,7 @@ import {
 import { type BackupTarget, BackupTargetError, readAll } from "../../backup/target.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
-import { type Entry, EntryType } from "../../lib/raft-entry.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { Replay } from "../../replication/raft/replay.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
 import { textOf } from "../../requests/describe.ts";

@@ -9,6 +9,7 @@ import { CorruptSnapshotError } from "../../backup/read-snapshot.ts";
 import type { BackupTarget } from "../../backup/target.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../codec/lease.ts";
 import { encode } from "../../codec/messages.ts";
+import { EntryType } from "../../codec/raftpb/entry.ts";
 import {
   AuthEnableRequestSchema,
   AuthRoleAddRequestSchema,
@@ -21,7 +22,6 @@ import {
 } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import { EntryType } from "../../lib/raft-entry.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";

@@ -1,6 +1,7 @@
 /** Creates the WAL of a new data directory. */
+
+import type { Entry, HardState, SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Entry, HardState, SnapshotMetadata } from "../../lib/raft-entry.ts";
 import { openWal } from "../../wal/open.ts";
 
 export interface NewLog {

@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { readBuckets } from "../../bbolt/read-rows.ts";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
+import type { ConfState, Entry, HardState } from "../../codec/raftpb/entry.ts";
 import { type EtcdLog, readEtcdLog } from "../../etcd-wal/read-log.ts";
 import { latestSnapshot } from "../../etcd-wal/snapshot-file.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatMinor, isBefore, parseVersion } from "../../lib/minor-version.ts";
-import type { ConfState, Entry, HardState } from "../../lib/raft-entry.ts";
 import { oldestPeer } from "../../lib/versions.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
 import {

@@ -1,10 +1,10 @@
 /** Creates the data directory of a member of a new cluster: the caller fills the database, and this adds the WAL. */
 import type { MetaChange } from "../../backend/backend.ts";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
+import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import { computeClusterId, formatId, type Member, memberToJson, utf8 } from "../../membership/member.ts";

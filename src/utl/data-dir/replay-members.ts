@@ -9,11 +9,11 @@
 import type { MetaChange } from "../../backend/backend.ts";
 import type { LogMetadata } from "../../codec/log-metadata.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
+import { type ConfState, type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
+import type { Snapshot } from "../../codec/raftpb/message.ts";
 import type { ClusterMemberAttrSetRequest } from "../../gen/tables/membershippb/membership.ts";
 import { noMember } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { type ConfState, type Entry, EntryType, emptyConfState } from "../../lib/raft-entry.ts";
-import type { Snapshot } from "../../lib/raft-message.ts";
 import { Cluster } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import { applyChange } from "../../raft/confchange/changer.ts";

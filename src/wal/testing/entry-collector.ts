@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Reader } from "../../codec/protowire-read.ts";
 import { readEntry } from "../../codec/raft-log.ts";
-import type { Entry } from "../../lib/raft-entry.ts";
+import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { EntryRun } from "../entry-runs.ts";
 import { formatEntries } from "./small-log.ts";
 

@@ -2,9 +2,7 @@
  * A reference model of the log, and a generator of random batches like those that Raft produces. Tests
  * compare recovered WALs with the model.
  */
-import { crc32c } from "../../lib/crc32c.ts";
-import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import type { Prng } from "../../lib/prng.ts";
+
 import {
   type ConfState,
   type Entry,
@@ -12,7 +10,10 @@ import {
   emptyConfState,
   type HardState,
   type SnapshotMetadata,
-} from "../../lib/raft-entry.ts";
+} from "../../codec/raftpb/entry.ts";
+import { crc32c } from "../../lib/crc32c.ts";
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
+import type { Prng } from "../../lib/prng.ts";
 import type { WalBatch, WalContents } from "../wal.ts";
 
 /** The log at one point in time. `entries` starts after `base`. */

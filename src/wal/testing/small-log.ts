@@ -1,13 +1,13 @@
 /** Helpers for building WALs in tests. */
 import assert from "node:assert/strict";
-import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import {
   type Entry,
   EntryType,
   emptyConfState,
   type HardState,
   type SnapshotMetadata,
-} from "../../lib/raft-entry.ts";
+} from "../../codec/raftpb/entry.ts";
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { type OpenedWal, openWal } from "../open.ts";
 import { type Wal, type WalBatch, WalCorruptError, type WalOptions } from "../wal.ts";

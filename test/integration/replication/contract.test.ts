@@ -1,9 +1,9 @@
 /** The contract of `ReplicatedLog` (src/replication/log.ts). Every implementation must pass it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { Entry } from "../../../src/codec/raftpb/entry.ts";
 import { errors } from "../../../src/errors/table.ts";
 import type { LeaseId, MemberId } from "../../../src/lib/ids.ts";
-import type { Entry } from "../../../src/lib/raft-entry.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import { requestKinds } from "../../../src/requests/all-kinds.ts";
 import type { TestServer } from "../../support/test-server.ts";

@@ -3,9 +3,9 @@
  * Members that have applied the same entries must have the same state.
  */
 import { createHash } from "node:crypto";
+import type { Entry } from "../../../src/codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import type { MemberId, Revision, Term } from "../../../src/lib/ids.ts";
-import type { Entry } from "../../../src/lib/raft-entry.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import { compareIds } from "../../../src/membership/member.ts";
 import type { RawNode } from "../../../src/raft/raw-node.ts";

@@ -7,9 +7,9 @@
 import type { Compare, PutRequest, RequestOp, TxnRequest } from "../../../src/codec/kv.ts";
 import { CompareResult, CompareTarget } from "../../../src/codec/kv.ts";
 import { decodeRaftRequest } from "../../../src/codec/raft-internal.ts";
+import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import type { LeaseId, RaftIndex } from "../../../src/lib/ids.ts";
-import { type Entry, EntryType } from "../../../src/lib/raft-entry.ts";
 import { compaction } from "../../../src/requests/kv/compaction.ts";
 import { deleteRange } from "../../../src/requests/kv/delete-range.ts";
 import { put } from "../../../src/requests/kv/put.ts";

@@ -1,6 +1,7 @@
 /** A paused leader must not confirm reads with delayed heartbeat responses. etcd had this bug. */
+
+import { type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
-import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import { heartbeatContext } from "../../../src/raft/leader/read-index.ts";
 import { Cluster } from "../../../src/raft/testing/cluster.ts";
 import { type NodeClass, TestNode } from "../../../src/raft/testing/member.ts";

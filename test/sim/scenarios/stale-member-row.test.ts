@@ -1,7 +1,7 @@
 /** Member rows that disagree with Raft, as left by some etcd versions. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { emptyConfState } from "../../../src/lib/raft-entry.ts";
+import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
 import { membershipBuckets } from "../../../src/membership/cluster.ts";
 import { formatId, memberToJson, utf8 } from "../../../src/membership/member.ts";
 import type { RaftServer } from "../../../src/server/raft-server.ts";

@@ -6,9 +6,9 @@
 
 import { ConfChangeType } from "../../../src/codec/conf-change.ts";
 import { confChangeOf } from "../../../src/codec/conf-change-wire.ts";
+import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
-import { type Entry, EntryType } from "../../../src/lib/raft-entry.ts";
-import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import { messageName } from "../../../src/raft/message.ts";
 import type { Raft, Role } from "../../../src/raft/raft.ts";
 import type { Ready } from "../../../src/raft/ready.ts";

@@ -1,6 +1,7 @@
 /** Decides which received messages are traced, and converts them to the specification's form. */
+
+import { type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import { noMember } from "../../../src/lib/ids.ts";
-import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import type { NodeTracer } from "./node-tracer.ts";
 import type { TracedMessage, TracedState, TraceEventName } from "./trace-event.ts";
 

@@ -1,8 +1,8 @@
 /** Wraps any Raft core class so that it writes a trace. */
 
 import { confChangeOf } from "../../../src/codec/conf-change-wire.ts";
+import { type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
-import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import type { RaftConfig } from "../../../src/raft/config.ts";
 import type { RaftStart } from "../../../src/raft/log/start.ts";
 import type { RawNode } from "../../../src/raft/raw-node.ts";

@@ -3,9 +3,9 @@
  * may be cut in one or both directions. Raft messages are encoded and decoded as on a real network.
  */
 import { decodeMessage, encodeMessage } from "../../../src/codec/raft-message.ts";
+import { type Message, MessageType } from "../../../src/codec/raftpb/message.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
-import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import type { Events } from "./events.ts";
 
 /** Time to detect a connection whose other end has died. */

@@ -4,12 +4,12 @@
  */
 
 import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
+import type { Message } from "../../../src/codec/raftpb/message.ts";
 import type { Disk } from "../../../src/lib/disk.ts";
 import type { ClusterId, MemberId, RaftIndex } from "../../../src/lib/ids.ts";
 import type { Logger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
 import { Prng } from "../../../src/lib/prng.ts";
-import type { Message } from "../../../src/lib/raft-message.ts";
 import { type DiskFault, FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { createServerMetrics } from "../../../src/metrics/server-metrics.ts";
 import type { RaftConfig } from "../../../src/raft/config.ts";

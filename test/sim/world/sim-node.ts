@@ -1,6 +1,7 @@
 /** The Raft core of a simulated member, with hooks for the checkers. */
+
+import type { Entry } from "../../../src/codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../../src/lib/ids.ts";
-import type { Entry } from "../../../src/lib/raft-entry.ts";
 import type { RaftConfig } from "../../../src/raft/config.ts";
 import type { RaftStart } from "../../../src/raft/log/start.ts";
 import type { RawNode } from "../../../src/raft/raw-node.ts";

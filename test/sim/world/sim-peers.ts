@@ -1,7 +1,8 @@
 /** The simulated implementation of `Peers`. */
+
+import type { Message } from "../../../src/codec/raftpb/message.ts";
 import { errors } from "../../../src/errors/table.ts";
 import type { LeaseId, MemberId } from "../../../src/lib/ids.ts";
-import type { Message } from "../../../src/lib/raft-message.ts";
 import { isPause } from "../../../src/lib/steps.ts";
 import type { MemberVersions } from "../../../src/lib/versions.ts";
 import type { Member } from "../../../src/membership/member.ts";

@@ -1,6 +1,7 @@
 /** Appends to a WAL as fast as possible until killed, printing each acknowledged index to stdout. */
+
+import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
 import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
-import { type Entry, EntryType } from "../../../src/lib/raft-entry.ts";
 import { openWal } from "../../../src/wal/open.ts";
 import { contentOf, killMetadata, killSegmentBytes } from "./wal-kill.ts";
 

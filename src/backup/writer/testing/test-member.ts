@@ -2,9 +2,10 @@
  * A test double of a member for the backup writer: a real WAL on a simulated disk, and a store that has only
  * a position.
  */
+
+import { type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
 import type { Revision, Term } from "../../../lib/ids.ts";
 import { Metrics } from "../../../lib/metrics.ts";
-import { type Entry, EntryType, emptyConfState } from "../../../lib/raft-entry.ts";
 import { finish } from "../../../lib/steps.ts";
 import { FakeClock, settle } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";

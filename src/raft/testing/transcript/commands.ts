@@ -5,8 +5,8 @@ import {
   ConfChangeTransition,
   type ConfChangeType,
 } from "../../../codec/conf-change.ts";
+import type { Message } from "../../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex } from "../../../lib/ids.ts";
-import type { Message } from "../../../lib/raft-message.ts";
 import type { RaftConfig } from "../../config.ts";
 import { messageName } from "../../message.ts";
 import { describeConfig } from "../../reconfigure.ts";

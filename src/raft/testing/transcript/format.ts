@@ -2,8 +2,8 @@
 
 import { describeConfChange } from "../../../codec/conf-change.ts";
 import { confChangeOf } from "../../../codec/conf-change-wire.ts";
-import { type Entry, EntryType } from "../../../lib/raft-entry.ts";
-import { type Message, MessageType } from "../../../lib/raft-message.ts";
+import { type Entry, EntryType } from "../../../codec/raftpb/entry.ts";
+import { type Message, MessageType } from "../../../codec/raftpb/message.ts";
 import { messageName } from "../../message.ts";
 import type { Ready } from "../../ready.ts";
 import { describeConfig } from "../../reconfigure.ts";

@@ -1,8 +1,8 @@
 /** Peer streams. The first byte of an input selects the stream type, and the second the split point. */
 import assert from "node:assert/strict";
+import { type Entry, EntryType } from "../../../../src/codec/raftpb/entry.ts";
+import { createMessage, type Message, MessageType } from "../../../../src/codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
-import { type Entry, EntryType } from "../../../../src/lib/raft-entry.ts";
-import { createMessage, type Message, MessageType } from "../../../../src/lib/raft-message.ts";
 import { AppendDecoder, AppendEncoder } from "../../../../src/peers/frames/append-frames.ts";
 import {
   type FrameDecoder,

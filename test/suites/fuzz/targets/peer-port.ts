@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { encodeMessage } from "../../../../src/codec/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../../../src/codec/raftpb/message.ts";
 import type { RaftIndex } from "../../../../src/lib/ids.ts";
-import { createMessage, type Message, MessageType } from "../../../../src/lib/raft-message.ts";
 import { heartbeat, snapshotMessage, TestMember } from "../../../../src/peers/testing/test-member.ts";
 import { withTimeout } from "../../../support/report.ts";
 import type { Target } from "../target.ts";

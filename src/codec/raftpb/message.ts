@@ -3,8 +3,8 @@
  * `codec` do not import each other. Type numbers and fields match raftpb, because members interoperate with
  * etcd. See src/raft/DESIGN.md for the meaning of each message.
  */
-import { type MemberId, noMember, type RaftIndex, type Term } from "./ids.ts";
-import type { Entry, SnapshotMetadata } from "./raft-entry.ts";
+import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import type { Entry, SnapshotMetadata } from "./entry.ts";
 
 /** raftpb.MessageType. Types marked "Local" are never sent between members. */
 export const MessageType = {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { FakeClock } from "../lib/testing/fake-clock.ts";
 import type { ConnectionSendBudget, ReadReservation } from "./connection-send-budget.ts";
-import { ServerSendBudget } from "./server-send-budget.ts";
-import { FakeClock } from "./testing/fake-clock.ts";
+import { ServerSendBudget } from "./send-budget.ts";
 
 const limits = { connectionBytes: 100, serverBytes: 1000, largeBytes: 20, stallTimeoutMs: 1000 };
 

@@ -4,9 +4,9 @@
  * continue, only one large response is built at a time, and the oldest unread responses are dropped.
  */
 
-import type { Clock } from "./clock.ts";
+import type { Clock } from "../lib/clock.ts";
+import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
 import { ConnectionSendBudget, type ParentBudget, type ReadReservation } from "./connection-send-budget.ts";
-import { forEachYielding, type YieldClock } from "./yielding-queue.ts";
 
 const MiB = 1024 * 1024;
 

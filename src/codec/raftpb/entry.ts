@@ -2,7 +2,7 @@
  * Raft's persistent types (raftpb.Entry, HardState, ConfState, SnapshotMetadata) as plain objects. They are
  * defined here because `raft` and `wal` do not import each other.
  */
-import type { MemberId, RaftIndex, Term } from "./ids.ts";
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 
 /** raftpb.EntryType. */
 export const EntryType = { normal: 0, confChange: 1, confChangeV2: 2 } as const;
