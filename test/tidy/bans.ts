@@ -98,7 +98,7 @@ export const bans: readonly Ban[] = [
     in: "code",
   },
   { pattern: machinePaths, reason: "host-specific path", where: () => true, in: "text" },
-  { pattern: /^(?:<{7}|>{7}) /m, why: "a merge conflict marker", where: () => true, in: "text" },
+  { pattern: /^(?:<{7}|>{7}) /m, reason: "a merge conflict marker", where: () => true, in: "text" },
   { pattern: packageHosts, reason: "hard-coded package registry host", where: () => true, in: "text" },
 ];
 
