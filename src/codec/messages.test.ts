@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import type { DescEnum, DescMessage, DescService } from "@bufbuild/protobuf";
 import * as generated from "@bufbuild/protobuf";
-import { tableFiles } from "../../.ci/make/message-tables.ts";
+import { tableFiles } from "../../scripts/message-tables.ts";
 import { LeaseTimeToLiveResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
 import { concatBytes } from "../lib/concat-bytes.ts";
 import { Prng } from "../lib/prng.ts";

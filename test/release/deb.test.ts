@@ -3,9 +3,9 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { readAr } from "../../.ci/release/ar.ts";
-import { buildDeb } from "../../.ci/release/deb.ts";
-import { type Entry, file, readTar } from "../../.ci/release/tar.ts";
+import { readAr } from "../../scripts/release/ar.ts";
+import { buildDeb } from "../../scripts/release/deb.ts";
+import { type Entry, file, readTar } from "../../scripts/release/tar.ts";
 import { repository } from "../support/paths.ts";
 
 const version = { name: "1.2.3-rc.1", commit: "0".repeat(40), date: new Date("2026-12-23T00:00:00Z") };
@@ -15,7 +15,7 @@ const archive = new Map(
     file("etcd", "the program", 0o755),
     file("LICENSE", "the licence"),
     file("docs/tls.md", "an odd number of bytes"),
-    file("etclite.service", readFileSync(join(repository, "docs/deploy/etclite.service"))),
+    file("etclite.service", readFileSync(join(repository, "deploy/systemd/etclite.service"))),
   ].map((entry) => [entry.path, entry]),
 );
 const make = () => buildDeb(version, "arm64", archive);

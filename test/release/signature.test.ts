@@ -4,8 +4,8 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFile
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { finishRelease, notesOf } from "../../.ci/release/finish.ts";
-import { keyVariable, type SigningKey, signingKey } from "../../.ci/release/sign.ts";
+import { finishRelease, notesOf } from "../../scripts/release/finish.ts";
+import { keyVariable, type SigningKey, signingKey } from "../../scripts/release/sign.ts";
 import { repository } from "../support/paths.ts";
 
 const scratch = mkdtempSync(join(tmpdir(), "etclite-signature-"));

@@ -23,7 +23,7 @@ const outsideRuntime = (source: Source): boolean =>
   handwritten(source) && layerDir(source.path) !== "runtime";
 
 // The patterns are split so that this file does not match them. /home/nonroot is allowed because it belongs
-// to the base image used in docs/deploy.
+// to the base image used in deploy/Dockerfile.
 const machinePaths = new RegExp(
   [
     "(?<![\\w.-])/(?:ro" + "ot|wo" + "rk)/",

@@ -29,7 +29,7 @@ export const sideways: readonly { readonly from: string; readonly to: string; re
   { from: "gen", to: "codec", reason: "the generated message tables use the codec's table type" },
 ];
 
-/** Directories that use no clock, randomness, files, network or promises. See tsconfig.pure.json. */
+/** Directories that use no clock, randomness, files, network or promises. See src/tsconfig.pure.json. */
 export const pureDirs: readonly string[] = [
   "raft",
   "lease",

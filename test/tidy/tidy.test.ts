@@ -36,10 +36,10 @@ describe("tidy", () => {
     assert.equal(/^```ts\n([\s\S]*?)^```$/m.exec(page)?.[1], expected);
   });
 
-  it("lists the same pure directories in tsconfig.pure.json as in the layer table", () => {
-    const config = readFileSync(join(repository, "tsconfig.pure.json"), "utf8");
+  it("lists the same pure directories in src/tsconfig.pure.json as in the layer table", () => {
+    const config = readFileSync(join(repository, "src/tsconfig.pure.json"), "utf8");
     const included = /"include": \[([^\]]*)\]/.exec(config)?.[1] ?? "";
-    const dirs = [...included.matchAll(/"src\/(\w+)"/g)].map((match) => match[1]);
+    const dirs = [...included.matchAll(/"(\w+)"/g)].map((match) => match[1]);
     assert.deepEqual(dirs.toSorted(), [...pureDirs].toSorted());
   });
 

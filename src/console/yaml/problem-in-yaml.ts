@@ -1,4 +1,4 @@
-/** A separate bundle that is loaded only when YAML is saved. See .ci/make/console.ts. */
+/** A separate bundle that is loaded only when YAML is saved. See scripts/console.ts. */
 import { parseAllDocuments } from "yaml";
 
 /** Returns the first YAML syntax error with its position, or undefined if the text is valid. */

@@ -114,11 +114,11 @@ describe("/metrics", () => {
     );
   });
 
-  it("exposes every series that docs/monitoring uses", () => {
+  it("exposes every series that deploy/monitoring uses", () => {
     const families = familiesOf(text);
     for (const file of ["dashboard.json", "alerts.yml"]) {
       const used = [
-        ...read(`../../../docs/monitoring/${file}`).matchAll(/\b(?:etcd|etclite|process|grpc_server)_\w+/g),
+        ...read(`../../../deploy/monitoring/${file}`).matchAll(/\b(?:etcd|etclite|process|grpc_server)_\w+/g),
       ];
       const names = new Set(used.map(([name]) => name));
       assert.ok(names.size > 5, file);

@@ -69,7 +69,7 @@ export async function backupChecks({ node, directory, report, install }: BackupS
 }
 
 const commands = (mark: string): string[] =>
-  commandsOf("docs/deploy/helm/README.md", mark).replaceAll("\\\n", "").split("\n").filter(Boolean);
+  commandsOf("deploy/helm/etclite/README.md", mark).replaceAll("\\\n", "").split("\n").filter(Boolean);
 
 /** Creates the bucket, serves it to the Pods as https://s3.storage.svc:9000, and returns the Secrets they need for it. */
 async function exposeBucket({ s3Port }: Seaweed, node: Node): Promise<Secrets> {

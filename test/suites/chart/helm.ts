@@ -6,7 +6,7 @@ import type { KubeObject } from "../../kubernetes/kube-client.ts";
 import { type ExecResult, exec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 
-export const chartDir = join(repository, "docs", "deploy", "helm");
+export const chartDir = join(repository, "deploy", "helm", "etclite");
 
 /** Chart values, structured like values.yaml. */
 export type Values = Readonly<Record<string, unknown>>;

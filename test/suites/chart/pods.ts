@@ -20,7 +20,7 @@ export interface PodSuite {
   readonly report: Report;
 }
 
-const readme = "docs/deploy/helm/README.md";
+const readme = "deploy/helm/etclite/README.md";
 const minutes = 60_000;
 
 export async function podChecks({ helm, image, dir, report }: PodSuite): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * `npm run suite -- chart`: tests the Helm chart in docs/deploy/helm; see DESIGN.md. The checks run in a
+ * `npm run suite -- chart`: tests the Helm chart in deploy/helm/etclite; see DESIGN.md. The checks run in a
  * private network namespace in which members have addresses and DNS names as in Kubernetes.
  */
 import { spawn } from "node:child_process";

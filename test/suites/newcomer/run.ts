@@ -99,7 +99,7 @@ await measure("with Node and npm, from a clone", async () => {
 await measure("from the release archive", async () => {
   const debian = await freshSystem("archive");
   copyFileSync(archive, join(debian.root, home, basename(archive)));
-  const commands = sessionOf("docs/deploy/README.md", "The archives") + firstSteps;
+  const commands = sessionOf("docs/deployment.md", "The archives") + firstSteps;
   return seconds(await firstPut(debian, `/${home}`, commands));
 });
 

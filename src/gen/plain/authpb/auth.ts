@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from authpb/auth.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from authpb/auth.proto: `npm run gen`.
 
 
 export interface UserAddOptions {

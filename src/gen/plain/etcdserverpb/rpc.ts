@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from etcdserverpb/rpc.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from etcdserverpb/rpc.proto: `npm run gen`.
 
 import type { Event, KeyValue } from "../mvccpb/kv.ts";
 import type { Permission, UserAddOptions } from "../authpb/auth.ts";

@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from etclitepb/explore.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from etclitepb/explore.proto: `npm run gen`.
 
 import type { AlarmMember, Member, ResponseHeader, StatusResponse } from "../etcdserverpb/rpc.ts";
 

@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from etclitepb/join.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from etclitepb/join.proto: `npm run gen`.
 
 import type { Member } from "../etcdserverpb/rpc.ts";
 

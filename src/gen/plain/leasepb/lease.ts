@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from leasepb/lease.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from leasepb/lease.proto: `npm run gen`.
 
 import type { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse } from "../etcdserverpb/rpc.ts";
 

@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from mvccpb/kv.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from mvccpb/kv.proto: `npm run gen`.
 
 
 export interface KeyValue {

@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from v3electionpb/v3election.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from v3electionpb/v3election.proto: `npm run gen`.
 
 import type { ResponseHeader } from "../etcdserverpb/rpc.ts";
 import type { KeyValue } from "../mvccpb/kv.ts";

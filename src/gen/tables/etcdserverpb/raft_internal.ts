@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from etcdserverpb/raft_internal.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from etcdserverpb/raft_internal.proto: `npm run gen`.
 
 import type { MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../etcdserverpb/raft_internal_pb.ts";

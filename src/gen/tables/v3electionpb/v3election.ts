@@ -1,4 +1,4 @@
-// Written by .ci/make/message-tables.ts from v3electionpb/v3election.proto: `npm run gen`.
+// Written by scripts/message-tables.ts from v3electionpb/v3election.proto: `npm run gen`.
 
 import type { MessageTable, ServiceTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../v3electionpb/v3election_pb.ts";

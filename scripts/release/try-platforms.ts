@@ -60,7 +60,7 @@ function wineRunner(): Runner {
 
 /** Builds the DLL that Debian's Wine lacks into `dir`. */
 function buildWineStub(dir: string): void {
-  const source = join(root, ".ci/release/bcryptprimitives.c");
+  const source = join(root, "scripts/release/bcryptprimitives.c");
   const made = spawnSync(mingw, ["-shared", "-o", join(dir, "bcryptprimitives.dll"), source, "-ladvapi32"]);
   if (made.status !== 0) throw new Error(`${mingw}: ${made.stderr}`);
 }

@@ -70,7 +70,7 @@ function control(version: Version, architecture: Architecture, installed: readon
   const bytes = files.reduce((sum, { data }) => sum + data.length, 0);
   const md5 = (data: Uint8Array) => createHash("md5").update(data).digest("hex");
   const scripts = ["postinst", "prerm", "postrm"].map((name) =>
-    file(name, readFileSync(join(root, ".ci/release/debian", name)), 0o755),
+    file(name, readFileSync(join(root, "deploy/debian", name)), 0o755),
   );
   return [
     file("control", description(version, architecture, Math.ceil(bytes / 1024))),

@@ -42,7 +42,7 @@ const version = currentVersion();
 // Do this first, so that a bad key or missing notes fail before the long compilation.
 const key = signingKey(process.env);
 const notes = notesOf(version.name, key);
-/** All of docs/ is included so that the README's links work. */
+/** All of docs/ and deploy/ is included so that the README's links work. */
 const documents = [
   "README.md",
   "CHANGELOG.md",
@@ -51,6 +51,7 @@ const documents = [
   "SECURITY.md",
   "etcd-config.example.yml",
   ...filesOf("docs"),
+  ...filesOf("deploy"),
 ];
 
 interface Artifact {
@@ -119,9 +120,9 @@ async function buildArchive(target: Target, into: string): Promise<Artifact> {
     copyFileSync(join(root, path), join(dir, path));
   }
   if (target.name.startsWith("linux"))
-    copyFileSync(join(root, "docs/deploy/etclite.service"), join(dir, "etclite.service"));
+    copyFileSync(join(root, "deploy/systemd/etclite.service"), join(dir, "etclite.service"));
   if (target.name.startsWith("darwin"))
-    cpSync(join(root, "docs/deploy/io.etclite.server.plist"), join(dir, "io.etclite.server.plist"));
+    cpSync(join(root, "deploy/launchd/io.etclite.server.plist"), join(dir, "io.etclite.server.plist"));
   writeFileSync(join(dir, "THIRD-PARTY-LICENSES.txt"), licences(components));
   writeFileSync(join(dir, "sbom.cdx.json"), billOfMaterials(version, target.name, components));
   const file = `${name}.${target.archive}`;

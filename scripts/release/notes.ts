@@ -28,7 +28,7 @@ ${key ? signed(key) : unsigned}
 ## Installing
 
 Unpack an archive (\`tar -xzf FILE\`) and add its directory to the start of your \`PATH\`; or \`apt install ./FILE.deb\`, or
-\`docker load -i FILE\`. \`docs/deploy/README.md\` in each archive has details, and \`docs/getting-started.md\` has the first steps.
+\`docker load -i FILE\`. \`docs/deployment.md\` in each archive has details, and \`docs/getting-started.md\` has the first steps.
 
 ## Upgrading
 

@@ -6,10 +6,10 @@
 import { spawnSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { bundledPackages } from "../release/components.ts";
-import { licences } from "../release/documents.ts";
-import { root } from "../release/paths.ts";
 import { keepReachable } from "./package-types.ts";
+import { bundledPackages } from "./release/components.ts";
+import { licences } from "./release/documents.ts";
+import { root } from "./release/paths.ts";
 
 const out = join(root, "dist", "npm");
 
@@ -19,7 +19,7 @@ function run(command: string, ...args: string[]): void {
 }
 
 rmSync(out, { recursive: true, force: true });
-run(join(root, "node_modules", ".bin", "tsc"), "-p", "tsconfig.package.json");
+run(join(root, "node_modules", ".bin", "tsc"), "-p", "src/library/tsconfig.package.json");
 const types = join(out, "types");
 keepReachable(types, ["src/library/index.d.ts", "src/library/methods.d.ts"]);
 const metafile = join(out, "meta.json");
