@@ -1,8 +1,9 @@
 /** Entry point of `etclite grpc-proxy`. Supplies the proxy with this process's profiles and metrics. */
+
+import { loadProfiles } from "../embed/debug.ts";
+import { registerProcessMetrics } from "../embed/process-metrics.ts";
 import { type CommandOutput, runCommand } from "../lib/command-line/command.ts";
 import { grpcProxyCommands } from "../proxy/grpc/grpc-proxy.ts";
-import { loadProfiles } from "./serve/debug.ts";
-import { registerProcessMetrics } from "./serve/process-metrics.ts";
 
 /** Runs the gRPC proxy and resolves to the exit status. */
 export function runGrpcProxy(args: readonly string[], output: CommandOutput): Promise<number> {

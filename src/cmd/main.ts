@@ -53,7 +53,7 @@ async function start(argList: readonly string[]): Promise<number> {
     return runLocal(name, args, output);
   }
   if (args.length === 1 && (args[0] === "--version" || args[0] === "-version")) {
-    const { versionText } = await import("./version.ts");
+    const { versionText } = await import("../embed/version.ts");
     writeSync(1, versionText());
     return 0;
   }

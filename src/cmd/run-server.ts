@@ -9,7 +9,7 @@ import { defaultHost } from "../runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../runtime/log-output.ts";
 import { localZone, preciseWallMs } from "../runtime/wall-clock.ts";
 
-import { banner, consoleUrl } from "./serve/banner.ts";
+import { banner, consoleUrl } from "./banner.ts";
 
 const caller = "cmd/run-server.ts";
 const plainLogging: LoggingSettings = { level: "info", format: "json", outputs: ["stderr"] };
@@ -27,7 +27,7 @@ export async function runServer(args: readonly string[], showsUrls: boolean): Pr
   });
   switch (loaded.kind) {
     case "version": {
-      const { versionText } = await import("./version.ts");
+      const { versionText } = await import("../embed/version.ts");
       writeSync(1, versionText());
       return 0;
     }

@@ -3,6 +3,11 @@
 import { join, resolve } from "node:path";
 import { BackendCopyError } from "../backend/errors.ts";
 import { type Config, ConfigError, withLocation } from "../config/config.ts";
+import { type DataDir, openData } from "../datadir/open-data.ts";
+import { announceServing, announceStart, type MemberDataInfo } from "../embed/announce-start.ts";
+import { probePorts } from "../embed/listen.ts";
+import { startServer } from "../embed/member.ts";
+import { type Stop, untilStopped } from "../embed/until-stopped.ts";
 import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
@@ -10,11 +15,6 @@ import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
 import { releaseMemoryWhenIdle } from "../runtime/release-memory.ts";
 import { walExists } from "../wal/open.ts";
-import { announceServing, announceStart, type MemberDataInfo } from "./serve/announce-start.ts";
-import { probePorts } from "./serve/listen.ts";
-import { type DataDir, openData } from "./serve/open-data.ts";
-import { startServer } from "./serve/start-server.ts";
-import { type Stop, untilStopped } from "./serve/until-stopped.ts";
 
 /**
  * Runs a server until shutdown is requested or a fatal error occurs, and resolves to the exit status.
@@ -33,7 +33,7 @@ export async function serve(
     } catch (error) {
       // An inconsistent copy is a deployment error, like a wrong flag.
       if (!isCorruption(error) || error instanceof BackendCopyError) throw error;
-      const { serveHalted } = await import("./serve/halted.ts");
+      const { serveHalted } = await import("../embed/halted.ts");
       // systemd restarts a unit that does not report readiness in time.
       reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
       await serveHalted({ config, logger }, error, stop.requested);
@@ -62,7 +62,7 @@ async function runUntilCorrupt({ config, logger, stop: outer, onReady }: Omit<Ru
   };
   let status: number;
   if (config.initialClusterState === "auto") {
-    const { serveAuto } = await import("./serve/auto/auto-host.ts");
+    const { serveAuto } = await import("../embed/auto/auto-host.ts");
     status = await serveAuto({
       config,
       logger,

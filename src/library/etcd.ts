@@ -5,9 +5,10 @@
  *     await etcd.client.kv.put("greeting", "hello");
  *     etcd.endpoint;   // "http://127.0.0.1:41234", for any other client
  */
-import { type InProcessServer, openInProcess } from "../cmd/serve/in-process.ts";
+
 import type { Config } from "../config/config.ts";
 import { configFromObject, type SettingsInput } from "../config/from-object.ts";
+import { type InProcessServer, openInProcess } from "../embed/in-process.ts";
 import { createLogger, type Logger, type LogLevel, silentLogger } from "../lib/logger.ts";
 import { checkNodeVersion } from "../runtime/node-version.ts";
 import { preciseWallMs } from "../runtime/wall-clock.ts";

@@ -1,8 +1,9 @@
 /** `etclite utl check`: verifies a data directory without modifying it, and reports problems per file. */
+
+import { type DirReport, inspectDir } from "../datadir/inspect.ts";
+import { lockStopped } from "../datadir/open-stopped.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { progressBar } from "../lib/progress-bar.ts";
-import { type DirReport, inspectDir } from "./data-dir/inspect.ts";
-import { lockStopped } from "./data-dir/open-stopped.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 
 export async function check({ flags, output }: CommandCall): Promise<number> {

@@ -1,9 +1,9 @@
 /** `etcdutl defrag`: returns the free pages of a stopped member's backend to the file system. */
 import { join } from "node:path";
+import { openStopped, storeOf } from "../datadir/open-stopped.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import { openStopped, storeOf } from "./data-dir/open-stopped.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 

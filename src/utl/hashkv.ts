@@ -3,12 +3,12 @@
  * directory.
  */
 import { stat } from "node:fs/promises";
+import { openStopped } from "../datadir/open-stopped.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { finish } from "../lib/steps.ts";
 import { textTable } from "../lib/text-table.ts";
 import { MvccStore } from "../mvcc/store.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import { openStopped } from "./data-dir/open-stopped.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { goFileError } from "./go-file-error.ts";
 import { type HashKv, hashFile } from "./hash-file.ts";

@@ -1,11 +1,11 @@
 /** `utl import` and `utl export`: convert a data directory from and to etcd's format. */
 import { join } from "node:path";
+import { databaseIn, isEtcdMember } from "../datadir/etcd-guard-file.ts";
+import { exportToEtcd } from "../datadir/export-etcd.ts";
+import { importEtcd } from "../datadir/import-etcd.ts";
+import { checkDiskSpaceForImport } from "../datadir/import-space.ts";
+import { stageMember } from "../datadir/staging.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
-import { databaseIn, isEtcdMember } from "./data-dir/etcd-guard-file.ts";
-import { exportToEtcd } from "./data-dir/export-etcd.ts";
-import { importEtcd } from "./data-dir/import-etcd.ts";
-import { checkDiskSpaceForImport } from "./data-dir/import-space.ts";
-import { stageMember } from "./data-dir/staging.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 

@@ -9,6 +9,15 @@ import { Salvage } from "../backend/sqlite/salvage.ts";
 import { keyName } from "../backend/sqlite/verify-row.ts";
 import { decodeLogMetadata } from "../codec/log-metadata.ts";
 import type { ConfState } from "../codec/raftpb/entry.ts";
+import { syncFiles } from "../datadir/create-backend.ts";
+import { type LockedDataDir, lockStopped } from "../datadir/open-stopped.ts";
+import {
+  type Losses,
+  type RebuildSource,
+  rebuildStore,
+  recreatedLeaseTtlSeconds,
+} from "../datadir/rebuild-store.ts";
+import { verifyWalBinding } from "../datadir/wal-binding.ts";
 import { fromBinaryKey } from "../lib/binary-key.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import type { RaftIndex, Revision } from "../lib/ids.ts";
@@ -19,15 +28,6 @@ import { openWal } from "../wal/open.ts";
 import { listSegments } from "../wal/segment-list.ts";
 import { verifyWal } from "../wal/verify.ts";
 import type { WalContents } from "../wal/wal.ts";
-import { syncFiles } from "./data-dir/create-backend.ts";
-import { type LockedDataDir, lockStopped } from "./data-dir/open-stopped.ts";
-import {
-  type Losses,
-  type RebuildSource,
-  rebuildStore,
-  recreatedLeaseTtlSeconds,
-} from "./data-dir/rebuild-store.ts";
-import { verifyWalBinding } from "./data-dir/wal-binding.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 
 interface RepairReport extends Losses {

@@ -1,6 +1,9 @@
 /** Creates the data directory for a member of a new cluster from a snapshot. */
 import { basename, join } from "node:path";
 import { DatabaseFile } from "../bbolt/database-file.ts";
+import { createBackendFromFile } from "../datadir/create-backend.ts";
+import { clusterRows, createMemberDir, type NewMemberOptions } from "../datadir/new-member.ts";
+import { stagingDirOf } from "../datadir/staging.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -9,9 +12,6 @@ import { formatId } from "../membership/member.ts";
 import { firstTerm } from "../replication/initial-members.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import type { Imported } from "../state/snapshot/import-database.ts";
-import { createBackendFromFile } from "./data-dir/create-backend.ts";
-import { clusterRows, createMemberDir, type NewMemberOptions } from "./data-dir/new-member.ts";
-import { stagingDirOf } from "./data-dir/staging.ts";
 import { goFileError } from "./go-file-error.ts";
 import { verifyHash } from "./hash-trailer.ts";
 

@@ -3,13 +3,13 @@ import { readFileSync } from "node:fs";
 import { isAbsolute, resolve } from "node:path";
 import { type ClusterSettings, checkNewCluster } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
+import type { NewMemberOptions } from "../datadir/new-member.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { parseEtcdUrl } from "../lib/etcd-url.ts";
 import { HostNames } from "../lib/host-names.ts";
 import type { Logger } from "../lib/logger.ts";
 import { defaultHost } from "../runtime/default-host.ts";
 import { lookupHost } from "../runtime/lookup-host.ts";
-import type { NewMemberOptions } from "./data-dir/new-member.ts";
 import { loggerTo } from "./log-lines.ts";
 
 export interface RestoreMember extends NewMemberOptions {

@@ -17,10 +17,10 @@ import { after, describe, it } from "node:test";
 import { openBackend } from "../backend/open.ts";
 import { HistoryBuilder } from "../backend/testing/history-builder.ts";
 import { type Entry, EntryType, emptyConfState } from "../codec/raftpb/entry.ts";
+import { createWal } from "../datadir/create-wal.ts";
+import { createEtcdDir } from "../datadir/testing/etcd-dir.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { lockDir } from "../runtime/dir-lock.ts";
-import { createWal } from "./data-dir/create-wal.ts";
-import { createEtcdDir } from "./data-dir/testing/etcd-dir.ts";
 import { runUtl } from "./main.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-stopped-"));

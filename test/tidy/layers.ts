@@ -5,13 +5,13 @@
 
 /** Highest layer first. */
 export const layers: readonly (readonly string[])[] = [
-  ["library"],
-  ["cmd"],
+  ["library", "cmd"],
+  ["embed"],
   ["ctl", "utl", "proxy", "console"],
   ["http"],
   ["rpc"],
   ["client", "peers", "backup"],
-  ["server"],
+  ["server", "datadir"],
   ["replication"],
   ["state"],
   ["metrics"],

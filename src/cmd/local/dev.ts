@@ -1,9 +1,9 @@
 /** `etclite dev`: runs a local development cluster until Ctrl+C. */
 import { resolve } from "node:path";
+import { type LocalCluster, startLocalCluster } from "../../embed/local-cluster.ts";
+import { untilStopped } from "../../embed/until-stopped.ts";
 import type { CommandCall } from "../../lib/command-line/command.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { untilStopped } from "../serve/until-stopped.ts";
-import { type LocalCluster, startLocalCluster } from "./members.ts";
 import { describeError, localSettings } from "./settings.ts";
 
 /**

@@ -1,6 +1,7 @@
 /** `etclite run -- COMMAND`: starts a temporary cluster, runs the command, and stops the cluster. */
+
+import { startLocalCluster } from "../../embed/local-cluster.ts";
 import type { CommandCall } from "../../lib/command-line/command.ts";
-import { startLocalCluster } from "./members.ts";
 import { describeError, localSettings } from "./settings.ts";
 import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";
 

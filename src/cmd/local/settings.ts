@@ -1,9 +1,9 @@
 /** The flags of `etclite run` and `etclite dev`. */
 import { ConfigError } from "../../config/config.ts";
+import { localMembersMax } from "../../embed/local-cluster.ts";
 import { type Flag, FlagError, type FlagValues } from "../../lib/command-line/flags.ts";
 import { createLogger, type Logger, logLevels, parseLogLevel } from "../../lib/logger.ts";
 import { localZone, preciseWallMs } from "../../runtime/wall-clock.ts";
-import { localMembersMax } from "./members.ts";
 
 export const localFlags: readonly Flag[] = [
   {

@@ -10,6 +10,7 @@ import type { BackupTarget } from "../../backup/target.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../codec/lease.ts";
 import { encode } from "../../codec/messages.ts";
 import { EntryType } from "../../codec/raftpb/entry.ts";
+import { openStopped } from "../../datadir/open-stopped.ts";
 import {
   AuthEnableRequestSchema,
   AuthRoleAddRequestSchema,
@@ -25,7 +26,6 @@ import { Prng } from "../../lib/prng.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
-import { openStopped } from "../data-dir/open-stopped.ts";
 import { type BackupRestoreOptions, type Restored, restoreBackup } from "./restore-backup.ts";
 import { BackedUpServer, type State, stateOf } from "./testing/backed-up-server.ts";
 

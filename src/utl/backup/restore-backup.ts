@@ -17,6 +17,14 @@ import type { SnapshotFile } from "../../backup/read-files.ts";
 import type { BackupTarget } from "../../backup/target.ts";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { withFullTtl } from "../../codec/lease-row.ts";
+import { createBackendFromFile, syncFiles } from "../../datadir/create-backend.ts";
+import {
+  clusterRows,
+  createMemberDir,
+  type FilledStore,
+  type NewCluster,
+  type NewMemberOptions,
+} from "../../datadir/new-member.ts";
 import { leaseBucket } from "../../lease/lessor.ts";
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -25,14 +33,6 @@ import { Replay } from "../../replication/raft/replay.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
-import { createBackendFromFile, syncFiles } from "../data-dir/create-backend.ts";
-import {
-  clusterRows,
-  createMemberDir,
-  type FilledStore,
-  type NewCluster,
-  type NewMemberOptions,
-} from "../data-dir/new-member.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchSnapshot } from "./fetch-snapshot.ts";
 

@@ -7,12 +7,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { openData } from "../../../src/cmd/serve/open-data.ts";
-import { startServer } from "../../../src/cmd/serve/start-server.ts";
 import { entries } from "../../../src/config/config.ts";
 import { gateEntries } from "../../../src/config/feature-gates.ts";
 import type { Option } from "../../../src/config/option.ts";
 import { loadValid, warnings } from "../../../src/config/testing/load.ts";
+import { openData } from "../../../src/datadir/open-data.ts";
+import { startServer } from "../../../src/embed/member.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 
@@ -20,8 +20,8 @@ import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 const elsewhere: Readonly<Record<string, string>> = {
   "discovery-token": "test/integration/processes/discovery.test.ts",
   "discovery-endpoints": "test/integration/processes/discovery.test.ts",
-  "discovery-srv": "src/cmd/serve/dns-discovery.test.ts",
-  "discovery-srv-name": "src/cmd/serve/dns-discovery.test.ts",
+  "discovery-srv": "src/embed/dns-discovery.test.ts",
+  "discovery-srv-name": "src/embed/dns-discovery.test.ts",
   "discovery-fallback": "only its default value is accepted",
 };
 

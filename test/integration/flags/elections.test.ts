@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { describe, it } from "node:test";
-import { openData } from "../../../src/cmd/serve/open-data.ts";
-import { PeerPort } from "../../../src/cmd/serve/peer-port.ts";
-import { startServer } from "../../../src/cmd/serve/start-server.ts";
 import { loadValid } from "../../../src/config/testing/load.ts";
+import { openData } from "../../../src/datadir/open-data.ts";
+import { startServer } from "../../../src/embed/member.ts";
+import { PeerPort } from "../../../src/embed/peer-port.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";

@@ -4,8 +4,8 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, afterEach, describe, it } from "node:test";
-import { type InProcessServer, openInProcess } from "../../../src/cmd/serve/in-process.ts";
 import { configFromObject } from "../../../src/config/from-object.ts";
+import { type InProcessServer, openInProcess } from "../../../src/embed/in-process.ts";
 import { isCorruption } from "../../../src/errors/etcd-error.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";

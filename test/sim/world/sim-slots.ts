@@ -1,4 +1,4 @@
-/** An in-memory equivalent of `cmd/serve/store-slots.ts` for a simulated member's stores. */
+/** An in-memory equivalent of `datadir/store-slots.ts` for a simulated member's stores. */
 import type { Backend } from "../../../src/backend/backend.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { StoreSlots } from "../../../src/state/snapshot/store-slots.ts";

@@ -8,11 +8,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { emptyConfState } from "../../../src/codec/raftpb/entry.ts";
+import { resolveDataPaths } from "../../../src/datadir/data-paths.ts";
+import { exportToEtcd } from "../../../src/datadir/export-etcd.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { Etcd } from "../../../src/library/index.ts";
-import { resolveDataPaths } from "../../../src/utl/data-dir/data-paths.ts";
-import { exportToEtcd } from "../../../src/utl/data-dir/export-etcd.ts";
 import { openWal } from "../../../src/wal/open.ts";
 import type { WalBatch, WalContents } from "../../../src/wal/wal.ts";
 

@@ -1,0 +1,91 @@
+/**
+ * The guard file: a text file at `member/snap/db`, where etcd expects its database. etcd fails to start on it
+ * and leaves it unchanged. Without it, etcd would treat the directory as new and silently serve an empty
+ * store.
+ */
+import { join } from "node:path";
+import { nodeDisk } from "../runtime/disk.ts";
+import { exists } from "../runtime/exists.ts";
+
+const guardText = new TextEncoder().encode(`This is the data directory of an etclite server, not of etcd.
+
+etcd looks for its database in this file. The text is here so that every etcd refuses the directory: it would start
+without any data otherwise. etclite keeps its data in "store" and "log", and is not disturbed by an etcd that was refused.
+
+Back to etcd, with everything that is stored now: stop etclite, and make a directory for etcd:
+
+    etclite utl export --to-etcd NEW-DIRECTORY --data-dir THIS-DIRECTORY
+
+Add --wal-dir if the server was started with it. Then start etcd on the new directory, without --wal-dir. For an etcd older
+than 3.7, see "Back" in docs/moving.md of etclite first.
+
+If this was etcd's directory before, then what etcd had is still here: its database is db.etcd, beside this file, and its log
+is where it was. It has nothing of what was written since. A cluster's member must not go back to it: others count on what it
+has confirmed since. Of a single server, move "store" and "log" (or "etclite", on a disk of its own) away, rename db.etcd to
+db, and start etcd as before.
+`);
+
+/** Larger than any guard file and smaller than any database, which has at least four pages. */
+const guardBytesMax = 8192;
+
+/** Returns the path of etcd's database, which is also the path of the guard file. */
+export const databaseIn = (member: string): string => join(member, "snap", "db");
+
+/** Returns true if this `member` directory contains an etcd database. */
+export async function isEtcdMember(member: string): Promise<boolean> {
+  const path = databaseIn(member);
+  return (await exists(path)) && !(await isGuardFile(path));
+}
+
+/** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
+export const importMarker = (member: string): string => `${databaseIn(member)}.importing`;
+
+/** Returns true if an in-place conversion was started and has not finished. */
+export const isBeingAdopted = (member: string): Promise<boolean> => exists(importMarker(member));
+
+/**
+ * A bbolt database starts with eight zero bytes, the ID of page 0. Testing for those also recognizes a
+ * slightly corrupt guard file.
+ */
+async function isGuardFile(path: string): Promise<boolean> {
+  const head = await readHead(path, guardBytesMax);
+  return head.length < guardBytesMax && head.subarray(0, 8).some((byte) => byte !== 0);
+}
+
+async function readHead(path: string, length: number): Promise<Uint8Array> {
+  const file = await nodeDisk.open(path, "read");
+  try {
+    const bytes = new Uint8Array(length);
+    return bytes.subarray(0, await file.read(bytes, 0));
+  } finally {
+    await file.close();
+  }
+}
+
+/**
+ * Durably writes the guard file into a `member` directory that has no etcd database. Does nothing if an
+ * intact one exists.
+ */
+export async function writeEtcdGuardFile(member: string, text = guardText): Promise<void> {
+  const path = databaseIn(member);
+  if ((await exists(path)) && Buffer.compare(await readHead(path, guardBytesMax), text) === 0) return;
+  await nodeDisk.makeDir(join(member, "snap"));
+  await nodeDisk.rename(await writeTempGuardFile(path, text), path);
+  await nodeDisk.syncDir(join(member, "snap"));
+}
+
+/** Returns the temporary path of the guard file before it replaces the database. */
+export const tempGuardPath = (path: string): string => `${path}.notice`;
+
+/** Writes and syncs the temporary guard file, and returns its path. The directory is not synced. */
+export async function writeTempGuardFile(path: string, text = guardText): Promise<string> {
+  const tempPath = tempGuardPath(path);
+  const file = await nodeDisk.open(tempPath, "create");
+  try {
+    await file.write(text, 0);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  return tempPath;
+}

@@ -1,0 +1,192 @@
+/** Creates and locks the data directory, and opens its backend. */
+import { createHash } from "node:crypto";
+import { rmSync } from "node:fs";
+import { mkdtemp } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { openBackend } from "../backend/open.ts";
+import type { Config } from "../config/config.ts";
+import type { Logger } from "../lib/logger.ts";
+import { type DirLock, lockDir } from "../runtime/dir-lock.ts";
+import { nodeDisk } from "../runtime/disk.ts";
+import { exists } from "../runtime/exists.ts";
+import { hostMemoryBytes } from "../runtime/process-stats.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import { MemorySlots, type StoreSlots } from "../state/snapshot/store-slots.ts";
+import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
+import { ensureAccessibleDir } from "./data-access.ts";
+import { dataDisksOf } from "./data-disks.ts";
+import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
+import { databaseIn, isBeingAdopted, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { rejectIncomplete } from "./staging.ts";
+import { openStoreSlots } from "./store-slots.ts";
+import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
+
+export interface DataDir {
+  readonly stores: StoreSlots;
+  /** Monitors free space on the disks that hold the data directory and the WAL. */
+  readonly diskMonitor: DiskSpaceMonitor;
+  /** The WAL directory. Undefined with `--storage-backend memory`. */
+  readonly walDir: string | undefined;
+  /** Holds snapshots while they are being received from peers. */
+  readonly snapshotDir: string;
+  /** Holds self-signed certificates. */
+  readonly fixturesDir: string;
+  /** Receives the generated root password. */
+  readonly passwordFile: string;
+  /** Binds the WAL to this data directory. Call it after the WAL is opened and before anything is written to it. */
+  bindWal(): Promise<void>;
+  release(): void;
+}
+
+const passwordName = "root-password";
+
+/** Page cache size of SQLite's writer connection. It can be small because writes arrive in sorted batches. */
+const writerCacheBytes = 4 * 1024 * 1024;
+
+export async function openData(config: Config, logger: Logger): Promise<DataDir> {
+  if (config.storageBackend === "memory") {
+    logger.warn(
+      "data is not persisted: with --storage-backend memory all data is lost when the server stops",
+    );
+    const { MemoryBackend } = await import("../backend/memory/memory-backend.ts");
+    const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
+    return {
+      stores: new MemorySlots(() => new MemoryBackend()),
+      diskMonitor: new DiskSpaceMonitor(systemClock, logger, []),
+      walDir: undefined,
+      snapshotDir,
+      fixturesDir: join(snapshotDir, "fixtures"),
+      passwordFile: join(snapshotDir, passwordName),
+      bindWal: async () => {},
+      release: () => rmSync(snapshotDir, { recursive: true, force: true }),
+    };
+  }
+  const dir = resolve(config.dataDir);
+  const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
+  // Names repeat across clusters, and paths across containers.
+  const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
+  const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
+  const { paths, release } = await lockDataDir(dir, walDir, user, logger);
+  let diskMonitor: DiskSpaceMonitor | undefined;
+  try {
+    await writeGuardFileOrWarn(join(dir, "member"), logger);
+    await nodeDisk.makeDir(paths.stores);
+    const disks = await dataDisksOf(paths);
+    diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("state/store/disk-space-monitor.ts"), disks);
+    await diskMonitor.start();
+    const stores = await openStoreSlots(paths.stores, (storeDir, isBulkLoad) =>
+      openBackend({
+        kind: "sqlite",
+        dir: storeDir,
+        cacheBytes: Math.min(config.storageCacheBytes, Math.floor(hostMemoryBytes() / 64)),
+        writerCacheBytes,
+        // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
+        walBytesMax: disks[0]!.reserveBytes / 2,
+        sync: !config.unsafeNoFsync,
+        isBulkLoad,
+      }),
+    );
+    return {
+      stores,
+      diskMonitor,
+      walDir: paths.log,
+      snapshotDir: join(paths.stores, "snapshots"),
+      fixturesDir: join(dir, "fixtures"),
+      passwordFile: join(dir, passwordName),
+      bindWal: () => bindOrWarn(paths, user, logger),
+      release: () => {
+        diskMonitor?.stop();
+        release();
+      },
+    };
+  } catch (error) {
+    diskMonitor?.stop();
+    release();
+    throw error;
+  }
+}
+
+/** Creates and locks the data and WAL directories. Rejects if they are in use, incomplete, or do not belong together. */
+async function lockDataDir(
+  dir: string,
+  walDir: string | undefined,
+  user: string,
+  logger: Logger,
+): Promise<DirLock & { readonly paths: DataPaths }> {
+  const member = join(dir, "member");
+  await ensureAccessibleDir("data", dir, logger);
+  await rejectIncomplete(dir);
+  await ensureAccessibleDir("member", member, logger);
+  const locks = [await lockDir(member)];
+  const release = () => {
+    for (const lock of locks) lock.release();
+  };
+  try {
+    // A restore may have started before `member` existed.
+    await rejectIncomplete(dir);
+    await adoptEtcdData(dir, walDir, logger);
+    const paths = await resolveDataPaths(dir, walDir);
+    if (!(await exists(join(paths.stores, "store")))) await checkEtcdDatabaseExists(member);
+    await nodeDisk.makeDir(paths.log);
+    locks.push(await lockWalDir(paths.log, member));
+    if ((await verifyWalBinding(paths, user)) === "new") await unbindWal(paths);
+    return { paths, release };
+  } catch (error) {
+    release();
+    throw error;
+  }
+}
+
+/** A member whose disk is full must still start, so that an operator can compact it. The next start binds its WAL. */
+async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promise<void> {
+  await bindWal(paths, user).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "ENOSPC" && error.code !== "EDQUOT") throw error;
+    logger
+      .at("datadir/open-data.ts")
+      .warn("failed to bind the WAL to the data directory", { error: error.message });
+  });
+}
+
+/**
+ * Converts a data directory written by etcd. The conversion code is rarely needed and is loaded on demand.
+ */
+async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Logger): Promise<void> {
+  const member = join(dir, "member");
+  if (!(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return;
+  const { adoptEtcdDataDir: adoptEtcdDir } = await import("./adopt-etcd.ts");
+  // Two copies of a data directory must not import into one WAL directory at the same time.
+  const lock = walDir !== undefined && (await exists(walDir)) ? await lockWalDir(walDir, member) : undefined;
+  try {
+    await adoptEtcdDir(dir, walDir, logger.at("datadir/adopt-etcd.ts"));
+  } finally {
+    lock?.release();
+  }
+}
+
+/**
+ * An etcd WAL without a database indicates an unmounted disk. Starting empty would look as if all data had
+ * been deleted.
+ */
+async function checkEtcdDatabaseExists(member: string): Promise<void> {
+  const [database, log] = [databaseIn(member), join(member, "wal")];
+  if ((await exists(database)) || !(await exists(log))) return;
+  if (!(await nodeDisk.list(log)).some((name) => name.endsWith(".wal"))) return;
+  throw new Error(
+    `${log} contains an etcd WAL, but its database, ${database}, is missing: mount its disk, or move the WAL away`,
+  );
+}
+
+/**
+ * Only warns on failure: the server must start on a full disk so that an operator can compact and defragment.
+ */
+async function writeGuardFileOrWarn(member: string, logger: Logger): Promise<void> {
+  await writeEtcdGuardFile(member).catch((error: Error) =>
+    logger
+      .at("datadir/open-data.ts")
+      .warn("failed to write the guard file that stops etcd from starting on this data directory", {
+        "member-dir": member,
+        error: error.message,
+      }),
+  );
+}

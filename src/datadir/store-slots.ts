@@ -1,0 +1,172 @@
+/**
+ * Manages the backend directories `store` and `store.2`. A leader's snapshot is installed into the unused
+ * one, and the two then swap roles. A marker file exists next to a backend until it is complete.
+ */
+import { rm, statfs, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { Backend } from "../backend/backend.ts";
+import { BackendClosedError } from "../backend/errors.ts";
+import type { DiskFile } from "../lib/disk.ts";
+import { nodeDisk } from "../runtime/disk.ts";
+import { exists } from "../runtime/exists.ts";
+import type { StoreSlots } from "../state/snapshot/store-slots.ts";
+
+const names = ["store", "store.2"] as const;
+type Name = (typeof names)[number];
+
+/** Free disk space that a temporary file leaves to the WAL and the store, in addition to its own size. */
+const spareBytes = 128 * 1024 * 1024;
+
+interface Slot {
+  readonly name: Name;
+  readonly backend: Backend;
+}
+
+/**
+ * Opens a backend. `isBulkLoad` denotes a new backend that is discarded unless it is filled completely, and is
+ * read only after it has been synced.
+ */
+export type OpenStore = (dir: string, isBulkLoad: boolean) => Promise<Backend>;
+
+/** Opens the backends in `dir`, and removes any that is incomplete. */
+export async function openStoreSlots(dir: string, open: OpenStore): Promise<FileSlots> {
+  const present: Name[] = [];
+  for (const name of names) {
+    if (await exists(incompleteMarker(dir, name))) await removeSlot(dir, name);
+    else if (await exists(join(dir, name))) present.push(name);
+  }
+  if (present.length === 1 && present[0] === names[1]) {
+    // Restore the usual name, where offline tools and operators expect the backend.
+    await nodeDisk.rename(join(dir, names[1]), join(dir, names[0]));
+    await nodeDisk.syncDir(dir);
+    present[0] = names[0];
+  }
+  const slots: Slot[] = [];
+  try {
+    for (const name of present.length > 0 ? present : [names[0]]) {
+      slots.push({ name, backend: await open(join(dir, name), false) });
+    }
+  } catch (error) {
+    await Promise.all(slots.map(({ backend }) => backend.close()));
+    throw error;
+  }
+  // A leader's snapshot is always newer than the backend that it replaces.
+  slots.sort((a, b) => a.backend.position.appliedIndex - b.backend.position.appliedIndex);
+  return new FileSlots(dir, open, slots[0]!, slots[1]);
+}
+
+export class FileSlots implements StoreSlots {
+  readonly #dir: string;
+  readonly #open: OpenStore;
+  #current: Slot;
+  #next: Slot | undefined;
+  #complete: boolean;
+  /** Set by `close`. Another server may own the directory afterwards. */
+  #isReleased = false;
+
+  constructor(dir: string, open: OpenStore, current: Slot, next: Slot | undefined) {
+    this.#dir = dir;
+    this.#open = open;
+    this.#current = current;
+    this.#next = next;
+    this.#complete = next !== undefined;
+  }
+
+  get current(): Backend {
+    return this.#current.backend;
+  }
+
+  get displayName(): string {
+    return join(this.#dir, this.#current.name, "store.db");
+  }
+
+  get next(): Backend | undefined {
+    return this.#complete ? this.#next?.backend : undefined;
+  }
+
+  async createNext(): Promise<Backend> {
+    await this.dropNext();
+    this.#throwIfReleased();
+    const name = this.#otherName;
+    await writeFile(incompleteMarker(this.#dir, name), "");
+    await nodeDisk.syncDir(this.#dir);
+    const backend = await this.#open(join(this.#dir, name), true);
+    this.#next = { name, backend };
+    return backend;
+  }
+
+  async completeNext(): Promise<void> {
+    this.#throwIfReleased();
+    await rm(incompleteMarker(this.#dir, this.#otherName), { force: true });
+    await nodeDisk.syncDir(this.#dir);
+    this.#complete = true;
+  }
+
+  async dropNext(): Promise<void> {
+    await this.#closeNext();
+    if (!this.#isReleased) await removeSlot(this.#dir, this.#otherName);
+  }
+
+  close(): Promise<void> {
+    this.#isReleased = true;
+    return this.#closeNext();
+  }
+
+  async #closeNext(): Promise<void> {
+    const next = this.#next;
+    this.#next = undefined;
+    this.#complete = false;
+    await next?.backend.close();
+  }
+
+  useNext(): Backend {
+    const old = this.#current;
+    if (this.#next === undefined || !this.#complete)
+      throw new Error("no complete replacement backend is available");
+    this.#current = this.#next;
+    this.#next = undefined;
+    this.#complete = false;
+    return old.backend;
+  }
+
+  removeOld(): Promise<void> {
+    // Another snapshot may already be filling the old slot.
+    if (this.#next !== undefined || this.#isReleased) return Promise.resolve();
+    return removeSlot(this.#dir, this.#otherName);
+  }
+
+  async createTemporaryFile(bytes: number): Promise<DiskFile> {
+    this.#throwIfReleased();
+    const { bavail, bsize } = await statfs(this.#dir);
+    const neededBytes = 2 * bytes + spareBytes;
+    if (bavail * bsize < neededBytes)
+      throw new Error(`${neededBytes} bytes must be free, but only ${bavail * bsize} are`);
+    const path = join(this.#dir, "spool.tmp");
+    await rm(path, { force: true });
+    const file = await nodeDisk.open(path, "create");
+    // Without a name, the file cannot outlive the process.
+    await rm(path).catch(() => {});
+    return file;
+  }
+
+  #throwIfReleased(): void {
+    if (this.#isReleased) throw new BackendClosedError();
+  }
+
+  get #otherName(): Name {
+    return this.#current.name === names[0] ? names[1] : names[0];
+  }
+}
+
+const incompleteMarker = (dir: string, name: Name): string => join(dir, `${name}.unfinished`);
+
+/** Removes the marker last, so that the next start cleans up after a crash during removal. */
+async function removeSlot(dir: string, name: Name): Promise<void> {
+  if (!(await exists(join(dir, name))) && !(await exists(incompleteMarker(dir, name)))) return;
+  await writeFile(incompleteMarker(dir, name), "");
+  await nodeDisk.syncDir(dir);
+  await rm(join(dir, name), { recursive: true, force: true });
+  await nodeDisk.syncDir(dir);
+  await rm(incompleteMarker(dir, name), { force: true });
+  await nodeDisk.syncDir(dir);
+}

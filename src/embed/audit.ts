@@ -1,0 +1,115 @@
+/** `--audit-log`: the file of changes, the file of denials, and their metrics. */
+import { readFileSync, statSync } from "node:fs";
+import { extname } from "node:path";
+import { type Config, ConfigError } from "../config/config.ts";
+import type { Metrics } from "../lib/metrics.ts";
+import { type LogOutput, openLogOutput } from "../runtime/log-output.ts";
+import type { LogRotation } from "../runtime/rotating-file.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import { AuditLog } from "../server/audit/audit-log.ts";
+import { parseRecord } from "../server/audit/timelines.ts";
+import { auditLinesAt } from "./audit-lines.ts";
+
+/** Anyone who reaches the port can cause denials, so their disk space is limited whatever the flags allow for changes. */
+const denialFileBytesMax = 10 * 1024 * 1024;
+const denialBackupsMax = 4;
+/** The limit where denials have to share an output with changes. */
+const sharedDenialsPerSecond = 10;
+/** A file that holds only a `timeline_start` marker is shorter than this. */
+const markerBytesMax = 128;
+
+export interface OpenAudit {
+  readonly log: AuditLog;
+  /** Resolves when all lines are written, or cannot be. */
+  close(): Promise<void>;
+}
+
+type DenialOutput = Pick<LogOutput, "write" | "droppedLines" | "close">;
+
+/** `audit.denied.log` for `audit.log`. */
+export function denialPathOf(path: string): string {
+  const extension = extname(path);
+  return `${path.slice(0, path.length - extension.length)}.denied${extension}`;
+}
+
+/**
+ * Returns undefined without the flag.
+ * @throws ConfigError if a file cannot be opened.
+ */
+export function openAudit(config: Config, metrics: Metrics): OpenAudit | undefined {
+  const path = config.auditLog.replace(/^file:\/\//, "");
+  if (path === "") return undefined;
+  const rotation = {
+    maxBytes: config.auditLogMaxMegabytes * 1024 * 1024,
+    maxBackups: config.auditLogMaxBackups,
+    maxAgeDays: config.auditLogMaxAgeDays,
+    localTime: false,
+    compress: false,
+  };
+  const changes = openOutput(path, (lines) => log.dropped(lines), rotation);
+  const isFile = !/^(stdout|stderr)$|^\/(dev\/(std|fd\/)|proc\/)/.test(path) && statSync(path).isFile();
+  const denials = isFile
+    ? openOutput(denialPathOf(path), (lines) => log.droppedDenials(lines), {
+        ...rotation,
+        maxBytes: Math.min(rotation.maxBytes, denialFileBytesMax),
+        maxBackups: Math.min(rotation.maxBackups || denialBackupsMax, denialBackupsMax),
+      })
+    : rateLimited(changes);
+  const log: AuditLog = new AuditLog({
+    write: (line) => changes.write(line, false),
+    writeDenial: (line) => denials.write(line, false),
+    wallMs: () => systemClock.wallMs(),
+    linesAt: async (revisions) => (isFile ? auditLinesAt(path, revisions) : []),
+    startFile: (revision) => (isFile ? startFile(path, changes, revision) : revision > 1),
+  });
+  metrics.observed(
+    "counter",
+    "etclite_audit_log_lines_total",
+    "Total number of audit log lines, including dropped lines.",
+    () => log.lines,
+  );
+  metrics.observed(
+    "counter",
+    "etclite_audit_log_dropped_lines_total",
+    "Total number of audit log lines dropped because the disk was full or too slow.",
+    () => changes.droppedLines + denials.droppedLines,
+  );
+  return { log, close: async () => void (await Promise.all([denials.close(), changes.close()])) };
+}
+
+function openOutput(path: string, onDropped: (lines: number) => void, rotation: LogRotation): LogOutput {
+  try {
+    return openLogOutput([path], onDropped, rotation);
+  } catch (error) {
+    throw new ConfigError(`--audit-log: ${(error as Error).message}`, { settings: ["auditLog"] });
+  }
+}
+
+/** See `AuditLogOptions.startFile`. */
+function startFile(path: string, output: LogOutput, revision: number): boolean {
+  const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+  if (size === 0) return revision > 1;
+  // A member that keeps restarting before its first election must not rotate its history away.
+  if (size < markerBytesMax && parseRecord(readFileSync(path, "utf8"))?.timeline_start === revision)
+    return false;
+  output.rotate();
+  return true;
+}
+
+/** Denials on a stream such as stdout, whose retention is outside the server's control. */
+function rateLimited(output: LogOutput): DenialOutput {
+  let second = 0;
+  let written = 0;
+  const limited = {
+    droppedLines: 0,
+    write(line: string) {
+      const now = Math.floor(systemClock.monotonicMs() / 1000);
+      written = now === second ? written + 1 : 1;
+      second = now;
+      if (written <= sharedDenialsPerSecond) output.write(line, false);
+      else limited.droppedLines++;
+    },
+    close: async () => {},
+  };
+  return limited;
+}

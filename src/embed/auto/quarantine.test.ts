@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, it } from "node:test";
+import { configFromObject } from "../../config/from-object.ts";
+import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./quarantine.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-aside-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+it("two quarantines in the same second keep both sets of data", async () => {
+  const dataDir = join(root, "twice");
+  const member = join(dataDir, "member");
+  const now = new Date("2026-12-23T20:00:00.5Z");
+  const kept: string[] = [];
+  for (const text of ["first", "second"]) {
+    mkdirSync(join(member, "store"), { recursive: true });
+    mkdirSync(join(member, "log"), { recursive: true });
+    writeFileSync(join(member, "store", "store.db"), text);
+    writeFileSync(join(member, "log", "0.wal"), text);
+    kept.push(...(await quarantineDataDir(configFromObject({ dataDir }), now)));
+    assert.equal(existsSync(join(member, "store")), false);
+  }
+  const textIn = (dir: string) =>
+    ["0.wal", "store/store.db"].flatMap((name) => {
+      const path = join(dir, name);
+      return existsSync(path) ? [readFileSync(path, "utf8")] : [];
+    });
+  assert.deepEqual(kept.map(textIn), [["first"], ["first"], ["second"], ["second"]]);
+});
+
+it("the error for insufficient snapshot space names the data to remove", async () => {
+  const dataDir = join(root, "full");
+  const config = configFromObject({ dataDir });
+  const member = join(dataDir, "member");
+  mkdirSync(join(member, "store"), { recursive: true });
+  writeFileSync(join(member, "store", "store.db"), new Uint8Array(5_000_000));
+  await checkDiskSpaceForSnapshot(config, async () => 22_000_000);
+  await assert.rejects(
+    checkDiskSpaceForSnapshot(config, async () => 21_000_000),
+    {
+      message:
+        "this member cannot use its data, and lacks disk space for a copy of the cluster's: about 22 MB are needed in " +
+        `${member}, and 21 MB are free there; free disk space there`,
+    },
+  );
+  const kept = join(member, "lost-20261223T190000Z");
+  mkdirSync(kept);
+  await assert.rejects(
+    checkDiskSpaceForSnapshot(config, async () => 0),
+    new RegExp(`if it is not needed: rm -r ${kept}$`),
+  );
+});

@@ -1,0 +1,129 @@
+/** `--backup-to`: constructs the `BackupWriter`. Loaded only when that flag is set. */
+import { hostname } from "node:os";
+import { join, resolve, sep } from "node:path";
+import { checkpointFileName } from "../backup/checkpoint.ts";
+import { openTarget } from "../backup/open-target.ts";
+import type { BackupTarget } from "../backup/target.ts";
+import { Backlog } from "../backup/writer/backlog.ts";
+import { BackupWriter } from "../backup/writer/backup-writer.ts";
+import { createBackupMetrics, registerProgress } from "../backup/writer/metrics.ts";
+import { RecoveryPointsFile, textFileAt } from "../backup/writer/recovery-points-file.ts";
+import type { Config } from "../config/config.ts";
+import type { DataDir } from "../datadir/open-data.ts";
+import { assert } from "../lib/assert.ts";
+import type { Logger } from "../lib/logger.ts";
+import type { Metrics } from "../lib/metrics.ts";
+import { formatId } from "../membership/member.ts";
+import { nodeDisk } from "../runtime/disk.ts";
+import { randomU32 } from "../runtime/random.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import type { EtcdServer } from "../server/etcd-server.ts";
+import { RecentEntries } from "../wal/recent-entries.ts";
+import type { PeerPort } from "./peer-port.ts";
+
+/** Backup state that is created before the server starts. */
+export interface Backups {
+  /** Tracks the WAL data that is retained until it has been backed up. */
+  readonly backlog: Backlog;
+  /** In-memory copies of recent WAL entries. */
+  readonly recent: RecentEntries;
+  /** The encoded checkpoint, for peers. Empty until the writer has started. */
+  readonly checkpoint: () => string;
+  start(running: BackedUp): Promise<BackupWriter>;
+}
+
+interface BackedUp {
+  readonly server: EtcdServer;
+  readonly data: Pick<DataDir, "walDir">;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
+}
+
+/** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` is invalid. */
+export async function openBackups(config: Config): Promise<Backups> {
+  const target = await openTarget(config.backupTo);
+  const backlog = new Backlog(config.backupBacklogBytes);
+  const recent = new RecentEntries();
+  let writer: BackupWriter | undefined;
+  return {
+    backlog,
+    recent,
+    checkpoint: () => writer?.checkpointText ?? "",
+    async start(running) {
+      writer = await startWriter(config, target, { backlog, recent }, running);
+      return writer;
+    },
+  };
+}
+
+/** Returns true if the backup target is inside the data directory, and would therefore be lost with it. */
+export const isInDataDir = ({ backupTo, dataDir }: Pick<Config, "backupTo" | "dataDir">): boolean =>
+  !backupTo.includes("://") && `${resolve(backupTo)}${sep}`.startsWith(`${resolve(dataDir)}${sep}`);
+
+async function peerCheckpoints(server: EtcdServer, peerPort: BackedUp["peerPort"]): Promise<string[]> {
+  if (peerPort === undefined) return [];
+  const { leader } = server.raftStatus();
+  const { cluster, isLeader } = server;
+  const peers = cluster.members().filter(({ id }) => id !== cluster.localId && (isLeader || id === leader));
+  const responses = await Promise.allSettled(peers.map((peer) => peerPort.backupCheckpointOf(peer)));
+  return responses.flatMap((response) => (response.status === "fulfilled" ? response.value : []));
+}
+
+async function startWriter(
+  config: Config,
+  target: BackupTarget,
+  { backlog, recent }: Pick<Backups, "backlog" | "recent">,
+  { server, data: { walDir }, logger, metrics, peerPort }: BackedUp,
+): Promise<BackupWriter> {
+  assert(walDir !== undefined, "--backup-to requires a WAL");
+  if (isInDataDir(config)) {
+    logger
+      .at("embed/backups.ts")
+      .warn("backup target is inside the data directory; losing the directory also loses the backups", {
+        "backup-to": config.backupTo,
+        "data-dir": config.dataDir,
+      });
+  }
+  const { id, localId } = server.cluster;
+  const [clusterId, memberId] = [formatId(id), formatId(localId)];
+  const writer = await BackupWriter.start({
+    settings: {
+      delayMs: config.backupDelayMs,
+      snapshotIntervalMs: config.backupSnapshotIntervalMs,
+      retentionMs: config.backupRetentionMs,
+      snapshotsMax: config.backupKeep,
+      timelineFilesMax: 4096,
+      isForcedCluster: config.forceNewCluster,
+    },
+    target,
+    server: {
+      get isLeaderReady() {
+        return server.isLeader && server.store.position.appliedTerm === server.raftStatus().term;
+      },
+      get applied() {
+        const { appliedIndex: index, appliedTerm: term, revision } = server.store.position;
+        return { index, term, revision };
+      },
+      isRejected: (index) => server.corruption.isRejected(index),
+      openSnapshot: (reader) => server.openSnapshot(reader),
+      runSteps: (steps, done, failed, isCancelled) => server.runSteps(steps, done, failed, isCancelled),
+    },
+    log: { disk: nodeDisk, clock: systemClock, dir: walDir, recent },
+    backlog,
+    points: new RecoveryPointsFile(
+      textFileAt(join(resolve(config.dataDir), "member", "backup-moments")),
+      `${memberId} in ${clusterId}`,
+    ),
+    checkpoint: textFileAt(join(resolve(config.dataDir), "member", checkpointFileName)),
+    peerCheckpoints: () => peerCheckpoints(server, peerPort),
+    member: { clusterId, memberId, memberName: config.name, host: hostname() },
+    clock: systemClock,
+    logger: logger.at("backup/writer/backup-writer.ts"),
+    metrics: createBackupMetrics(metrics),
+    random: randomU32,
+  });
+  registerProgress(metrics, () => writer.progress);
+  server.backupProgress = () => writer.progress;
+  return writer;
+}

@@ -1,0 +1,56 @@
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { fromBinary } from "@bufbuild/protobuf";
+import { newWal, startTestServer } from "../../test/support/test-server.ts";
+import { configFromObject } from "../config/from-object.ts";
+import {
+  HealthCheckResponseSchema,
+  HealthCheckResponse_ServingStatus as Status,
+} from "../gen/grpc/health/v1/health_pb.ts";
+import { Metrics } from "../lib/metrics.ts";
+import { silentLogger } from "../lib/testing/silent-logger.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
+import { joinParts, LocalCall } from "../transport/local/local-call.ts";
+import { MemoryWal } from "../wal/memory-wal.ts";
+import { createClientHandlers } from "./client-handlers.ts";
+
+it("health checks wait for startup and fail during shutdown", async () => {
+  const openLog = newWal(new MemoryWal(systemClock));
+  const { server } = await startTestServer({ clock: systemClock, openWal: openLog });
+  const config = configFromObject({ storageBackend: "memory" });
+  const logger = silentLogger;
+  const room = new DiskSpaceMonitor(systemClock, logger, []);
+  const { served, health } = createClientHandlers({
+    config,
+    logger,
+    server,
+    diskMonitor: room,
+    metrics: new Metrics(),
+  });
+  const peer = { address: "test", secure: false };
+  const statusOf = async (path: string) =>
+    (await served.fetch(new Request(`http://localhost${path}`), peer)).status;
+  const grpcStatus = async () => {
+    const metadata = { get: () => undefined, entries: () => [] };
+    const call = new LocalCall(served.routes, { path: "/grpc.health.v1.Health/Check", metadata, peer });
+    await call.send(new Uint8Array());
+    return fromBinary(HealthCheckResponseSchema, joinParts((await call.next())!)).status;
+  };
+  const ready = () => Promise.all(["/health", "/readyz"].map(statusOf));
+  const alive = () => Promise.all(["/health?serializable=true", "/livez"].map(statusOf));
+  try {
+    const early = ready();
+    assert.equal(await grpcStatus(), Status.UNKNOWN);
+    assert.deepEqual(await alive(), [200, 200]);
+    health.set(true);
+    assert.deepEqual(await early, [200, 200]);
+    assert.equal(await grpcStatus(), Status.SERVING);
+    health.set(false);
+    assert.deepEqual(await ready(), [503, 503]);
+    assert.equal(await grpcStatus(), Status.NOT_SERVING);
+    assert.deepEqual(await alive(), [200, 200]);
+  } finally {
+    await server.stop();
+  }
+});

@@ -1,0 +1,178 @@
+/** Constructs the client-facing handlers: gRPC routes, HTTP endpoints and metrics. */
+import type { Config } from "../config/config.ts";
+import { errors } from "../errors/table.ts";
+import { AlarmType } from "../gen/tables/etcdserverpb/rpc.ts";
+import { HealthCheckResponse_ServingStatus as Status } from "../gen/tables/grpc/health/v1/health.ts";
+import { createHttpHandler, createMetricsHandler } from "../http/app.ts";
+import type { HealthSource } from "../http/health.ts";
+import type { MemberId } from "../lib/ids.ts";
+import type { Logger } from "../lib/logger.ts";
+import type { Metrics } from "../lib/metrics.ts";
+import { formatId } from "../membership/member.ts";
+import { registerGauges } from "../metrics/server-metrics.ts";
+import { callTimes } from "../rpc/call-times.ts";
+import { HealthStatus } from "../rpc/health/health-status.ts";
+import { authenticateCall, createRoutes, extensionServices, services } from "../rpc/services.ts";
+import { type CallTracer, traceRoutes } from "../rpc/trace-routes.ts";
+import { registerWatchMetrics } from "../rpc/watch/watch-metrics.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import type { EtcdServer } from "../server/etcd-server.ts";
+import type { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
+import { CallRecords } from "../transport/grpc-server/call-records.ts";
+import { loadProfiles, variablesOf } from "./debug.ts";
+import { registerDiskMetrics } from "./disk-metrics.ts";
+import { type ClientHandlers, maxReceiveBytes } from "./listen.ts";
+import { registerProcessMetrics } from "./process-metrics.ts";
+import { registerVersionMetrics } from "./version-metrics.ts";
+
+export interface ClientHandlerOptions {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly server: EtcdServer;
+  readonly diskMonitor: DiskSpaceMonitor;
+  readonly metrics: Metrics;
+  /** For `--enable-distributed-tracing`. */
+  readonly tracer?: CallTracer | undefined;
+  /** For `--initial-cluster-state auto`. */
+  readonly monitor?: { readonly splitBrain: string | undefined } | undefined;
+}
+
+export function createClientHandlers({
+  config,
+  logger,
+  server,
+  diskMonitor,
+  metrics,
+  tracer,
+  monitor,
+}: ClientHandlerOptions) {
+  metrics.observed(
+    "gauge",
+    "etclite_split_brain",
+    "1 while a member of --initial-cluster serves a separate cluster.",
+    () => (monitor?.splitBrain === undefined ? 0 : 1),
+  );
+  registerCorruptionMetric(metrics, () => server.corruption.alarm !== undefined);
+  registerDiskMetrics(metrics, diskMonitor);
+  registerGauges(metrics, gaugesOf(server));
+  registerWatchMetrics(metrics, server.watchHub);
+  registerProcessMetrics(metrics, () => systemClock.monotonicMs());
+  registerVersionMetrics(metrics, config.featureGates);
+  if (config.enablePprof)
+    logger.at("embed/client-handlers.ts").info("pprof is enabled", { path: "/debug/pprof" });
+  server.reportedMetrics = () => metrics.expose((name) => peerReportMetricPattern.test(name));
+  const health = new HealthStatus(Status.UNKNOWN);
+  const plainRoutes = createRoutes(server, health, metrics);
+  const routes = tracer ? traceRoutes(plainRoutes, tracer) : plainRoutes;
+  const times = callTimes({
+    metrics,
+    logger: logger.at("rpc/call-times.ts"),
+    now: () => server.turnClock.now(),
+    wallMs: () => systemClock.wallMs(),
+    extensive: config.metrics === "extensive",
+    warnAfterMs: config.warningUnaryRequestDurationMs,
+  });
+  const records = new CallRecords(routes.keys(), times);
+  const http = {
+    services: [...services, ...extensionServices],
+    routes,
+    records,
+    isAuthEnabled: () => server.auth.enabled,
+    metrics,
+    logger: logger.at("http/app.ts"),
+    health: { ...healthOf(server, health), splitBrain: monitor && (() => monitor.splitBrain) },
+    versions: () => server.versions,
+    cors: config.cors,
+    maxReceiveBytes: maxReceiveBytes(config),
+    hostWhitelist: config.hostWhitelist,
+    variables: variablesOf(server),
+    profiles: config.enablePprof ? loadProfiles : undefined,
+  };
+  const served: ClientHandlers = {
+    routes,
+    fetch: createHttpHandler({
+      ...http,
+      authenticate: (call) => authenticateCall(server, call),
+      gateway: config.enableGrpcGateway,
+      console: config.enableConsole,
+    }),
+    fetchMetrics: createMetricsHandler(http),
+    records,
+    servesFrom: server.caughtUp,
+  };
+  return { served, health };
+}
+
+export function registerCorruptionMetric(metrics: Metrics, isCorrupt: () => boolean): void {
+  const help = "1 if this member has detected corruption in its backend.";
+  metrics.observed("gauge", "etclite_backend_corrupt", help, () => (isCorrupt() ? 1 : 0));
+}
+
+/**
+ * Matches the disk, backup, certificate and clock metrics that each member reports for the console's overview
+ * page.
+ */
+const peerReportMetricPattern = /^etclite_(backup_newest|disk|certificate|peer_clock)_/;
+
+function gaugesOf(server: EtcdServer) {
+  return {
+    get store() {
+      return server.store;
+    },
+    backendSizes: () => server.backendSizes(),
+    memberId: formatId(server.cluster.localId),
+    quotaBackendBytes: server.quotaBackendBytes,
+    hasLeader: () => server.hasLeader,
+    isLeader: () => server.isLeader,
+    isLearner: () => server.cluster.isLearner,
+    committed: () => server.raftStatus().commitIndex,
+    applied: () => server.raftStatus().appliedIndex,
+    pendingProposals: () => server.pendingProposals,
+    walBytes: () => server.walBytes,
+    openReads: () => server.scheduler.active,
+    authRevision: () => server.auth.state.revision,
+    clusterVersion: () => server.cluster.version?.replace(/\.\d+$/, ""),
+    memberIds: () => server.cluster.members().map(({ id }) => formatId(id)),
+    alarms: () =>
+      server
+        .alarms()
+        .map(({ memberID, alarm }) => ({ memberId: formatId(memberID as MemberId), type: alarmName(alarm) })),
+  };
+}
+
+const alarmName = (alarm: AlarmType): string => (alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT");
+
+function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
+  return {
+    alarms: () =>
+      server
+        .alarms()
+        .filter(({ alarm }) => alarm === AlarmType.NOSPACE || server.isClusterCorrupt)
+        .map(({ alarm }) => alarmName(alarm)),
+    isCorrupt: () => server.corruption.alarm !== undefined,
+    hasLeader: () => server.hasLeader,
+    isLearner: () => server.cluster.isLearner,
+    tryRead: async (serializable) => {
+      // A serializable check tests only that this member is alive, not that it has a quorum.
+      if (serializable) return;
+      if ((await waitForStartup(server, health)) !== Status.SERVING) throw errors.unhealthy();
+      // A sole voter can serve reads while its WAL is stalled, but it is not healthy.
+      if (server.isWalStalled) throw errors.timeout();
+      await new Promise<void>((resolve, reject) => server.linearizable(resolve, reject));
+    },
+  };
+}
+
+/** During startup, waits for the first health status, as etcd does, for at most the request timeout. */
+function waitForStartup(server: EtcdServer, health: HealthStatus): Status | Promise<Status> {
+  if (health.current !== Status.UNKNOWN) return health.current;
+  return new Promise((resolve) => {
+    const end = () => {
+      timer.cancel();
+      unwatch();
+      resolve(health.current);
+    };
+    const timer = server.after(server.requestTimeoutMs, end);
+    const unwatch = health.watch(end);
+  });
+}

@@ -1,0 +1,73 @@
+/**
+ * A member that corruption has stopped. Exiting would only make its supervisor restart it into the same error, so the process
+ * stays up and reports the error on its client and metrics ports. It holds no lock, so `etclite utl repair` can run next to it.
+ */
+import { join, resolve } from "node:path";
+import type { Config } from "../config/config.ts";
+import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import { createMetricsHandler } from "../http/app.ts";
+import type { Logger } from "../lib/logger.ts";
+import { Metrics } from "../lib/metrics.ts";
+import { methods } from "../rpc/services.ts";
+import type { FetchHandler, GrpcHandler } from "../transport/grpc.ts";
+import { CallRecords } from "../transport/grpc-server/call-records.ts";
+import { registerCorruptionMetric } from "./client-handlers.ts";
+import { openPorts } from "./listen.ts";
+import { openTls } from "./tls.ts";
+
+/** Resolves when `stopped` does. @throws the system's error if a port cannot be bound. */
+export async function serveHalted(
+  { config, logger }: { readonly config: Config; readonly logger: Logger },
+  cause: Error,
+  stopped: Promise<unknown>,
+): Promise<void> {
+  const remedy = "run `etclite utl repair` on a single member, or replace a cluster member";
+  logger.at("embed/halted.ts").error("member halted by corruption", { error: cause.message, remedy });
+  // Unavailable makes clients try another endpoint. No client is authenticated here, and the cause may contain a key.
+  const error = new EtcdError(
+    GrpcCode.unavailable,
+    `etclite: member halted by corruption (see its log); ${remedy}`,
+  );
+  const metrics = new Metrics();
+  registerCorruptionMetric(metrics, () => true);
+  const fetchMetrics = createMetricsHandler({
+    metrics,
+    logger: logger.at("http/app.ts"),
+    health: {
+      alarms: () => [],
+      isCorrupt: () => true,
+      hasLeader: () => true,
+      isLearner: () => false,
+      tryRead: async (serializable) => {
+        if (!serializable) throw error;
+      },
+    },
+  });
+  const handler: GrpcHandler = {
+    kind: "stream",
+    open(call) {
+      call.fail(error);
+      return { onMessage() {}, onHalfClose() {} };
+    },
+  };
+  const routes = new Map(methods.map(({ path }) => [path, handler]));
+  const fetch: FetchHandler = async (request, ...rest) => {
+    const { pathname } = new URL(request.url);
+    const isGateway = pathname.startsWith("/v3");
+    if (!isGateway && !routes.has(pathname)) return fetchMetrics(request, ...rest);
+    // gRPC-web and streaming Connect clients derive Unavailable from the HTTP status.
+    const code = isGateway ? error.code : "unavailable";
+    return Response.json({ code, message: error.message }, { status: 503 });
+  };
+  const served = {
+    routes,
+    fetch,
+    fetchMetrics,
+    records: new CallRecords(routes.keys()),
+    servesFrom: Promise.resolve(),
+  };
+  const tls = await openTls(config, logger, join(resolve(config.dataDir), "fixtures"));
+  const ports = await openPorts(config, logger, served, tls.client);
+  await stopped;
+  await ports.stop(0);
+}

@@ -1,0 +1,124 @@
+/** Constructs the peer transport and peer listener from the configuration. */
+import type { Config } from "../config/config.ts";
+import { HostNames } from "../lib/host-names.ts";
+import type { ClusterId, MemberId } from "../lib/ids.ts";
+import type { Logger } from "../lib/logger.ts";
+import type { Metrics } from "../lib/metrics.ts";
+import type { Member } from "../membership/member.ts";
+import { defaultPeerLimits } from "../peers/limits.ts";
+import { PeerServer } from "../peers/peer-server.ts";
+import { PeerTransport } from "../peers/peer-transport.ts";
+import { clusterFinder } from "../peers/requests/cluster-finder.ts";
+import { createPeerRoutes } from "../peers/routes.ts";
+import { SnapshotDir } from "../peers/snapshot/snapshot-dir.ts";
+import type { AutoClient } from "../replication/raft/auto/protocol.ts";
+import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
+import { nodeDisk } from "../runtime/disk.ts";
+import { lookupHost } from "../runtime/lookup-host.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import type { RaftServer } from "../server/raft-server.ts";
+import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
+
+export interface PeerPortOptions {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** Holds snapshots while they are being received from peers. */
+  readonly snapshotDir: string;
+  readonly tls: TlsIdentity | undefined;
+  /** Source address of outgoing peer connections. If undefined, the OS chooses. */
+  readonly localAddress: string | undefined;
+}
+
+/** Options for connecting to peers, which is also needed before this member has joined. */
+export type DialOptions = Pick<PeerPortOptions, "config" | "logger" | "tls" | "localAddress">;
+
+const dialSettingsOf = ({ config, logger, tls, localAddress }: DialOptions) => ({
+  clock: systemClock,
+  logger,
+  dialTimeoutMs: 1_000 + config.electionTimeoutMs,
+  tls,
+  localAddress,
+});
+
+/** Creates a client that queries the members of an existing cluster. */
+export function finderOf(options: DialOptions): ClusterFinder & AutoClient {
+  const names = new HostNames({ lookup: lookupHost, logger: options.logger.at("lib/host-names.ts") });
+  return clusterFinder({ ...dialSettingsOf(options), names });
+}
+
+/**
+ * The peer transport and listener. Created before the server, which needs the transport, and opened once the
+ * server exists.
+ */
+export class PeerPort {
+  readonly #options: PeerPortOptions;
+  readonly #snapshots: SnapshotDir;
+  #transport: PeerTransport | undefined;
+  #port: PeerServer | undefined;
+
+  private constructor(options: PeerPortOptions, snapshots: SnapshotDir) {
+    this.#options = options;
+    this.#snapshots = snapshots;
+  }
+
+  static async create(options: PeerPortOptions): Promise<PeerPort> {
+    const { snapshotDir: dir, metrics } = options;
+    const snapshots = await SnapshotDir.open({ disk: nodeDisk, dir, clock: systemClock, metrics });
+    return new PeerPort(options, snapshots);
+  }
+
+  /** A client that queries existing members during bootstrap. */
+  get finder(): ClusterFinder & AutoClient {
+    return finderOf(this.#options);
+  }
+
+  /** Creates the transport once the member and cluster IDs are known. */
+  connect(ids: { readonly localId: MemberId; readonly clusterId: ClusterId }): PeerTransport {
+    const { config, metrics } = this.#options;
+    this.#transport = new PeerTransport({
+      ...ids,
+      ...dialSettingsOf(this.#options),
+      localUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
+      snapshots: this.#snapshots,
+      metrics,
+      limits: {
+        // A message must fit at least one entry of the maximum request size.
+        messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),
+        streamBytes: Math.max(defaultPeerLimits.streamBytes, 4 * config.maxRequestBytes),
+        streamTimeoutMs: config.raftReadTimeoutMs,
+        streamStallTimeoutMs: config.raftWriteTimeoutMs,
+      },
+    });
+    return this.#transport;
+  }
+
+  /** Requests a peer's backup checkpoint. Rejects if the peer does not respond. */
+  backupCheckpointOf(member: Member): Promise<string> {
+    return this.#transport!.backupCheckpoint(member);
+  }
+
+  /** Starts listening for peers of `server`. Rejects with a system error if a port cannot be bound. */
+  async open(server: RaftServer, backupCheckpoint?: () => string): Promise<void> {
+    const { config, logger, tls } = this.#options;
+    const transport = this.#transport!;
+    transport.serve(server);
+    const routes = createPeerRoutes({
+      transport,
+      member: server,
+      clock: systemClock,
+      logger,
+      backupCheckpoint,
+    });
+    this.#port = new PeerServer({ routes, clock: systemClock, logger });
+    const urls = config.listenPeerUrls.map(({ href }) => href);
+    for (const { address } of await this.#port.listenAll(urls, tls, config.socketReusePort)) {
+      logger.at("embed/peer-port.ts").info("serving peer traffic", { address });
+    }
+  }
+
+  async stop(graceMs: number): Promise<void> {
+    this.#transport?.stop();
+    await this.#port?.close(graceMs);
+  }
+}

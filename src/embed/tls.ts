@@ -1,0 +1,242 @@
+/** Builds the client and peer TLS identities from the configuration. */
+import { join } from "node:path";
+import { parseInitialCluster } from "../config/bootstrap.ts";
+import { cipherSuites } from "../config/cipher-suites.ts";
+import { type Config, ConfigError } from "../config/config.ts";
+import type { EtcdUrl } from "../lib/etcd-url.ts";
+import type { Logger } from "../lib/logger.ts";
+import { checkRuntime, hasUnsupportedKeyUsage } from "../transport/tls/check-runtime.ts";
+import { keyUsageMessage } from "../transport/tls/client-error.ts";
+import { certificatesIn } from "../transport/tls/read-pem.ts";
+import { selfSigned } from "../transport/tls/self-signed.ts";
+import { TlsIdentity } from "../transport/tls/tls-identity.ts";
+import { type TlsSettings, withoutTls } from "../transport/tls/tls-settings.ts";
+
+export interface ServerTls {
+  /** Undefined if TLS is not used. */
+  readonly client: TlsIdentity | undefined;
+  readonly peer: TlsIdentity | undefined;
+}
+
+/**
+ * Loads the certificates, generating self-signed ones in `fixturesDir` for auto TLS. Rejects if they are
+ * invalid.
+ */
+export async function openTls(config: Config, logger: Logger, fixturesDir: string): Promise<ServerTls> {
+  const peer = await openPeerTls(config, logger, fixturesDir);
+  return { client: await clientTls(config, logger, join(fixturesDir, "client")), peer };
+}
+
+/** Like `openTls`, for peer TLS only. */
+export const openPeerTls = (
+  config: Config,
+  logger: Logger,
+  fixturesDir: string,
+): Promise<TlsIdentity | undefined> => peerTls(config, logger, join(fixturesDir, "peer"));
+
+async function clientTls(config: Config, logger: Logger, dir: string): Promise<TlsIdentity | undefined> {
+  const urls = [...config.listenClientUrls, ...config.listenClientHttpUrls];
+  const settings = await withAutoTls(clientSettings(config), {
+    enabled: config.autoTls,
+    urls,
+    dir,
+    validityYears: config.selfSignedCertValidityYears,
+    logger,
+  });
+  warnOnPlaintext(urls, settings, logger);
+  const secureUrl = urls.find(isSecure);
+  const isNeeded = secureUrl !== undefined || config.listenMetricsUrls.some(isSecure);
+  if (settings.certFile !== "" || settings.keyFile !== "") {
+    // As in etcd, certificate files need not exist if no listener uses them.
+    return isNeeded ? open(settings, logger) : undefined;
+  }
+  if (secureUrl !== undefined) {
+    throw new ConfigError(
+      `TLS key/cert (--cert-file, --key-file) must be provided for client url ${secureUrl.href} with HTTPS scheme`,
+    );
+  }
+  if (isNeeded) {
+    throw new ConfigError(
+      "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url",
+    );
+  }
+  return undefined;
+}
+
+/** Returns the identity for the peer listener and for outgoing peer connections. */
+async function peerTls(config: Config, logger: Logger, dir: string): Promise<TlsIdentity | undefined> {
+  const urls = config.listenPeerUrls;
+  const settings = await withAutoTls(peerSettings(config), {
+    enabled: config.peerAutoTls,
+    urls,
+    dir,
+    validityYears: config.selfSignedCertValidityYears,
+    logger,
+  });
+  warnOnPlaintext(urls, settings, logger);
+  if (settings.certFile !== "" || settings.keyFile !== "") {
+    const identity = await open(settings, logger);
+    await checkKeyUsage(identity, config, logger);
+    return identity;
+  }
+  const secureUrl = urls.find(isSecure);
+  if (secureUrl === undefined) return undefined;
+  throw new ConfigError(`cannot listen on TLS for ${secureUrl.href}: KeyFile and CertFile are not presented`);
+}
+
+export const isSecure = ({ scheme }: EtcdUrl): boolean => scheme === "https" || scheme === "unixs";
+
+async function open(settings: TlsSettings, logger: Logger): Promise<TlsIdentity> {
+  const unknown = checkRuntime(settings);
+  if (unknown.length > 0) {
+    const fields = { "cipher-suites": unknown };
+    logger.at("embed/tls.ts").warn("ignoring cipher suites that this runtime does not support", fields);
+  }
+  const identity = await TlsIdentity.open(settings, logger);
+  const { side, certFile, keyFile, trustedCaFile, clientCertAuth, crlFile, cipherSuites: suites } = settings;
+  logger.at("embed/tls.ts").info(`starting with ${side} TLS`, {
+    "tls-info":
+      `cert = ${certFile}, key = ${keyFile}, client-cert=${settings.clientCertFile}, ` +
+      `client-key=${settings.clientKeyFile}, trusted-ca = ${trustedCaFile}, client-cert-auth = ${clientCertAuth}, ` +
+      `crl-file = ${crlFile}`,
+    "cipher-suites": suites,
+  });
+  return identity;
+}
+
+/**
+ * Rejects a certificate whose key usage forbids signing, because members on Bun would fail every handshake. A
+ * single member only warns.
+ */
+async function checkKeyUsage(identity: TlsIdentity, config: Config, logger: Logger): Promise<void> {
+  const { certFile, clientCertFile } = identity.settings;
+  const { cert } = await identity.clientOptions();
+  const presented = [
+    [certFile, identity.serverOptions.cert],
+    [clientCertFile, cert],
+  ] as const;
+  const invalid = presented.find(([, pem]) => hasUnsupportedKeyUsage(certificatesIn(String(pem))[0]!));
+  if (invalid === undefined) return;
+  const [file] = invalid;
+  if (parseInitialCluster(config.initialCluster).size > 1) {
+    throw new ConfigError(`peers would reject the certificate in ${file}: ${keyUsageMessage}`);
+  }
+  const fields = { "cert-file": file, error: keyUsageMessage };
+  logger.at("embed/tls.ts").warn("peers would reject this certificate", fields);
+}
+
+const versions = { "TLS1.2": "TLSv1.2", "TLS1.3": "TLSv1.3" } as const;
+
+function common(config: Config) {
+  return {
+    selfSigned: false,
+    serverName: "",
+    cipherSuites: config.cipherSuites.map((suite) => cipherSuites[suite]!),
+    minVersion: versions[config.tlsMinVersion as keyof typeof versions] ?? "TLSv1.2",
+    maxVersion: versions[config.tlsMaxVersion as keyof typeof versions],
+  };
+}
+
+function clientSettings(config: Config): TlsSettings {
+  return {
+    side: "client",
+    certFile: config.certFile,
+    keyFile: config.keyFile,
+    clientCertFile: config.clientCertFile,
+    clientKeyFile: config.clientKeyFile,
+    trustedCaFile: config.trustedCaFile,
+    clientCertAuth: config.clientCertAuth,
+    crlFile: config.clientCrlFile,
+    allowedCommonNames: [],
+    allowedHostnames: config.clientCertAllowedHostname,
+    verifyClientAddress: false,
+    ...common(config),
+  };
+}
+
+function peerSettings(config: Config): TlsSettings {
+  const { peerCertAllowedCn, peerCertAllowedHostname } = config;
+  // As in etcd, the conflict is an error only if peer TLS is used.
+  const usesTls = config.peerAutoTls || config.peerCertFile !== "" || config.peerKeyFile !== "";
+  if (usesTls && peerCertAllowedCn.length > 0 && peerCertAllowedHostname.length > 0) {
+    const formatList = (list: readonly string[]) => `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
+    throw new ConfigError(
+      `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${formatList(peerCertAllowedCn)}, ` +
+        `hostnames=${formatList(peerCertAllowedHostname)})`,
+    );
+  }
+  return {
+    side: "peer",
+    certFile: config.peerCertFile,
+    keyFile: config.peerKeyFile,
+    clientCertFile: config.peerClientCertFile,
+    clientKeyFile: config.peerClientKeyFile,
+    trustedCaFile: config.peerTrustedCaFile,
+    clientCertAuth: config.peerClientCertAuth,
+    crlFile: config.peerCrlFile,
+    allowedCommonNames: peerCertAllowedCn,
+    allowedHostnames: peerCertAllowedHostname,
+    verifyClientAddress: !config.peerSkipClientSanVerification,
+    ...common(config),
+    // Without a CA bundle, peers found through DNS are verified against the discovery domain.
+    serverName: config.peerTrustedCaFile === "" ? config.discoverySrv : "",
+  };
+}
+
+interface AutoTls {
+  readonly enabled: boolean;
+  readonly urls: readonly EtcdUrl[];
+  readonly dir: string;
+  readonly validityYears: number;
+  readonly logger: Logger;
+}
+
+/** Adds a self-signed certificate if auto TLS is enabled and no certificate is configured. */
+async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSettings> {
+  if (!auto.enabled) return settings;
+  const { side } = settings;
+  if (settings.certFile !== "" || settings.keyFile !== "") {
+    auto.logger.at("embed/tls.ts").warn(`ignoring ${side} auto TLS since certs given`);
+    return settings;
+  }
+  const { dir, validityYears, logger } = auto;
+  const hosts = auto.urls.map(({ hostname }) => hostname);
+  const generated = await selfSigned({ dir, hosts, validityYears, logger, nowMs: Date.now() }).catch(
+    (cause) => {
+      throw new ConfigError(`failed to get ${side} self-signed certs: ${(cause as Error).message}`);
+    },
+  );
+  // As in etcd, auto TLS overrides all other certificate settings.
+  const { cipherSuites: suites, minVersion, maxVersion } = settings;
+  return {
+    ...withoutTls(side),
+    certFile: generated.certFile,
+    keyFile: generated.keyFile,
+    clientCertFile: generated.certFile,
+    clientKeyFile: generated.keyFile,
+    selfSigned: true,
+    cipherSuites: suites,
+    minVersion,
+    maxVersion,
+  };
+}
+
+/** Warns about plaintext URLs when TLS settings are present, which is probably a mistake. */
+function warnOnPlaintext(urls: readonly EtcdUrl[], settings: TlsSettings, logger: Logger): void {
+  const { side, certFile, keyFile, clientCertAuth } = settings;
+  const at = logger.at("embed/tls.ts");
+  const flag = side === "client" ? "--client-cert-auth" : "--peer-client-cert-auth";
+  const scheme = side === "client" ? "http or unix" : "HTTP";
+  for (const url of urls.filter((listened) => !isSecure(listened))) {
+    const fields = { [`${side}-url`]: url.href };
+    if (certFile !== "" || keyFile !== "") {
+      at.warn(
+        `scheme is ${scheme} while key and cert files are present; ignoring key and cert files`,
+        fields,
+      );
+    }
+    if (clientCertAuth) {
+      at.warn(`scheme is ${scheme} while ${flag} is enabled; ignoring client cert auth for this URL`, fields);
+    }
+  }
+}
