@@ -6,8 +6,9 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-const dirs = [import.meta.dirname, join(import.meta.dirname, "suites")];
-const programs = new Map(
+const groups = [".", "compat", "e2e", "release", "robustness"];
+const dirs = groups.map((group) => join(import.meta.dirname, group));
+const suites = new Map(
   dirs.flatMap((dir) =>
     readdirSync(dir)
       .map((name) => [name, join(dir, name, "run.ts")] as const)
@@ -17,14 +18,14 @@ const programs = new Map(
 
 // Remove the name from argv; the suite parses the remaining options.
 const [name = ""] = process.argv.splice(2, 1);
-const binary = programs.get(name);
-if (binary === undefined) {
+const script = suites.get(name);
+if (script === undefined) {
   console.error(
-    `usage: npm run suite -- NAME [options]\n  NAME is one of ${[...programs.keys()].toSorted().join(", ")}`,
+    `usage: npm run suite -- NAME [options]\n  NAME is one of ${[...suites.keys()].toSorted().join(", ")}`,
   );
   console.error(
     "  --help after NAME shows the suite's options; test/README.md describes what each suite verifies and requires",
   );
   process.exit(2);
 }
-await import(pathToFileURL(binary).href);
+await import(pathToFileURL(script).href);

@@ -100,7 +100,7 @@ async function checkTarget(
     const version = spawnSync(start, ["--version"], { encoding: "utf8", timeout: 120_000, env });
     if (version.status !== 0)
       return `--version: ${(version.stderr || `status ${version.status}`).trim().split("\n").at(-1)}`;
-    const checks = ["test/suites/compiled/run.ts", "--server", start];
+    const checks = ["test/release/compiled/run.ts", "--server", start];
     const { status, stdout } = spawnSync(process.execPath, checks, { cwd: root, encoding: "utf8", env });
     return status === 0 ? undefined : stdout.trim().split("\n").slice(-8).join("\n");
   } finally {

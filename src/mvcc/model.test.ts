@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
-import { NaiveEtcd } from "../../test/model/naive-etcd.ts";
-import { naiveHash } from "../../test/model/naive-hash.ts";
-import type { Op } from "../../test/model/random-ops.ts";
-import { RandomOps } from "../../test/model/random-ops.ts";
+import { NaiveEtcd } from "../../test/support/model/naive-etcd.ts";
+import { naiveHash } from "../../test/support/model/naive-hash.ts";
+import type { Op } from "../../test/support/model/random-ops.ts";
+import { RandomOps } from "../../test/support/model/random-ops.ts";
 import { Random } from "../../test/support/random.ts";
 import type { Backend } from "../backend/backend.ts";
 import type { KeyValue, RangeRequest } from "../codec/kv.ts";

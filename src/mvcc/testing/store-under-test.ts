@@ -1,5 +1,5 @@
 /** A store with a backend and a log, driven by the model's random operations. */
-import type { Op } from "../../../test/model/random-ops.ts";
+import type { Op } from "../../../test/support/model/random-ops.ts";
 import type { Backend } from "../../backend/backend.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision } from "../../lib/ids.ts";

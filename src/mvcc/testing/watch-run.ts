@@ -3,10 +3,10 @@
  * sink backpressure, seals, compactions and pauses during delivery.
  */
 import assert from "node:assert/strict";
-import type { Change } from "../../../test/model/naive-etcd.ts";
-import { isIn, NaiveEtcd } from "../../../test/model/naive-etcd.ts";
-import type { Op } from "../../../test/model/random-ops.ts";
-import { RandomOps } from "../../../test/model/random-ops.ts";
+import type { Change } from "../../../test/support/model/naive-etcd.ts";
+import { isIn, NaiveEtcd } from "../../../test/support/model/naive-etcd.ts";
+import type { Op } from "../../../test/support/model/random-ops.ts";
+import { RandomOps } from "../../../test/support/model/random-ops.ts";
 import { Random } from "../../../test/support/random.ts";
 import type { Backend } from "../../backend/backend.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";

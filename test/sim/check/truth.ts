@@ -16,7 +16,7 @@ import { put } from "../../../src/requests/kv/put.ts";
 import { txn } from "../../../src/requests/kv/txn.ts";
 import { leaseGrant } from "../../../src/requests/lease/lease-grant.ts";
 import { leaseRevoke } from "../../../src/requests/lease/lease-revoke.ts";
-import { isIn } from "../../model/naive-etcd.ts";
+import { isIn } from "../../support/model/naive-etcd.ts";
 import { Violation } from "./violation.ts";
 
 export interface TruthKey {

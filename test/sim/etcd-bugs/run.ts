@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { withTable } from "../../prove/page.ts";
+import { withTable } from "../../robustness/prove/page.ts";
 import { repository } from "../../support/paths.ts";
 import { etcdBugs } from "./all.ts";
 import { type EtcdBug, type Found, find } from "./etcd-bug.ts";

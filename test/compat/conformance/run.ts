@@ -1,0 +1,60 @@
+/** `npm run suite -- conformance`: runs third-party test suites against the server binary. See DESIGN.md. */
+import { readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { repository } from "../../support/paths.ts";
+import { Report } from "../../support/report.ts";
+import { setUpSuite } from "../../support/suite.ts";
+import { runEtcdSuite } from "./etcd-suite.ts";
+import { runH2spec } from "./h2spec.ts";
+
+const { options, binary, dir } = setUpSuite(
+  "conformance",
+  {
+    h2spec: { type: "boolean", default: false },
+    "etcd-suite": { type: "boolean", default: false },
+    "etcd-e2e": { type: "boolean", default: false },
+    allow: { type: "string" },
+    strict: { type: "boolean", default: false },
+    run: { type: "string", default: "." },
+    update: { type: "boolean", default: false },
+    etcdctl: { type: "string" },
+    etcdutl: { type: "string" },
+    "own-ctl": { type: "boolean", default: false },
+  },
+  `  --h2spec        only h2spec (also what runs when no step is named)
+  --allow FILE    h2spec cases that may fail, one "section: title" per line
+  --strict        h2spec's strict cases too
+  --etcd-suite    etcd's own tests/common
+  --etcd-e2e      etcd's own tests/e2e
+  --run REGEX     which of those tests
+  --update        write their verdicts to expected.txt, or to expected-e2e.txt
+  --etcdctl PATH, --etcdutl PATH   binaries to use instead of etcd's own
+  --own-ctl       also use the server binary as etcdctl and etcdutl`,
+);
+
+const clientBinary = (named: string | undefined) =>
+  named === undefined ? (options["own-ctl"] ? binary : undefined) : resolve(named);
+const report = new Report();
+const suites = [
+  ...(options["etcd-suite"] ? [{ suite: "common", expected: "expected.txt" } as const] : []),
+  ...(options["etcd-e2e"] ? [{ suite: "e2e", expected: "expected-e2e.txt" } as const] : []),
+];
+if (options.h2spec || suites.length === 0) {
+  const lines = options.allow === undefined ? [] : readFileSync(options.allow, "utf8").split("\n");
+  const allowed = new Set(lines.filter((line) => line !== "" && !line.startsWith("#")));
+  await runH2spec({ binary, dir, report, allowed, strict: options.strict });
+}
+for (const { suite, expected } of suites) {
+  await runEtcdSuite({
+    suite,
+    binary,
+    dir,
+    report,
+    expectedFile: join(repository, "test", "compat", "conformance", expected),
+    run: new RegExp(options.run),
+    etcdctl: clientBinary(options.etcdctl),
+    etcdutl: clientBinary(options.etcdutl),
+    update: options.update,
+  });
+}
+report.finish();

@@ -1,0 +1,186 @@
+/**
+ * Checks a store restart under a running API server, leader failure in a three-member cluster, and a second
+ * API server.
+ */
+import assert from "node:assert/strict";
+import { eventually, type Report } from "../../support/report.ts";
+import type { KubeClient, Watch } from "./kube-client.ts";
+import { type Context, configMap, namespace } from "./objects.ts";
+import { type Member, stopStore, type World } from "./world.ts";
+
+export async function restartChecks(context: Context): Promise<void> {
+  await context.report.check(
+    "watches resume and nothing is lost after the store is killed and restarted",
+    () => killAndRestart(context),
+    180_000,
+  );
+}
+
+async function killAndRestart(context: Context): Promise<void> {
+  const { world, members, api } = context;
+  const { client } = api;
+  const [member] = members as [Member];
+  const path = (await namespace(context, "restart"))("configmaps");
+  await client.create(path, configMap("before"));
+  const { resourceVersion } = (await client.list(path)).metadata;
+  const watch = client.watch(path, { resourceVersion });
+  for (let i = 0; i < 20; i++) await client.create(path, configMap(`a${i}`));
+  await member.server.kill();
+  const down = async (): Promise<boolean> => (await client.send("GET", "/readyz")).status !== 200;
+  await eventually("the API server reports that it is not ready", down, {
+    timeoutMs: 60_000,
+    intervalMs: 200,
+  });
+  await world.restart(member, members);
+  const up = async (): Promise<boolean> => (await client.send("GET", "/readyz")).status === 200;
+  await eventually("the API server is ready again", up, { timeoutMs: 60_000, intervalMs: 200 });
+  for (let i = 0; i < 20; i++) await client.create(path, configMap(`b${i}`));
+  await watch.until("the last event arrives", ({ object }) => object.metadata.name === "b19");
+  const names = [...Array(20).keys()];
+  assert.deepEqual(watch.changes(), [...names.map((i) => `ADDED a${i}`), ...names.map((i) => `ADDED b${i}`)]);
+  watch.close();
+  assert.equal((await client.list(path)).items.length, 41);
+  assert.equal(api.process.exit, undefined);
+}
+
+/**
+ * Creates objects sequentially until stopped. Records which writes were acknowledged and the longest gap
+ * between them.
+ */
+export class Writer {
+  readonly acknowledged: string[] = [];
+  readonly failures: string[] = [];
+  longestMs = 0;
+  #isRunning = true;
+  readonly #done: Promise<void>;
+
+  constructor(client: KubeClient, path: string) {
+    this.#done = this.#write(client, path);
+  }
+
+  async #write(client: KubeClient, path: string): Promise<void> {
+    let last = performance.now();
+    for (let i = 0; this.#isRunning; i++) {
+      const response = await client
+        .send("POST", path, configMap(`w${i}`))
+        .catch((error) => ({ status: 0, text: `${error}` }));
+      if (response.status !== 201) {
+        this.failures.push(`w${i}: ${response.status} ${response.text.slice(0, 200)}`);
+        continue;
+      }
+      this.longestMs = Math.max(this.longestMs, performance.now() - last);
+      last = performance.now();
+      this.acknowledged.push(`w${i}`);
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#isRunning = false;
+    await this.#done;
+  }
+
+  summary(): string {
+    const pause = `longest write gap ${Math.round(this.longestMs)} ms`;
+    const counts = `${this.acknowledged.length} acknowledged, ${this.failures.length} failed`;
+    return [`${pause}, ${counts}`, ...this.failures].join("\n");
+  }
+}
+
+export async function clusterChecks(world: World, report: Report): Promise<void> {
+  const members = await world.startStore(3);
+  const api = await world.startApi(members);
+  const context = { world, members, api, report };
+  let round = 0;
+  for (const how of ["SIGKILL", "SIGTERM"] as const) {
+    const name = how === "SIGKILL" ? "killed" : "stopped";
+    await report.check(
+      `the leader of three members is ${name} during writes and rejoins`,
+      () => leaderFailure(context, how, ++round),
+      240_000,
+    );
+  }
+  await report.check("a second API server sees what the first one wrote", () => secondApi(context), 240_000);
+  await api.stop();
+  await stopStore(members);
+}
+
+async function leaderFailure(context: Context, how: "SIGKILL" | "SIGTERM", round: number): Promise<void> {
+  const { world, members, api } = context;
+  const { client } = api;
+  const path = (await namespace(context, `leader-${round}`))("configmaps");
+  const { resourceVersion } = (await client.list(path)).metadata;
+  const watch = client.watch(path, { resourceVersion });
+  const writer = new Writer(client, path);
+  const written = (count: number) => (): boolean => writer.acknowledged.length >= count;
+  await eventually("writes succeed", written(50), { timeoutMs: 60_000 });
+  const leader = await leaderOf(world, members);
+  leader.server.signal(how);
+  await leader.server.exited;
+  const soFar = writer.acknowledged.length;
+  await eventually("writes continue without the old leader", written(soFar + 50), { timeoutMs: 90_000 });
+  await world.restart(leader, members);
+  await eventually("writes continue after it rejoins", written(writer.acknowledged.length + 50), {
+    timeoutMs: 60_000,
+  });
+  await writer.stop();
+  await assertNothingLost(client, path, writer, watch);
+  watch.close();
+  assert.ok(writer.longestMs < 30_000, `no write for ${writer.longestMs} ms`);
+  console.log(writer.summary());
+}
+
+/** Asserts that every acknowledged write exists and that the watch received it exactly once. */
+export async function assertNothingLost(
+  client: KubeClient,
+  path: string,
+  writer: Writer,
+  watch: Watch,
+): Promise<void> {
+  const present = new Set((await client.list(path)).items.map(({ metadata }) => metadata.name));
+  const lost = writer.acknowledged.filter((name) => !present.has(name));
+  assert.deepEqual(lost, [], "acknowledged writes are missing");
+  const last = writer.acknowledged.at(-1);
+  await watch.until("the watch receives the last write", ({ object }) => object.metadata.name === last);
+  const received = watch.changes();
+  assert.equal(new Set(received).size, received.length, "duplicate watch events");
+  const missing = writer.acknowledged.filter((name) => !received.includes(`ADDED ${name}`));
+  assert.deepEqual(missing, [], "acknowledged writes are missing from the watch");
+}
+
+export async function leaderOf(world: World, members: readonly Member[]): Promise<Member> {
+  let leader: Member | undefined;
+  const hasLeader = async (): Promise<boolean> => {
+    for (const member of members) {
+      const { stdout } = await world.ctl(member, "endpoint", "status", "-w=json");
+      const { Status: status } = JSON.parse(stdout)[0];
+      if (status.leader !== 0 && status.leader === status.header.member_id) leader = member;
+    }
+    return leader !== undefined;
+  };
+  await eventually("a leader is elected", hasLeader, { timeoutMs: 30_000, intervalMs: 200 });
+  return leader as Member;
+}
+
+async function secondApi(context: Context): Promise<void> {
+  const { world, members, api } = context;
+  const path = (await namespace(context, "second"))("configmaps");
+  const other = await world.startApi(members);
+  try {
+    const watch = other.client.watch(path, {
+      resourceVersion: (await other.client.list(path)).metadata.resourceVersion,
+    });
+    for (let i = 0; i < 50; i++) {
+      await api.client.create(path, configMap(`c${i}`));
+      const { items } = await other.client.list(path); // a list without a resource version is linearizable
+      assert.equal(items.length, i + 1);
+    }
+    await watch.until(
+      "the second API server's watch receives the last write",
+      ({ object }) => object.metadata.name === "c49",
+    );
+    assert.equal(watch.changes().length, 50);
+    watch.close();
+  } finally {
+    await other.stop();
+  }
+}

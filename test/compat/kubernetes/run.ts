@@ -1,0 +1,121 @@
+/**
+ * `npm run suite -- kubernetes`: runs a real Kubernetes control plane on the server binary. The first run
+ * builds Kubernetes from its Go modules, which takes 15 minutes and 2 GB of memory. DESIGN.md lists the
+ * checks.
+ */
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { exec } from "../../support/exec.ts";
+import { Report } from "../../support/report.ts";
+import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
+import { kubernetesVersion, tool } from "../../support/tools.ts";
+import { runBenchmark } from "./benchmark.ts";
+import { controllerChecks } from "./controllers.ts";
+import { encryptionChecks } from "./encryption.ts";
+import { joinChecks } from "./joins.ts";
+import { logChecks } from "./logs.ts";
+import { objectChecks } from "./objects.ts";
+import { clusterChecks, restartChecks } from "./outages.ts";
+import { buildStorageTests, storageTests } from "./storage-tests.ts";
+import { shortIntervalFlags, storeChecks } from "./store.ts";
+import { watchChecks } from "./watches.ts";
+import { kubeBinaries, stopStore, World } from "./world.ts";
+
+const groups = ["api", "uncached", "encryption", "cluster", "joins", "controllers", "storage"];
+const { values: options } = parseArgs({
+  options: {
+    ...commonOptions,
+    only: { type: "string", default: groups.join() },
+    run: { type: "string" },
+    figures: { type: "boolean", default: false },
+    rounds: { type: "string", default: "2" },
+    help: { type: "boolean", default: false },
+  },
+});
+if (options.help) {
+  console.log(`usage: npm run suite -- kubernetes [options]
+${commonHelp}
+  --only LIST     groups to run, from ${groups.join()}
+  --run REGEX     only checks whose name matches; passed to -test.run for the storage tests
+  --figures       no checks: benchmarks the API server alternately on etcd and on the server binary
+  --rounds N      benchmark rounds for --figures (2)`);
+  process.exit(0);
+}
+const only = options.only.split(",");
+for (const name of only) if (!groups.includes(name)) throw new Error(`--only: unknown group ${name}`);
+const binary = serverBinary(options.server);
+const dir = scratchDir("kubernetes", options);
+const filter = options.run === undefined ? undefined : new RegExp(options.run);
+const reports: Report[] = [];
+const newReport = (prefix: string): Report => {
+  const report = new Report({ prefix, filter });
+  reports.push(report);
+  return report;
+};
+
+const go = await exec("go", ["version"]).catch(() => undefined);
+if (go?.status !== 0) skipSuite("Go is not on the PATH, but is needed to build Kubernetes");
+const binaries = await kubeBinaries().catch(skipIfModulesUnavailable);
+if (only.includes("storage") && !options.figures) await buildStorageTests().catch(skipIfModulesUnavailable);
+console.log(`Kubernetes ${kubernetesVersion()} on ${binary}`);
+if (options.figures) {
+  const etcd = await World.create(join(dir, "etcd"), await tool("etcd"), binaries);
+  const etclite = await World.create(join(dir, "etclite"), binary, binaries);
+  await runBenchmark({ etcd, etclite }, Number(options.rounds));
+  process.exit(0);
+}
+
+const world = await World.create(dir, binary, binaries);
+if (only.includes("api")) {
+  const members = await world.startStore();
+  const api = await world.startApi(members, [
+    ...shortIntervalFlags,
+    "--disable-admission-plugins=ServiceAccount",
+  ]);
+  const context = { world, members, api, report: newReport("api") };
+  await objectChecks(context);
+  await watchChecks(context);
+  await storeChecks(context);
+  await logChecks(context);
+  await restartChecks(context);
+  await api.stop();
+  await stopStore(members);
+}
+if (only.includes("uncached")) {
+  // Repeat without the API server's watch cache, so that the store serves every read and watch.
+  const members = await world.startStore();
+  const api = await world.startApi(members, [
+    "--watch-cache=false",
+    "--disable-admission-plugins=ServiceAccount",
+  ]);
+  await objectChecks({ world, members, api, report: newReport("uncached") });
+  await api.stop();
+  await stopStore(members);
+}
+if (only.includes("encryption")) await encryptionChecks(world, newReport("encryption"));
+if (only.includes("cluster")) await clusterChecks(world, newReport("cluster"));
+if (only.includes("joins")) await joinChecks(world, newReport("joins"));
+if (only.includes("controllers")) await controllerChecks(world, newReport("controllers"));
+if (only.includes("storage")) await storageTests({ binary, newReport, run: options.run });
+
+const total = new Report();
+total.addAll(reports);
+total.finish();
+
+/** Skips the suite if the Go modules cannot be downloaded. Rethrows other errors, such as compile errors. */
+function skipIfModulesUnavailable(error: unknown): never {
+  const text = String(error);
+  const reason =
+    /^.*(?:dial tcp|lookup|proxyconnect|i\/o timeout|403 Forbidden|404 Not Found|GOPROXY).*$/m.exec(
+      text,
+    )?.[0];
+  if (reason === undefined) throw error;
+  skipSuite(`cannot download its Go modules: ${reason.trim()}`);
+}
+
+/** Reports the suite as skipped and exits with status 0. */
+function skipSuite(why: string): never {
+  console.log(`SKIP kubernetes  ${why}`);
+  console.log("1 skipped\n0 passed, 0 failed");
+  process.exit(0);
+}

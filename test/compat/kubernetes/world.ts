@@ -1,0 +1,232 @@
+/** Starts stores and API servers with kubeadm's configuration. */
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { type ExecResult, exec, mustExec } from "../../support/exec.ts";
+import { freePort } from "../../support/ports.ts";
+import { eventually } from "../../support/report.ts";
+import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
+import { tool } from "../../support/tools.ts";
+import { createFiles, type Files, writeKubeconfig } from "./certificates.ts";
+import { Daemon } from "./daemon.ts";
+import { KubeClient } from "./kube-client.ts";
+
+/** A member's addresses and directory, which persist across restarts, and its current process. */
+export interface Member {
+  readonly name: string;
+  readonly clientPort: number;
+  readonly clientUrl: string;
+  readonly peerPort: number;
+  readonly metricsPort: number;
+  readonly dir: string;
+  server: ServerProcess;
+}
+
+export interface KubeBinaries {
+  readonly apiserver: string;
+  readonly kubectl: string;
+  readonly controllers: string;
+  readonly scheduler: string;
+}
+
+/** Builds the Kubernetes binaries if necessary, which is slow the first time. */
+export async function kubeBinaries(): Promise<KubeBinaries> {
+  return {
+    apiserver: await tool("kube-apiserver"),
+    kubectl: await tool("kubectl"),
+    controllers: await tool("kube-controller-manager"),
+    scheduler: await tool("kube-scheduler"),
+  };
+}
+
+export interface ApiServer {
+  readonly port: number;
+  readonly url: string;
+  readonly process: Daemon;
+  readonly client: KubeClient;
+  readonly kubeconfig: string;
+  stop(): Promise<void>;
+}
+
+export class World {
+  readonly dir: string;
+  readonly store: string;
+  readonly files: Files;
+  readonly binaries: KubeBinaries;
+  readonly #etcdctl: string;
+  #dirCount = 0;
+
+  private constructor(dir: string, store: string, files: Files, binaries: KubeBinaries, etcdctl: string) {
+    this.dir = dir;
+    this.store = store;
+    this.files = files;
+    this.binaries = binaries;
+    this.#etcdctl = etcdctl;
+  }
+
+  static async create(dir: string, store: string, binaries: KubeBinaries): Promise<World> {
+    const files = await createFiles(join(dir, "pki"));
+    return new World(dir, store, files, binaries, await tool("etcdctl"));
+  }
+
+  /** Creates a unique directory for the next process. */
+  createDir(name: string): string {
+    const dir = join(this.dir, `${name}-${++this.#dirCount}`);
+    mkdirSync(dir, { recursive: true });
+    return dir;
+  }
+
+  /** Starts a cluster of `size` members and waits until all of them are serving. */
+  async startStore(size = 1, extraFlags: readonly string[] = []): Promise<Member[]> {
+    const dir = this.createDir("store");
+    const specs = [];
+    for (let i = 0; i < size; i++) {
+      const [clientPort, peerPort, metricsPort] = [await freePort(), await freePort(), await freePort()];
+      const clientUrl = `https://127.0.0.1:${clientPort}`;
+      specs.push({
+        name: `m${i}`,
+        clientPort,
+        clientUrl,
+        peerPort,
+        metricsPort,
+        dir: join(dir, `m${i}`),
+      });
+    }
+    const cluster = specs.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();
+    const members: Member[] = [];
+    for (const spec of specs)
+      members.push({ ...spec, server: await this.#launch(spec, cluster, extraFlags) });
+    await Promise.all(members.map(serving));
+    return members;
+  }
+
+  /** Restarts a member whose process has exited. */
+  async restart(
+    member: Member,
+    members: readonly Member[],
+    extraFlags: readonly string[] = [],
+  ): Promise<void> {
+    const cluster = members.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();
+    member.server = await this.#launch(member, cluster, extraFlags);
+    await serving(member);
+  }
+
+  /** Starts a member with the flags of the static pod that kubeadm 1.37 generates. */
+  #launch(
+    spec: Omit<Member, "server">,
+    initialCluster: string,
+    extraFlags: readonly string[],
+  ): Promise<ServerProcess> {
+    const { path } = this.files;
+    const peer = `https://127.0.0.1:${spec.peerPort}`;
+    return ServerProcess.start({
+      binary: this.store,
+      dir: spec.dir,
+      clientPort: spec.clientPort,
+      peerPort: spec.peerPort,
+      flags: [
+        `--name=${spec.name}`,
+        `--advertise-client-urls=${spec.clientUrl}`,
+        `--cert-file=${path("etcd-server.crt")}`,
+        "--client-cert-auth=true",
+        "--feature-gates=InitialCorruptCheck=true",
+        `--initial-advertise-peer-urls=${peer}`,
+        `--initial-cluster=${initialCluster}`,
+        `--key-file=${path("etcd-server.key")}`,
+        `--listen-client-urls=${spec.clientUrl}`,
+        `--listen-metrics-urls=http://127.0.0.1:${spec.metricsPort}`,
+        `--listen-peer-urls=${peer}`,
+        `--peer-cert-file=${path("etcd-peer.crt")}`,
+        "--peer-client-cert-auth=true",
+        `--peer-key-file=${path("etcd-peer.key")}`,
+        `--peer-trusted-ca-file=${path("etcd-ca.crt")}`,
+        "--snapshot-count=10000",
+        `--trusted-ca-file=${path("etcd-ca.crt")}`,
+        "--watch-progress-notify-interval=5s",
+        ...extraFlags,
+      ],
+    });
+  }
+
+  /** Starts an API server on a store and waits until it is ready. */
+  async startApi(
+    members: readonly Pick<Member, "clientUrl">[],
+    extraFlags: readonly string[] = [],
+  ): Promise<ApiServer> {
+    const port = await freePort();
+    const { path } = this.files;
+    const log = join(this.createDir("api"), "log");
+    const flags = [
+      `--secure-port=${port}`,
+      "--bind-address=127.0.0.1",
+      "--advertise-address=192.0.2.1", // the API rejects loopback addresses in the endpoints of its own service
+      `--tls-cert-file=${path("apiserver.crt")}`,
+      `--tls-private-key-file=${path("apiserver.key")}`,
+      `--client-ca-file=${path("ca.crt")}`,
+      `--etcd-servers=${members.map(({ clientUrl }) => clientUrl).join()}`,
+      `--etcd-cafile=${path("etcd-ca.crt")}`,
+      `--etcd-certfile=${path("etcd-client.crt")}`,
+      `--etcd-keyfile=${path("etcd-client.key")}`,
+      "--service-account-issuer=https://kubernetes.default.svc",
+      `--service-account-key-file=${path("sa.pub")}`,
+      `--service-account-signing-key-file=${path("sa.key")}`,
+      "--service-cluster-ip-range=10.96.0.0/16",
+      "--authorization-mode=Node,RBAC",
+      "--enable-admission-plugins=NodeRestriction",
+      "--allow-privileged=true",
+      "--v=2",
+      ...extraFlags,
+    ];
+    const process = new Daemon(this.binaries.apiserver, flags, log);
+    const client = new KubeClient(this.files, port);
+    await untilReady(process, client);
+    const url = `https://127.0.0.1:${port}`;
+    const kubeconfig = writeKubeconfig(this.files, "admin", url);
+    const stop = async (): Promise<void> => {
+      client.close();
+      await process.stop();
+    };
+    return { port, url, process, client, kubeconfig, stop };
+  }
+
+  /** Runs etcdctl against one member, with the API server's client certificate. */
+  ctl(member: Member, ...args: string[]): Promise<ExecResult> {
+    const { path } = this.files;
+    const tls = [`--cacert=${path("etcd-ca.crt")}`, `--cert=${path("etcd-client.crt")}`];
+    const endpoint = `--endpoints=${member.clientUrl}`;
+    const all = [endpoint, ...tls, `--key=${path("etcd-client.key")}`, "--command-timeout=10s", ...args];
+    return mustExec(this.#etcdctl, all, { env: cleanEnvironment() });
+  }
+
+  kubectl(api: ApiServer, ...args: string[]): Promise<ExecResult> {
+    const env = { ...cleanEnvironment(), HOME: this.dir, KUBECONFIG: api.kubeconfig };
+    return exec(this.binaries.kubectl, args, { env });
+  }
+}
+
+function serving(member: Member): Promise<void> {
+  return member.server.logged(/ready to serve client requests/, 60_000);
+}
+
+async function untilReady(process: Daemon, client: KubeClient): Promise<void> {
+  let last = "";
+  const ready = async (): Promise<boolean> => {
+    if (process.exit !== undefined)
+      throw new Error(`the API server exited (${process.exit})\n${process.logTail()}`);
+    try {
+      const response = await client.send("GET", "/readyz?verbose", undefined, undefined, 5_000);
+      last = response.text;
+      return response.status === 200;
+    } catch (error) {
+      last = String(error);
+      return false;
+    }
+  };
+  const wait = { timeoutMs: 180_000, intervalMs: 200 };
+  await eventually("the API server is ready", ready, wait).catch((error) => {
+    throw new Error(`${error}\n${last}\n${process.logTail()}`);
+  });
+}
+
+export async function stopStore(members: readonly Member[]): Promise<void> {
+  await Promise.all(members.map(({ server }) => server.stop().catch(() => server.kill())));
+}

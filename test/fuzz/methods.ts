@@ -1,0 +1,33 @@
+/** All gRPC methods of the server, with their @bufbuild/protobuf descriptors. */
+import assert from "node:assert/strict";
+import * as pb from "../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Explore } from "../../src/gen/etclitepb/explore_pb.ts";
+import { Health } from "../../src/gen/grpc/health/v1/health_pb.ts";
+import { Election } from "../../src/gen/v3electionpb/v3election_pb.ts";
+import { Lock } from "../../src/gen/v3lockpb/v3lock_pb.ts";
+import { methods as served } from "../../src/rpc/services.ts";
+
+const services = [
+  pb.KV,
+  pb.Watch,
+  pb.Lease,
+  pb.Cluster,
+  pb.Maintenance,
+  pb.Auth,
+  Lock,
+  Election,
+  Health,
+  Explore,
+];
+
+export const methods = services.flatMap((service) =>
+  service.methods.map(({ name, input, output, methodKind }) => ({
+    path: `/${service.typeName}/${name}`,
+    input,
+    output,
+    isUnary: methodKind === "unary",
+  })),
+);
+
+const pathsOf = (list: readonly { readonly path: string }[]) => list.map(({ path }) => path).sort();
+assert.deepEqual(pathsOf(methods), pathsOf(served), "the fuzzer must cover every method of the server");
