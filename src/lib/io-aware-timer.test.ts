@@ -56,6 +56,32 @@ describe("IoAwareTimer", () => {
     assert.equal(runs, 1);
   });
 
+  it("stays unreferenced when it is late and sleeps again", async () => {
+    const realSetTimeout = globalThis.setTimeout;
+    const sleeps: { readonly wake: () => void; isReferenced: boolean }[] = [];
+    const fakeSetTimeout = (wake: () => void) => {
+      const sleep = { wake, isReferenced: true };
+      sleeps.push(sleep);
+      return { unref: () => (sleep.isReferenced = false) };
+    };
+    const fired = Promise.withResolvers<void>();
+    globalThis.setTimeout = fakeSetTimeout as unknown as typeof setTimeout;
+    try {
+      new IoAwareTimer(0, fired.resolve).unref();
+      for (const { wake } of sleeps) {
+        pause(5);
+        wake();
+      }
+    } finally {
+      globalThis.setTimeout = realSetTimeout;
+    }
+    await fired.promise;
+    assert.deepEqual(
+      sleeps.map(({ isReferenced }) => isReferenced),
+      [false, false, false],
+    );
+  });
+
   it("can be cancelled in every phase", async () => {
     let runs = 0;
     for (let turns = 0; turns < 3; turns++) {

@@ -18,6 +18,7 @@ export class IoAwareTimer {
   readonly #callback: () => void;
   #dueMs = 0;
   #pollDelays = 0;
+  #isUnreferenced = false;
   #timeout: ReturnType<typeof setTimeout> | undefined;
   #immediate: ReturnType<typeof setImmediate> | undefined;
 
@@ -32,6 +33,7 @@ export class IoAwareTimer {
     const delayMs = Math.max(0, requestedMs);
     this.#dueMs = performance.now() + delayMs;
     this.#timeout = setTimeout(() => this.#wake(), delayMs);
+    if (this.#isUnreferenced) this.unref();
   }
 
   #wake(): void {
@@ -51,6 +53,7 @@ export class IoAwareTimer {
 
   /** Prevents the timer from keeping the process alive. */
   unref(): this {
+    this.#isUnreferenced = true;
     this.#timeout?.unref?.();
     return this;
   }
