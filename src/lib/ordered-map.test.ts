@@ -51,14 +51,16 @@ describe("ordered map", () => {
       for (const deleteUp of [true, false]) {
         const map = new OrderedMap<number>();
         const count = 10_000;
-        for (let i = 0; i < count; i++) map.set(name(insertUp ? i : count - i), i);
+        for (let i = 0; i < count; i++) {
+          const key = insertUp ? i : count - 1 - i;
+          map.set(name(key), key);
+        }
         map.check();
         for (let i = 0; i < count; i++) {
-          assert.notEqual(map.delete(name(insertUp === deleteUp ? i : count - i)) ?? -1, undefined);
+          const key = deleteUp ? i : count - 1 - i;
+          assert.equal(map.delete(name(key)), key);
           if (i % 777 === 0) map.check();
         }
-        map.delete(name(count));
-        map.delete(name(0));
         map.check();
         assert.equal(map.size, 0);
       }
