@@ -13,6 +13,8 @@ interface Ban {
   readonly in: "code" | "code and strings" | "text";
 }
 
+const rawNodeHolders = /^src\/(?:raft\/|replication\/raft\/(?:bootstrap|raft-log|raft-loop)\.ts$)/;
+
 const handwritten = (source: Source): boolean => isTypeScript(source) && !isGenerated(source);
 const product = (source: Source): boolean => handwritten(source) && inSrc(source) && !isTest(source);
 const pure = (source: Source): boolean =>
@@ -95,6 +97,12 @@ export const bans: readonly Ban[] = [
     reason:
       "the directory and its contents can be lost on power failure; use nodeDisk.makeDir, which syncs the parents",
     where: productOutsideRuntime,
+    in: "code",
+  },
+  {
+    pattern: /(?<!Pick<\s*|import type \{ )\bRawNode\b/,
+    reason: "only the Raft driver holds the whole node; declare the members you use with Pick<RawNode, ...>",
+    where: (source) => product(source) && !rawNodeHolders.test(source.path),
     in: "code",
   },
   { pattern: machinePaths, reason: "host-specific path", where: () => true, in: "text" },

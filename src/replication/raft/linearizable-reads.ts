@@ -30,7 +30,7 @@ interface Read {
 }
 
 export interface LinearizableReadsOptions {
-  readonly node: RawNode;
+  readonly node: Pick<RawNode, "commitIndex" | "readIndex">;
   readonly machine: Pick<StateMachine, "whenApplied">;
   readonly clock: Clock;
   readonly loop: Pick<RaftLoop, "process">;
