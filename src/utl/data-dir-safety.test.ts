@@ -22,7 +22,7 @@ import { type DataDir, openData } from "../datadir/open-data.ts";
 import { createEtcdDir, etcdMetadata } from "../datadir/testing/etcd-dir.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { initialMembers } from "../replication/initial-members.ts";
-import { isLostData } from "../replication/raft/auto/lost-data.ts";
+import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { DirInUseError } from "../runtime/dir-lock.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { verifyWal } from "../wal/verify.ts";

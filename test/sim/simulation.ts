@@ -6,7 +6,7 @@
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
-import { isLostData } from "../../src/replication/raft/auto/lost-data.ts";
+import { isLostData } from "../../src/replication/raft/auto/validate-local-state.ts";
 import type { RaftServer, RaftServerSettings } from "../../src/server/raft-server.ts";
 import { WalIoError } from "../../src/wal/wal.ts";
 import { History } from "../support/linearizability/history.ts";

@@ -12,8 +12,8 @@ import {
   runAutoBootstrap,
 } from "../../replication/raft/auto/auto-bootstrap.ts";
 import { memoryRecord, RecordFile } from "../../replication/raft/auto/bootstrap-record.ts";
-import { isLostData } from "../../replication/raft/auto/lost-data.ts";
 import type { UrlsByName } from "../../replication/raft/auto/protocol.ts";
+import { isLostData } from "../../replication/raft/auto/validate-local-state.ts";
 import { joinCluster } from "../../replication/raft/join-cluster.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";

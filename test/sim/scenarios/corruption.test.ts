@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { errors } from "../../../src/errors/table.ts";
 import { AlarmType } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
-import { isLostData } from "../../../src/replication/raft/auto/lost-data.ts";
+import { isLostData } from "../../../src/replication/raft/auto/validate-local-state.ts";
 import type { CorruptionSettings } from "../../../src/server/corruption/corruption-checks.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { SimCluster } from "../world/sim-cluster.ts";

@@ -2,12 +2,23 @@
 import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Identity } from "../identity.ts";
-import { clusterOf, type RecordStore } from "./bootstrap-record.ts";
-import { isLostData } from "./lost-data.ts";
+import type { RecordStore } from "./bootstrap-record.ts";
 import type { AutoSettings } from "./protocol.ts";
-import { type AutoClient, type AutoFlags, type Claim, statusHeader, type UrlsByName } from "./protocol.ts";
+import {
+  type AutoClient,
+  type AutoFlags,
+  type Claim,
+  clusterOf,
+  statusHeader,
+  type UrlsByName,
+} from "./protocol.ts";
 import { type BootstrapListener, type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
-import { type LocalState, ShutdownRequestedError, validateLocalState } from "./validate-local-state.ts";
+import {
+  isLostData,
+  type LocalState,
+  ShutdownRequestedError,
+  validateLocalState,
+} from "./validate-local-state.ts";
 
 /** What the state machine passes to the server that it starts. */
 export interface AutoStart {

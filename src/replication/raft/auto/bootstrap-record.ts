@@ -1,8 +1,6 @@
-/** What `--initial-cluster-state auto` stores in a data directory, and the identities that derive from a bootstrap decision. */
+/** What `--initial-cluster-state auto` stores in a data directory. */
 import type { Disk } from "../../../lib/disk.ts";
-import { computeClusterId, type Member } from "../../../membership/member.ts";
-import { initialMembers, sha1 } from "../../initial-members.ts";
-import type { BootstrapDecision, UrlsByName } from "./protocol.ts";
+import type { BootstrapDecision } from "./protocol.ts";
 
 export interface BootstrapRecord {
   /** Random text that identifies this data directory. */
@@ -94,15 +92,4 @@ export function memoryRecord(nonce: string): RecordStore {
       return record;
     },
   };
-}
-
-/** The cluster that a decision creates. Its token includes the nonces, so no two bootstraps give the same IDs. */
-export function clusterOf(decision: BootstrapDecision, initialClusterToken: string) {
-  const nonces = decision.map(({ name, nonce }) => `${name}=${nonce}`).sort();
-  const digest = sha1(new TextEncoder().encode(nonces.join("\n")));
-  const token = `${initialClusterToken} ${[...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
-  const urlsByName: UrlsByName = new Map(decision.map(({ name, peerUrls }) => [name, peerUrls]));
-  const members: readonly Member[] = initialMembers(urlsByName, token);
-  const ids = members.map(({ id }) => id);
-  return { token, urlsByName, members, clusterId: computeClusterId(sha1, ids) };
 }

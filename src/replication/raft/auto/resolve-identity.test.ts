@@ -5,8 +5,8 @@ import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { initialMembers } from "../../initial-members.ts";
 import type { Identity } from "../identity.ts";
-import { clusterOf, memoryRecord } from "./bootstrap-record.ts";
-import { type AutoFlags, AutoUnsupportedError, type Joined, statusHeader } from "./protocol.ts";
+import { memoryRecord } from "./bootstrap-record.ts";
+import { type AutoFlags, AutoUnsupportedError, clusterOf, type Joined, statusHeader } from "./protocol.ts";
 import { type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
 
 class QuickClock extends FakeClock {

@@ -5,25 +5,24 @@ import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { computeMemberId, formatId } from "../../../membership/member.ts";
 import { sha1 } from "../../initial-members.ts";
 import type { Identity } from "../identity.ts";
-import { type BootstrapRecord, clusterOf, type RecordStore } from "./bootstrap-record.ts";
+import type { BootstrapRecord, RecordStore } from "./bootstrap-record.ts";
 import {
+  type AutoClient,
+  type AutoFlags,
+  type BootstrapDecision,
+  clusterOf,
+  formatCluster,
   hasOtherToken,
+  type InitialMember,
+  isNewer,
   type JoinedPeer,
   joinedPeers,
   missingFields,
   type PolledPeer,
   PollPacer,
   pollPeers,
-  statusTimeoutMs,
-} from "./poll-peers.ts";
-import {
-  type AutoClient,
-  type AutoFlags,
-  type BootstrapDecision,
-  formatCluster,
-  type InitialMember,
-  isNewer,
   statusHeader,
+  statusTimeoutMs,
   tokenDigest,
   type Unjoined,
 } from "./protocol.ts";

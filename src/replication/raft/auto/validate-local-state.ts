@@ -4,6 +4,8 @@
  */
 
 import { confChangeOf } from "../../../codec/conf-change-wire.ts";
+import { CorruptionError } from "../../../errors/etcd-error.ts";
+import { LostEntriesError } from "../../../lib/assert.ts";
 import { BootstrapError } from "../../../lib/bootstrap-error.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import type { ClusterId, MemberId, RaftIndex } from "../../../lib/ids.ts";
@@ -12,22 +14,21 @@ import { LostDataError } from "../../../lib/lost-data-error.ts";
 import { type Cluster, ConfChangeType } from "../../../membership/cluster.ts";
 import { formatId, type Member } from "../../../membership/member.ts";
 import type { WalContents } from "../../../wal/wal.ts";
+import { WalCorruptError } from "../../../wal/wal.ts";
 import type { RecordStore } from "./bootstrap-record.ts";
-import {
-  type JoinedPeer,
-  joinedPeers,
-  missingFields,
-  type PolledPeer,
-  PollPacer,
-  pollPeers,
-} from "./poll-peers.ts";
 import {
   type AutoClient,
   type AutoFlags,
   type Claim,
   isNewer,
   type Joined,
+  type JoinedPeer,
+  joinedPeers,
   type LogEnd,
+  missingFields,
+  type PolledPeer,
+  PollPacer,
+  pollPeers,
 } from "./protocol.ts";
 
 const monitorIntervalMs = 2_000;
@@ -415,3 +416,9 @@ export class SplitBrainMonitor {
     });
   }
 }
+
+const lostDataErrors = [LostDataError, LostEntriesError, WalCorruptError, CorruptionError];
+
+/** Whether `error` means that this member's data is unusable, although its peers may have an intact copy. */
+export const isLostData = (error: unknown): error is Error =>
+  error instanceof Error && (lostDataErrors.some((kind) => error instanceof kind) || isLostData(error.cause));
