@@ -53,7 +53,7 @@ export async function buildImage(
   architecture: Architecture,
   unpacked: ReadonlyMap<string, Entry>,
 ): Promise<Image> {
-  const tars = [[...(await libc(architecture)), ...system()], program(unpacked)].map((entries) =>
+  const tars = [[...(await libc(architecture)), ...system()], binaryLayer(unpacked)].map((entries) =>
     writeTar(entries, version.date),
   );
   const blobs = new Blobs();
@@ -89,7 +89,7 @@ function system(): Entry[] {
   ];
 }
 
-function program(unpacked: ReadonlyMap<string, Entry>): Entry[] {
+function binaryLayer(unpacked: ReadonlyMap<string, Entry>): Entry[] {
   const documents = ["LICENSE", "THIRD-PARTY-LICENSES.txt", "sbom.cdx.json"];
   const from = (name: string, path: string): Entry => {
     const entry = unpacked.get(name);

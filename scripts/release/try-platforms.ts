@@ -26,7 +26,7 @@ import { type Target, targets } from "./targets.ts";
 /** The command prefix for running the binary, or the reason why it cannot run on this host. */
 type Runner = readonly string[] | string;
 
-const has = (program: string): boolean => spawnSync("sh", ["-c", `command -v ${program}`]).status === 0;
+const has = (command: string): boolean => spawnSync("sh", ["-c", `command -v ${command}`]).status === 0;
 const arm64Root = "/usr/aarch64-linux-gnu";
 
 /** A 2008 CPU without AVX, which low-end CPUs lacked for much longer. */
@@ -91,11 +91,11 @@ async function checkTarget(
   const dir = mkdtempSync(join(tmpdir(), `try-${target.name}-`));
   try {
     const unpacked = await unpack(file, dir);
-    const program = join(unpacked, target.isWindows ? "etcd.exe" : "etcd");
+    const binary = join(unpacked, target.isWindows ? "etcd.exe" : "etcd");
     if (target.isWindows) buildWineStub(unpacked);
     const start = join(dir, "start");
     const env = { ...process.env, WINEPREFIX: join(dir, "wine"), WINEDEBUG: "-all" };
-    writeFileSync(start, `#!/bin/sh\nexec ${[...prefix, `"${program}"`].join(" ")} "$@"\n`);
+    writeFileSync(start, `#!/bin/sh\nexec ${[...prefix, `"${binary}"`].join(" ")} "$@"\n`);
     chmodSync(start, 0o755);
     const version = spawnSync(start, ["--version"], { encoding: "utf8", timeout: 120_000, env });
     if (version.status !== 0)

@@ -117,7 +117,7 @@ function planTime(histories: readonly History[], atMs: number): RestorePlan {
   const at = history.windows.findLastIndex(({ from }) => from.index <= anchor.index);
   const [window, next] = [history.windows[at]!, history.windows[at + 1]];
   if (next !== undefined && anchor.index === window.to.index && atMs > window.to.atMs) {
-    const gap = `has nothing between ${timeText(window.to)} and ${timeText(next.from)}`;
+    const gap = `has no recovery points between ${timeText(window.to)} and ${timeText(next.from)}`;
     throw new NoRecoveryPointError(`the backup ${gap}, so ${timeText({ atMs })} cannot be restored`);
   }
   return planIn(history, window, anchor.index);
@@ -140,7 +140,7 @@ function onlyOne(histories: readonly History[]): History {
   const choices = histories.map(({ tip, windows }) => {
     const { to } = windows.at(-1)!;
     const writer = tip.info === undefined ? "" : ` (${describeWriter(tip.info)})`;
-    return `--timeline ${tip.id}${writer}, which goes up to revision ${to.revision} at ${timeText(to)}`;
+    return `--timeline ${tip.id}${writer}, whose latest revision is ${to.revision} at ${timeText(to)}`;
   });
   throw new NoRecoveryPointError(
     `the backup has ${histories.length} separate histories: choose ${choices.join(", or ")}`,
@@ -151,7 +151,7 @@ function onlyOne(histories: readonly History[]): History {
 export function gapAfter({ history, window }: RestorePlan): string | undefined {
   const next = history.windows.find(({ from }) => from.index > window.to.index);
   const hole = history.holes.find(({ firstIndex }) => firstIndex === window.to.index + 1);
-  return hole ? describeHole(hole) : next && `the backup has nothing until ${timeText(next.from)}`;
+  return hole ? describeHole(hole) : next && `the backup has no recovery points until ${timeText(next.from)}`;
 }
 
 /** RFC 3339, as `--to-time` accepts it. */

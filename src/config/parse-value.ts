@@ -90,9 +90,9 @@ function parseDuration(text: string): number {
 }
 
 function checkedUrls(text: string): string[] {
-  const pieces = text.split(",");
-  for (const piece of pieces) parseEtcdUrl(piece);
-  return pieces;
+  const urls = text.split(",");
+  for (const url of urls) parseEtcdUrl(url);
+  return urls;
 }
 
 function required<T>(value: T | undefined): T {

@@ -129,5 +129,5 @@ export async function userFrom(
   if (password !== "") return { name: user, password };
   const colon = user.indexOf(":");
   if (colon >= 0) return { name: user.slice(0, colon), password: user.slice(colon + 1) };
-  return { name: user, password: await orExit(io.askSecret(prompt)) };
+  return { name: user, password: await orExit(io.promptSecret(prompt)) };
 }

@@ -13,7 +13,7 @@ export interface CtlIo {
   /** Reads the rest of stdin. */
   readAll(): Promise<Uint8Array>;
   /** Prompts for input without echoing it. */
-  askSecret(prompt: string): Promise<string>;
+  promptSecret(prompt: string): Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Whether stderr is a terminal, in which case progress is shown. */
   readonly isTerminal: boolean;
@@ -42,7 +42,7 @@ export function processIo(): CtlIo {
     err: (text) => writeAll(2, text),
     readLine: () => input.line(),
     readAll: () => input.all(),
-    askSecret: (prompt) => (process.stdin.isTTY ? askSecret(prompt) : promptFromPipe(prompt, input)),
+    promptSecret: (prompt) => (process.stdin.isTTY ? promptSecret(prompt) : promptFromPipe(prompt, input)),
     env: process.env,
     isTerminal: process.stderr.isTTY === true,
     screen: process.stdout.isTTY ? terminalScreen : undefined,
@@ -138,7 +138,7 @@ async function promptFromPipe(prompt: string, input: Input): Promise<string> {
   return line?.text ?? "";
 }
 
-function askSecret(prompt: string): Promise<string> {
+function promptSecret(prompt: string): Promise<string> {
   const { stdin } = process;
   writeAll(1, prompt);
   return new Promise((resolve, reject) => {

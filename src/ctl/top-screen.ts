@@ -93,7 +93,7 @@ function columnsFor(now: readonly MemberSample[], before: readonly MemberSample[
     { head: "WRITES/S", rank: 3, text: (sample) => writesPerSecond(sample, before) },
     { head: "DB SIZE", rank: 4, text: (_, { dbSize }) => humanBytes(Number(dbSize)) },
     { head: "IN USE", rank: 7, text: (_, { dbSizeInUse }) => humanBytes(Number(dbSizeInUse)) },
-    { head: "ANSWER", rank: 5, text: ({ tookMs }) => `${tookMs.toFixed(1)} ms` },
+    { head: "LATENCY", rank: 5, text: ({ tookMs }) => `${tookMs.toFixed(1)} ms` },
   ];
 }
 

@@ -27,13 +27,13 @@ export function textOf(arg: string): string {
 
 export function bytesOf(arg: string): Uint8Array {
   if (!hasStrayByte(arg)) return Buffer.from(arg);
-  const pieces: Buffer[] = [];
+  const chunks: Buffer[] = [];
   for (const character of arg) {
     const code = character.codePointAt(0)!;
     const isStray = code >= strayByte + 0x80 && code <= strayByte + 0xff;
-    pieces.push(isStray ? Buffer.of(code - strayByte) : Buffer.from(character));
+    chunks.push(isStray ? Buffer.of(code - strayByte) : Buffer.from(character));
   }
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
 /**

@@ -52,7 +52,7 @@ async function assertConverted(dir: string, walDir?: string): Promise<void> {
   );
   assert.deepEqual(contents.snapshot?.confState.voters, [42n]);
   await wal.close();
-  assert.match(readFileSync(databaseOf(dir), "latin1"), /^This is the data directory of an etclite server/);
+  assert.match(readFileSync(databaseOf(dir), "latin1"), /^This is an etclite data directory/);
 }
 
 const databaseOf = (dir: string): string => join(dir, "member", "snap", "db");

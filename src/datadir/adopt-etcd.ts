@@ -62,7 +62,7 @@ export async function adoptEtcdDataDir(
   const from = hasEtcliteData && log === walDir ? { member, wal: join(member, "wal") } : takeover.from;
   if (await isUnused(from)) {
     const path = await replaceDatabase(databaseIn(member));
-    logger.info("moved aside the database of an etcd that never finished starting", { path });
+    logger.info("moved aside the database of an incomplete etcd bootstrap", { path });
   } else if (hasEtcliteData) {
     // Importing etcd's data would hide the existing etclite data.
     throw new Error(

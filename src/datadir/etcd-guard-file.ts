@@ -7,22 +7,22 @@ import { join } from "node:path";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
 
-const guardText = new TextEncoder().encode(`This is the data directory of an etclite server, not of etcd.
+const guardText = new TextEncoder().encode(`This is an etclite data directory. etcd cannot use it.
 
-etcd looks for its database in this file. The text is here so that every etcd refuses the directory: it would start
-without any data otherwise. etclite keeps its data in "store" and "log", and is not disturbed by an etcd that was refused.
+This file occupies the path of etcd's database, so that etcd fails to start here instead of serving an empty store.
+etclite keeps its data in "store" and "log". A failed etcd start does not affect that data.
 
-Back to etcd, with everything that is stored now: stop etclite, and make a directory for etcd:
+To migrate the current data to etcd, stop etclite and export it:
 
     etclite utl export --to-etcd NEW-DIRECTORY --data-dir THIS-DIRECTORY
 
-Add --wal-dir if the server was started with it. Then start etcd on the new directory, without --wal-dir. For an etcd older
-than 3.7, see "Back" in docs/moving.md of etclite first.
+Add --wal-dir if the server was started with it. Then start etcd on the new directory, without --wal-dir. For etcd versions
+before 3.7, first read "Back to etcd (rollback)" in etclite's docs/moving.md.
 
-If this was etcd's directory before, then what etcd had is still here: its database is db.etcd, beside this file, and its log
-is where it was. It has nothing of what was written since. A cluster's member must not go back to it: others count on what it
-has confirmed since. Of a single server, move "store" and "log" (or "etclite", on a disk of its own) away, rename db.etcd to
-db, and start etcd as before.
+If this directory was migrated from etcd, the original database is db.etcd, next to this file, and etcd's WAL is unchanged.
+They contain no writes made after the migration. Never revert a member of a multi-member cluster to them: it would lose
+entries that it has acknowledged. To revert a single-member cluster, move "store" and "log" elsewhere (with --wal-dir, the
+WAL is the subdirectory "etclite" there), rename db.etcd to db, and start etcd as before.
 `);
 
 /** Larger than any guard file and smaller than any database, which has at least four pages. */

@@ -70,14 +70,14 @@ async function hasLog(wal: string): Promise<boolean> {
 export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logger): Promise<void> {
   const databasePath = join(from.member, "snap", "db");
   if (await isFileLocked(databasePath)) {
-    throw new Error(`${databasePath} is in use: stop the etcd that runs on it first`);
+    throw new Error(`${databasePath} is in use: stop etcd first`);
   }
   if (!(await hasLog(from.wal))) {
     throw new Error(
       `no etcd WAL in ${from.wal}: if etcd was started with --wal-dir, its WAL is in that directory`,
     );
   }
-  logger.info("importing the data of an etcd", { database: databasePath, "wal-dir": from.wal });
+  logger.info("importing etcd data directory", { database: databasePath, "wal-dir": from.wal });
   const { file, confState, options, log } = await openSource(from, databasePath, logger);
   try {
     await checkClusterVersion({ file, options, confState, log });
@@ -95,7 +95,7 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
     });
     if (imported.ignoredBuckets.length > 0)
       logger.warn("ignored unknown buckets", { buckets: imported.ignoredBuckets });
-    logger.info("imported the data of an etcd", {
+    logger.info("imported etcd data directory", {
       "local-member-id": formatId(nodeId),
       "cluster-id": formatId(clusterId),
       revision: imported.revision,

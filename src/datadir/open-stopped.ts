@@ -98,7 +98,7 @@ export async function storeOf(dataDir: string): Promise<string> {
   }
   for (const store of [dir, second]) if (await exists(join(store, "store.db"))) return store;
   if (await isEtcdMember(member)) {
-    throw new Error(`${dataDir} holds the data of an etcd: use etcdutl, or \`etclite utl import\` it first`);
+    throw new Error(`${dataDir} is an etcd data directory: use etcdutl, or \`etclite utl import\` it first`);
   }
   throw new Error(`stat ${join(dir, "store.db")}: no such file or directory`);
 }

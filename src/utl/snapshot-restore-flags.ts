@@ -97,7 +97,7 @@ export const backupRestoreFlags: readonly Flag[] = [
   text(
     "timeline",
     "",
-    "Restore the history that ends with this timeline. Required if several histories hold the recovery point",
+    "Restore this timeline and its ancestors. Required if several histories contain the recovery point",
   ),
   { ...text("branch", "", "Former name of --timeline"), isHidden: true },
   {

@@ -248,7 +248,7 @@ describe("utl defrag", () => {
     const etcd = join(root, "etcd");
     mkdirSync(join(etcd, "member", "snap"), { recursive: true });
     writeFileSync(join(etcd, "member", "snap", "db"), "");
-    assert.match((await utl("defrag", "--data-dir", etcd)).err, /holds the data of an etcd: use etcdutl/);
+    assert.match((await utl("defrag", "--data-dir", etcd)).err, /is an etcd data directory: use etcdutl/);
   });
 });
 

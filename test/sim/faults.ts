@@ -192,8 +192,8 @@ export class Faults {
 
   #crash(kind: "kill" | "power"): boolean {
     const { leader, running, events } = this.#cluster;
-    const everybody = kind === "power" && this.#random.chance(0.25);
-    const victims = everybody
+    const allMembers = kind === "power" && this.#random.chance(0.25);
+    const victims = allMembers
       ? running
       : [
           this.#random.chance(0.4) && leader

@@ -86,15 +86,15 @@ function printVerdict(call: CtlCall, load: Load, report: LoadReport): number {
   const { io } = call;
   printErrors(call, report.errors);
   const rate = `${Math.trunc(report.perSecond) + 1} writes/s\n`;
-  const isEnough = report.perSecond / load.perSecond > limits.enough;
-  io.out(isEnough ? `PASS: Throughput is ${rate}` : `FAIL: Throughput too low: ${rate}`);
+  const meetsThroughput = report.perSecond / load.perSecond > limits.enough;
+  io.out(meetsThroughput ? `PASS: Throughput is ${rate}` : `FAIL: Throughput too low: ${rate}`);
   const slowest = `${report.slowestSeconds.toFixed(6)}s\n`;
-  const isQuick = report.slowestSeconds <= limits.slowestSeconds;
-  io.out(isQuick ? `PASS: Slowest request took ${slowest}` : `Slowest request took too long: ${slowest}`);
+  const meetsLatency = report.slowestSeconds <= limits.slowestSeconds;
+  io.out(meetsLatency ? `PASS: Slowest request took ${slowest}` : `Slowest request took too long: ${slowest}`);
   const stddev = `${report.stddevSeconds.toFixed(6)}s\n`;
-  const isEven = report.stddevSeconds <= limits.stddevSeconds;
-  io.out(isEven ? `PASS: Stddev is ${stddev}` : `Stddev too high: ${stddev}`);
-  const isGood = isEnough && isQuick && isEven && report.errors.size === 0;
-  io.out(isGood ? "PASS\n" : "FAIL\n");
-  return isGood ? 0 : 1;
+  const meetsStddev = report.stddevSeconds <= limits.stddevSeconds;
+  io.out(meetsStddev ? `PASS: Stddev is ${stddev}` : `Stddev too high: ${stddev}`);
+  const hasPassed = meetsThroughput && meetsLatency && meetsStddev && report.errors.size === 0;
+  io.out(hasPassed ? "PASS\n" : "FAIL\n");
+  return hasPassed ? 0 : 1;
 }

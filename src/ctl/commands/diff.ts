@@ -28,8 +28,8 @@ export async function diff(call: CtlCall): Promise<undefined> {
 type Rows = AsyncGenerator<KeyValue, undefined, undefined>;
 
 async function compare({ io }: CtlCall, older: Rows, newer: Rows): Promise<void> {
-  const line = (mark: string, ...pieces: readonly (Uint8Array | string)[]): void => {
-    io.out(Buffer.concat([mark, " ", ...pieces, "\n"].map((piece) => Buffer.from(piece as string))));
+  const line = (mark: string, ...chunks: readonly (Uint8Array | string)[]): void => {
+    io.out(Buffer.concat([mark, " ", ...chunks, "\n"].map((chunk) => Buffer.from(chunk as string))));
   };
   let [a, b] = [(await older.next()).value, (await newer.next()).value];
   while (a !== undefined || b !== undefined) {

@@ -99,7 +99,7 @@ function compareFrom(line: string): PlainInit<Compare> {
   const bracket = line.indexOf("(");
   if (bracket < 0) return invalid(`malformed comparison: ${line}`);
   const target = line.slice(0, bracket);
-  const { key, op, value } = parts(line, target, line.slice(bracket + 1));
+  const { key, op, value } = parseComparison(line, target, line.slice(bracket + 1));
   const result = Object.hasOwn(results, op) ? results[op] : undefined;
   if (result === undefined) return invalid(`malformed comparison: ${line} (unknown operator ${op})`);
   const base = { key: bytesOf(key), result };
@@ -139,7 +139,7 @@ function leaseOf(line: string, value: string): bigint {
   }
 }
 
-function parts(line: string, target: string, text: string): { key: string; op: string; value: string } {
+function parseComparison(line: string, target: string, text: string): { key: string; op: string; value: string } {
   const key = takeQuoted(text);
   const op = key === undefined ? null : /^\)\s*(\S+)/.exec(key.rest);
   const value = op === null ? undefined : takeQuoted(key!.rest.slice(op[0].length));

@@ -18,11 +18,11 @@ async function promptPassword({ flags, io }: CtlCall, name: string): Promise<str
     const line = await io.readLine();
     return line?.text.trim().split(/\s+/)[0] ?? "";
   }
-  const ask = (prompt: string): Promise<string> =>
-    orExit(io.askSecret(prompt), ExitCode.badArguments, (message) => `failed to ask password: ${message}`);
-  const password = await ask(`Password of ${name}: `);
+  const readPassword = (prompt: string): Promise<string> =>
+    orExit(io.promptSecret(prompt), ExitCode.badArguments, (message) => `failed to ask password: ${message}`);
+  const password = await readPassword(`Password of ${name}: `);
   if (password === "") badArguments("empty password");
-  const again = await ask(`Type password of ${name} again for confirmation: `);
+  const again = await readPassword(`Type password of ${name} again for confirmation: `);
   if (password !== again) badArguments("given passwords are different");
   return password;
 }

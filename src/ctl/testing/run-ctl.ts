@@ -30,7 +30,7 @@ export async function ctl(
     readLine: async () =>
       lines.length === 0 ? undefined : { text: lines.shift()!, isComplete: lines.length > 0 },
     readAll: async () => Buffer.from(input),
-    askSecret: async () => "secret",
+    promptSecret: async () => "secret",
     env,
     isTerminal: false,
   };

@@ -32,7 +32,7 @@ export async function openBootstrapListener(config: Config, logger: Logger): Pro
       // Only running members send this header.
       const urls = exchange.header("x-peerurls");
       if (urls !== "" && callers.size < callersMax) callers.add(urls.split(",", 1)[0]!);
-      exchange.sendError(503, "this member is not part of a cluster yet");
+      exchange.sendError(503, "this member has not joined a cluster yet");
     },
   });
   const tls = await openPeerTls(config, logger, join(resolve(config.dataDir), "fixtures"));

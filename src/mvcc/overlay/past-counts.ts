@@ -1,11 +1,12 @@
 /**
- * Recent key counts at past revisions. A count at a fixed revision never changes, and the spans of a paginated list share
- * one end, so each page derives its count from the previous page's instead of counting the rest of the list again.
+ * Recent key counts at past revisions. A count at a fixed revision never changes, and all pages of a paginated
+ * list share one range bound, so each page derives its count from the previous page's instead of counting the
+ * rest of the list again.
  */
 import type { KeySpan } from "../../backend/backend.ts";
 import type { Revision } from "../../lib/ids.ts";
 
-/** A list needs only its latest entry, so this is also the number of lists that can be in progress at full speed. */
+/** Each paginated list needs one entry, so this many concurrent lists can avoid recounting. */
 const entriesMax = 2048;
 const keyBytesMax = 4 * 1024 * 1024;
 

@@ -9,7 +9,7 @@ import { atFirstUrl, bodyOf } from "./first-url.ts";
 
 const responseBytesMax = 16 * 1024 * 1024;
 
-/** Short, because a user is waiting. */
+/** Kept short because the request serves an interactive query. */
 const timeoutMs = 2_000;
 
 /** Returns no records for an etcd member, which has no audit log. Rejects if the member does not respond. */

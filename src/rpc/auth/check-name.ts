@@ -8,6 +8,6 @@ const nameBytesMax = 32_768;
 export function checkName(what: "user" | "role", name: string, bytesMax = nameBytesMax): void {
   const { length } = utf8(name);
   if (length <= bytesMax) return;
-  const message = `etcdserver: ${what} name is too long: ${length} bytes, at most ${bytesMax} are possible`;
+  const message = `etcdserver: ${what} name is too long: ${length} bytes, the maximum is ${bytesMax}`;
   throw new EtcdError(GrpcCode.invalidArgument, message);
 }

@@ -27,7 +27,7 @@ export interface CorruptionSettings {
 
 /** One day. */
 const scrubIntervalMs = 86_400_000;
-/** Delay of the first scrub after startup. A host that is shut down every night never runs for a full day. */
+/** Delay before the first scrub. It is shorter than the interval, so that hosts that restart daily are scrubbed too. */
 const firstScrubDelayMs = 3_600_000;
 /** Interval between hash comparisons while a CORRUPT alarm blocks all writes. */
 const healIntervalMs = 2_000;

@@ -96,13 +96,13 @@ export class RevisionTimes {
     }
     const isFirst = this.#lastMs === undefined;
     const lastMs = this.#lastMs ?? this.#lastRowUpTo(Number.MAX_SAFE_INTEGER)?.timeMs ?? 0;
-    const wasSetBack = nowMs < lastMs - rowIntervalMs;
+    const clockMovedBack = nowMs < lastMs - rowIntervalMs;
     // Times must be unique and ordered, so discard the rows written while the clock was ahead.
-    if (wasSetBack && !this.#removeAfter(nowMs)) return;
-    if (!isFirst && !wasSetBack && nowMs < lastMs + rowIntervalMs) return;
-    const timeMs = wasSetBack ? nowMs : Math.max(nowMs, lastMs + 1);
+    if (clockMovedBack && !this.#removeAfter(nowMs)) return;
+    if (!isFirst && !clockMovedBack && nowMs < lastMs + rowIntervalMs) return;
+    const timeMs = clockMovedBack ? nowMs : Math.max(nowMs, lastMs + 1);
     this.#lastMs = timeMs;
-    const value = encodeRow(first, isFirst || wasSetBack || this.#isBehind());
+    const value = encodeRow(first, isFirst || clockMovedBack || this.#isBehind());
     this.#store.setLocalMeta({ bucket: timesBucket, key: keyOf(timeMs), value });
     this.#prune();
   }

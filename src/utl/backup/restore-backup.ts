@@ -39,11 +39,11 @@ import { fetchSnapshot } from "./fetch-snapshot.ts";
 export interface BackupRestoreOptions extends NewMemberOptions {
   readonly target: BackupTarget;
   readonly goal: Goal;
-  /** Restore the history that ends with this timeline. Required if several histories hold the recovery point. */
+  /** Restore this timeline and its ancestors. Required if several histories contain the recovery point. */
   readonly timeline: string | undefined;
   /**
-   * The revision is raised by a multiple of this until it exceeds all revisions in the backup, and is then
-   * marked as compacted. 0 disables both.
+   * Step by which the restored revision is raised until it exceeds every revision in the backup. The resulting
+   * revision is marked as compacted. 0 disables both the bump and the compaction.
    */
   readonly bumpRevision: number;
 }
@@ -71,7 +71,7 @@ export async function restoreBackup(options: BackupRestoreOptions, logger: Logge
       const replay = new Replay({ backend, clock: systemClock, logger });
       const reached = await applyEntries(target, plan, snapshot, goal, replay);
       await replay.finish();
-      // Members with different data must not become one cluster.
+      // The recovery point is part of the cluster ID, so members restored to different points cannot form one cluster.
       const { index, revision } = reached.point;
       const bumpRevision = bumpBeyond(catalog, revision, options.bumpRevision);
       const data = `entry ${index} revision ${revision + bumpRevision}`;
@@ -93,7 +93,7 @@ export async function restoreBackup(options: BackupRestoreOptions, logger: Logge
   return restored!;
 }
 
-/** @throws an Error if there are none, or if the listing that they are chosen from is incomplete. */
+/** Returns the histories that may be restored. Throws if there are none, or if the backup listing is incomplete. */
 function candidateHistories(
   { histories, timelines }: Catalog,
   { target, timeline }: BackupRestoreOptions,

@@ -49,11 +49,11 @@ export async function migrationChecks({ binary, dir, report }: MigrationSuite): 
       `--data-dir=${dir}/no`,
     ]);
     assert.equal(etclite.status, 1);
-    assert.match(etclite.stderr, /is in use: stop the etcd that runs on it first/);
+    assert.match(etclite.stderr, /is in use: stop etcd first/);
     await etcdServer.kill();
     cpSync(join(member.dir, "data"), join(dir, "copy"), { recursive: true });
     const server = await ServerProcess.ready({ binary, ...member });
-    assert.match(server.log(), /imported the data of an etcd/);
+    assert.match(server.log(), /imported etcd data directory/);
     assert.deepEqual(await stateOf(ctl(server)), state);
     assert.ok(existsSync(join(server.dataDir, "member/snap/db.etcd")));
     await fill(server, 2);

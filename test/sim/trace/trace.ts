@@ -192,7 +192,7 @@ export class Trace {
 function missingInitialMembers(events: readonly TraceEvent[]): TraceEvent[] {
   const [first] = events;
   if (first === undefined) return [];
-  const missing = first.conf[0].filter((founder) => !events.some(({ nid }) => nid === founder));
+  const missing = first.conf[0].filter((voter) => !events.some(({ nid }) => nid === voter));
   return missing.map((nid) => ({ ...first, nid }));
 }
 

@@ -15,7 +15,7 @@ import { identityOf } from "../watch/watch-hub.ts";
 
 const keepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
 /**
- * How long a renewal waits for others if another client renewed the lease recently, as a fraction of the TTL.
+ * The coalescing window, as a fraction of the TTL. It applies only if another client renewed the lease recently.
  */
 const coalesceFraction = 0.1;
 const coalesceMsMax = 500;

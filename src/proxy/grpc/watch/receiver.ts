@@ -33,8 +33,8 @@ export class Receiver {
   nextRevision: number;
   /**
    * The revision at which an upstream watch for this receiver would start; all earlier events were delivered
-   * or are not wanted. It is never far in the future, because servers send no progress on a stream that
-   * watches a future revision.
+   * or are not wanted. Unlike `nextRevision`, it starts at most one past the known store revision, because a
+   * server sends no progress notifications on a stream that watches a future revision.
    */
   from: number;
   /** The source of its events; undefined while its client is paused. */

@@ -94,7 +94,7 @@ it("a new cluster is not forced on a member that has newer data", async () => {
   };
   await assert.rejects(
     start(2, 6),
-    /^Error: a has newer data: its last entry is 6 of term 2, and here it is 5 of term 2\. Start a /,
+    /^Error: a has newer data: its last entry is 6 of term 2, and this member's is 5 of term 2\. Start a /,
   );
   await assert.rejects(start(3, 1), /^Error: a has newer data/);
   await start(2, 5);

@@ -331,7 +331,7 @@ function checkForcedStart({ clusterId, last }: LocalState, peers: readonly Polle
   if (newer === undefined) return;
   const { name, status } = newer;
   throw new BootstrapError(
-    `${name} has newer data: its last entry is ${status.last.index} of term ${status.last.term}, and here it is ${last.index} of term ${last.term}. ` +
+    `${name} has newer data: its last entry is ${status.last.index} of term ${status.last.term}, and this member's is ${last.index} of term ${last.term}. ` +
       `Start ${name} with --force-new-cluster instead, and this one without it; or stop ${name} first`,
   );
 }
@@ -406,7 +406,7 @@ export class SplitBrainMonitor {
     this.#contradictions = 0;
     this.#splitBrain = rival;
     if (rival === undefined) {
-      logger.info("no peer is serving a separate cluster any more");
+      logger.info("split brain resolved: no peer serves a separate cluster");
       return;
     }
     logger.error("split brain: another member is serving a separate cluster", {
