@@ -119,7 +119,10 @@ describe("the catalog", () => {
       holes.map(({ firstIndex, lastIndex }) => [firstIndex, lastIndex]),
       [[21, 24]],
     );
-    await assert.rejects(backup.plan(time(30)), /no recovery points between \S+12:00:20\.000Z and \S+12:00:40\.000Z/);
+    await assert.rejects(
+      backup.plan(time(30)),
+      /no recovery points between \S+12:00:20\.000Z and \S+12:00:40\.000Z/,
+    );
     await assert.rejects(backup.plan(time(9)), /starts at 2026-12-23T12:00:10\.000Z/);
     await assert.rejects(backup.plan(revision(300)), /100 to 200, 400 to 450, 600 to 600/);
     assert.equal(await backup.plan(time(70)), "60");

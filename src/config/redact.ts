@@ -21,7 +21,8 @@ export function redactValue(flag: string, value: string): string {
 }
 
 /**
- * Redacts command-line arguments one for one. The arguments are not parsed, so that invalid command lines are
+ * Returns the command-line arguments with secrets redacted, at the same positions. The arguments are not
+ * parsed, so that invalid command lines are
  * covered too: a secret flag is recognized in any position and with any number of dashes.
  */
 export function redactArgs(args: readonly string[]): string[] {

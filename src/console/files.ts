@@ -7,7 +7,7 @@ export function download(name: string, parts: BlobPart[], type = "application/oc
   link.href = url;
   link.download = name;
   link.click();
-  // The download has started by then.
+  // The delay gives the browser time to start the download.
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }
 

@@ -140,7 +140,7 @@ describe("a command that cannot connect", () => {
     const person = { commonName: "alice", usage: "client" } as const;
     const old = await shown("old", { ...person, fromDays: -30, untilDays: -3 });
     const foreign = await shown("foreign", person, stranger);
-    const asks = { trustedCaFile: join(dir, "ca.crt"), clientCertAuth: true };
+    const mutualTls = { trustedCaFile: join(dir, "ca.crt"), clientCertAuth: true };
     await withTls(
       here,
       async (address) => {
@@ -149,7 +149,7 @@ describe("a command that cannot connect", () => {
         assert.match(await errorOf(secure, ca(), ...old), /^the --cert certificate expired on .* 3 days ago/);
         assert.match(await errorOf(secure, ca(), ...foreign), /rejected the --cert certificate/);
       },
-      asks,
+      mutualTls,
     );
     const [cert, key] = await shown("revoked", person);
     const { serialNumber } = new X509Certificate(readFileSync(join(dir, "revoked.crt")));
@@ -162,7 +162,7 @@ describe("a command that cannot connect", () => {
           await errorOf(`https://${address}`, ca(), cert!, key!),
           /rejected the --cert certificate.* not revoked \(--client-crl-file\)\? See the server's log$/,
         ),
-      { ...asks, crlFile },
+      { ...mutualTls, crlFile },
     );
   });
 

@@ -20,12 +20,12 @@ it("health checks wait for startup and fail during shutdown", async () => {
   const { server } = await startTestServer({ clock: systemClock, openWal: openLog });
   const config = configFromObject({ storageBackend: "memory" });
   const logger = silentLogger;
-  const room = new DiskSpaceMonitor(systemClock, logger, []);
+  const diskMonitor = new DiskSpaceMonitor(systemClock, logger, []);
   const { served, health } = createClientHandlers({
     config,
     logger,
     server,
-    diskMonitor: room,
+    diskMonitor,
     metrics: new Metrics(),
   });
   const peer = { address: "test", secure: false };

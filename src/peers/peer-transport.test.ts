@@ -342,8 +342,8 @@ describe("snapshots", () => {
     assert.deepEqual(b.received, [snapshotMessage(a, b, 42)]);
     assert.equal(Buffer.compare(b.snapshots.get(42)!, concatBytes(database)), 0);
     assert.deepEqual(b.disk.paths(), []);
-    const nobody = { ...snapshotMessage(a, b, 43), to: 99n as MemberId };
-    assert.equal(await a.sendSnapshot(nobody, database), false);
+    const toUnknownPeer = { ...snapshotMessage(a, b, 43), to: 99n as MemberId };
+    assert.equal(await a.sendSnapshot(toUnknownPeer, database), false);
     assert.match(a.metrics.expose(), /^etcd_network_snapshot_send_success\{To="2"\} 1$/m);
     assert.match(b.metrics.expose(), /^etcd_network_snapshot_receive_success\{From="1"\} 1$/m);
     await stopAll(members);

@@ -68,11 +68,11 @@ function saved(bytes: Uint8Array): string {
 }
 
 const newDir = () => join(dir, `data-${files++}`);
-const goodSnapshot = async () => saved(withHash(snapshotOf(await sourceStore())));
+const validSnapshot = async () => saved(withHash(snapshotOf(await sourceStore())));
 
 describe("etcdutl snapshot status", () => {
   it("reports the same values and formats as etcdutl", async () => {
-    const path = await goodSnapshot();
+    const path = await validSnapshot();
     const json = JSON.parse((await utl("snapshot", "status", path, "-w", "json")).out);
     const { hash, ...rest } = json;
     assert.deepEqual(rest, { revision: 6, totalKey: 2, totalSize: 57_344, version: "3.7.0" });
@@ -89,7 +89,7 @@ describe("etcdutl snapshot status", () => {
   });
 
   it("reports invalid files", async () => {
-    const bytes = readFileSync(await goodSnapshot());
+    const bytes = readFileSync(await validSnapshot());
     const cut = await utl("snapshot", "status", saved(bytes.subarray(0, 30_000)));
     assert.equal(cut.status, 1);
     assert.match(cut.err, /^Error: bbolt: .*snapshot-\d+\.db: invalid database: the file is truncated/);
@@ -120,7 +120,7 @@ describe("etcdutl snapshot restore", () => {
     const { status, err } = await utl(
       "snapshot",
       "restore",
-      await goodSnapshot(),
+      await validSnapshot(),
       "--data-dir",
       dir,
       ...cluster,
@@ -164,7 +164,7 @@ describe("etcdutl snapshot restore", () => {
 
   it("derives IDs as etcd does and drops the old membership", async () => {
     const dir = newDir();
-    const path = await goodSnapshot();
+    const path = await validSnapshot();
     const { status, err } = await utl(
       ...["snapshot", "restore", path, "--data-dir", dir, ...cluster, ...members],
       ...["--initial-cluster-token", "etcd-cluster-1"],
@@ -202,7 +202,7 @@ describe("etcdutl snapshot restore", () => {
   });
 
   it("warns if the old cluster would accept the restored member", async () => {
-    const path = await goodSnapshot();
+    const path = await validSnapshot();
     const warnings = async (...argv: string[]) => {
       const { status, out, err } = await utl("snapshot", "restore", path, "--data-dir", newDir(), ...argv);
       assert.deepEqual([status, out], [0, ""]);
@@ -219,7 +219,7 @@ describe("etcdutl snapshot restore", () => {
     const { status, err } = await utl(
       "snapshot",
       "restore",
-      await goodSnapshot(),
+      await validSnapshot(),
       "--data-dir",
       dir,
       "--wal-dir",
@@ -236,7 +236,7 @@ describe("etcdutl snapshot restore", () => {
     const { status, err } = await utl(
       "snapshot",
       "restore",
-      await goodSnapshot(),
+      await validSnapshot(),
       "--data-dir",
       dir,
       ...bump,
@@ -257,7 +257,7 @@ describe("etcdutl snapshot restore", () => {
   });
 
   it("rejects the same input as etcdutl", async () => {
-    const path = await goodSnapshot();
+    const path = await validSnapshot();
     const bytes = readFileSync(path);
     const bare = saved(bytes.subarray(0, bytes.length - 32));
     bytes[9 * 4096]! ^= 1;

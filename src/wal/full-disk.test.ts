@@ -25,7 +25,7 @@ async function fullLog(kind: DiskOperationKind, fault: DiskFault, segmentBytes?:
   return {
     log,
     lengths,
-    refused: failures,
+    failures,
     waitUntil,
     async retry(isFull: boolean) {
       const before = spaceFreed;
@@ -46,7 +46,7 @@ describe("a WAL on a full disk", () => {
   ];
   for (const [kind, fault] of cases) {
     it(`acknowledges nothing until space is freed (${fault.code}, ${kind}, ${fault.writtenBytes ?? "no"} bytes)`, async () => {
-      const { log, refused: failures, waitUntil, retry, lengths } = await fullLog(kind, fault);
+      const { log, failures, waitUntil, retry, lengths } = await fullLog(kind, fault);
       let acknowledged = 0;
       const first = log.save({ entries: entries(1, 3, 1, 600) }).then(() => acknowledged++);
       await waitUntil(() => failures.length === 1);
@@ -66,7 +66,7 @@ describe("a WAL on a full disk", () => {
   }
 
   it("creates the next segment once space is freed", async () => {
-    const { log, refused: failures, waitUntil, retry } = await fullLog("rename", { code: "ENOSPC" }, 4096);
+    const { log, failures, waitUntil, retry } = await fullLog("rename", { code: "ENOSPC" }, 4096);
     await log.save({ entries: entries(1, 2, 1, 1500) });
     const saved = log.save({ entries: entries(3, 4, 1, 1500) });
     await waitUntil(() => failures.length === 1);
@@ -76,12 +76,7 @@ describe("a WAL on a full disk", () => {
   });
 
   it("fails pending batches if whenFull rejects, and can then be closed", async () => {
-    const {
-      log,
-      refused: failures,
-      waitUntil,
-      abort,
-    } = await fullLog("writeDurably", {
+    const { log, failures, waitUntil, abort } = await fullLog("writeDurably", {
       code: "ENOSPC",
       writtenBytes: 99,
     });

@@ -24,12 +24,12 @@ function release(name: string, key: SigningKey | undefined): string {
 }
 
 /** Runs the verification command from the release notes. */
-function check(dir: string): { isGood: boolean; output: string } {
+function check(dir: string): { isValid: boolean; output: string } {
   const notes = readFileSync(join(dir, "RELEASE-NOTES.md"), "utf8");
   const command = /```sh\n([\s\S]*?)```/.exec(notes)?.[1];
   assert.ok(command, "the notes have no command");
   const { status, stdout, stderr } = spawnSync("sh", ["-c", command], { cwd: dir, encoding: "utf8" });
-  return { isGood: status === 0, output: stdout + stderr };
+  return { isValid: status === 0, output: stdout + stderr };
 }
 
 const runs = (binary: string): boolean => spawnSync(binary, ["--version"]).error === undefined;
@@ -58,7 +58,7 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
 
     it("passes the verification in its notes, which name the key", () => {
       const dir = release("good", key);
-      const { isGood: isValid, output } = check(dir);
+      const { isValid, output } = check(dir);
       assert.ok(isValid, output);
       assert.ok(output.includes(key.fingerprint), output);
       assert.ok(readFileSync(join(dir, "RELEASE-NOTES.md"), "utf8").includes(key.fingerprint));
@@ -69,7 +69,7 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
     it("is rejected if an archive was modified", () => {
       const dir = release("archive", key);
       appendFileSync(join(dir, "one.tar.gz"), "!");
-      const { isGood: isValid, output } = check(dir);
+      const { isValid, output } = check(dir);
       assert.ok(!isValid);
       assert.match(output, /^one\.tar\.gz: FAILED$/m);
     });
@@ -78,14 +78,14 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
       const dir = release("sums", key);
       const sums = readFileSync(join(dir, "SHA256SUMS"), "utf8");
       writeFileSync(join(dir, "SHA256SUMS"), sums.replace(/^.*one\.tar\.gz\n/m, ""));
-      assert.ok(!check(dir).isGood);
+      assert.ok(!check(dir).isValid);
     });
 
     it("is rejected by an earlier release's allowed_signers if another key signed it", () => {
       const kept = readFileSync(join(release("earlier", key), "allowed_signers"));
       const dir = release("later", newKey("other"));
       writeFileSync(join(dir, "allowed_signers"), kept);
-      assert.ok(!check(dir).isGood);
+      assert.ok(!check(dir).isValid);
     });
   });
 }

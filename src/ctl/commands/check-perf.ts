@@ -90,7 +90,9 @@ function printVerdict(call: CtlCall, load: Load, report: LoadReport): number {
   io.out(meetsThroughput ? `PASS: Throughput is ${rate}` : `FAIL: Throughput too low: ${rate}`);
   const slowest = `${report.slowestSeconds.toFixed(6)}s\n`;
   const meetsLatency = report.slowestSeconds <= limits.slowestSeconds;
-  io.out(meetsLatency ? `PASS: Slowest request took ${slowest}` : `Slowest request took too long: ${slowest}`);
+  io.out(
+    meetsLatency ? `PASS: Slowest request took ${slowest}` : `Slowest request took too long: ${slowest}`,
+  );
   const stddev = `${report.stddevSeconds.toFixed(6)}s\n`;
   const meetsStddev = report.stddevSeconds <= limits.stddevSeconds;
   io.out(meetsStddev ? `PASS: Stddev is ${stddev}` : `Stddev too high: ${stddev}`);

@@ -139,7 +139,11 @@ function leaseOf(line: string, value: string): bigint {
   }
 }
 
-function parseComparison(line: string, target: string, text: string): { key: string; op: string; value: string } {
+function parseComparison(
+  line: string,
+  target: string,
+  text: string,
+): { key: string; op: string; value: string } {
   const key = takeQuoted(text);
   const op = key === undefined ? null : /^\)\s*(\S+)/.exec(key.rest);
   const value = op === null ? undefined : takeQuoted(key!.rest.slice(op[0].length));

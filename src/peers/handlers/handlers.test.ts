@@ -224,9 +224,9 @@ describe("the peer port", () => {
       const response = await fetch(`${member.url}/leases`, { method: "POST", body });
       return { status: response.status, body: new Uint8Array(await response.arrayBuffer()) };
     };
-    const good = await renew(5n);
-    assert.equal(good.status, 200);
-    assert.equal(fromBinary(LeaseKeepAliveResponseSchema, good.body).TTL, 60n);
+    const renewed = await renew(5n);
+    assert.equal(renewed.status, 200);
+    assert.equal(fromBinary(LeaseKeepAliveResponseSchema, renewed.body).TTL, 60n);
     const text = ({ body }: { body: Uint8Array }) => new TextDecoder().decode(body);
     const missing = await renew(4n);
     assert.deepEqual([missing.status, text(missing)], [404, "lease not found\n"]);

@@ -123,7 +123,8 @@ function decoded<T>(exchange: Exchange, decode: () => T): T | undefined {
 }
 
 /**
- * Resolves to the result of `work`, which is already running and so shares its quorum round with the wait.
+ * Waits until all committed entries are applied, then resolves to the result of `work`. The caller starts
+ * `work` first, so that both share one ReadIndex round.
  * @throws EtcdError `timeoutWaitAppliedIndex` if the committed entries are not applied within `leaseWaitMs`, as in etcd.
  */
 function whenCaughtUp<T>({ member, clock, limits }: LeaseContext, work: Promise<T>): Promise<T> {

@@ -3,10 +3,10 @@ import { describe, it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { IdleTimer } from "./idle-timer.ts";
 
-function timerOn(clock: FakeClock): { timer: IdleTimer; told: number[] } {
+function timerOn(clock: FakeClock): { timer: IdleTimer; firedAt: number[] } {
   const firedAt: number[] = [];
   const timer = new IdleTimer(clock, 100, () => firedAt.push(clock.monotonicMs()));
-  return { timer, told: firedAt };
+  return { timer, firedAt };
 }
 
 /** Advances time and runs event-loop iterations, as in a running process. */
@@ -20,7 +20,7 @@ async function pass(clock: FakeClock, ms: number): Promise<void> {
 describe("IdleTimer", () => {
   it("fires when there is no activity", async () => {
     const clock = new FakeClock();
-    const { timer, told: firedAt } = timerOn(clock);
+    const { timer, firedAt } = timerOn(clock);
     timer.start();
     await pass(clock, 500);
     assert.deepEqual(firedAt, [100]);
@@ -28,7 +28,7 @@ describe("IdleTimer", () => {
 
   it("restarts on each activity", async () => {
     const clock = new FakeClock();
-    const { timer, told: firedAt } = timerOn(clock);
+    const { timer, firedAt } = timerOn(clock);
     timer.start();
     for (let i = 0; i < 10; i++) {
       await pass(clock, 90);
@@ -41,7 +41,7 @@ describe("IdleTimer", () => {
 
   it("does not fire once stopped, and can be restarted", async () => {
     const clock = new FakeClock();
-    const { timer, told: firedAt } = timerOn(clock);
+    const { timer, firedAt } = timerOn(clock);
     timer.start();
     await pass(clock, 50);
     timer.stop();
@@ -55,7 +55,7 @@ describe("IdleTimer", () => {
 
   it("lets a paused process read pending data before it fires", async () => {
     const clock = new FakeClock();
-    const { timer, told: firedAt } = timerOn(clock);
+    const { timer, firedAt } = timerOn(clock);
     timer.start();
     // The process is paused, so the timeout elapses before anything can be read.
     await clock.advance(5_000);

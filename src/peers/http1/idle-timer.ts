@@ -41,8 +41,8 @@ export class IdleTimer {
         this.#arm(leftMs);
         return;
       }
-      // If this process was paused, data may be waiting to be read. It is delivered first in the next
-      // event-loop iteration.
+      // If this process was paused, unread data may be pending. Wait one event-loop iteration, so that it can
+      // reset the timer.
       this.#clock.nextTurn(() => {
         if (this.#timer !== timer) return;
         if (this.#leftMs > 0) this.#arm(this.#leftMs);

@@ -52,8 +52,8 @@ describe("snapshot files", () => {
 
   it("that are not databases are rejected", async () => {
     const disk = new FaultDisk();
-    const folder = await SnapshotDir.open({ disk, dir, clock: systemClock, metrics: new Metrics() });
-    const file = await folder.create(index);
+    const snapshots = await SnapshotDir.open({ disk, dir, clock: systemClock, metrics: new Metrics() });
+    const file = await snapshots.create(index);
     await file.write(new Uint8Array(100_000).fill(1));
     await assert.rejects(file.commit());
     assert.deepEqual(disk.paths(), [part]);
@@ -63,8 +63,8 @@ describe("snapshot files", () => {
 
   it("left by a crash are removed on the next open", async () => {
     const disk = new FaultDisk();
-    const folder = await dirOn(disk);
-    await (await folder.create(index)).write(new Uint8Array([1]));
+    const snapshots = await dirOn(disk);
+    await (await snapshots.create(index)).write(new Uint8Array([1]));
     disk.put(whole, new Uint8Array([9]));
     disk.put(`${dir}/other.part`, new Uint8Array([9]));
     const after = disk.afterKill();

@@ -7,7 +7,7 @@ import { Staleness } from "./staleness.ts";
 
 const tickMs = 100;
 
-/** A member whose ReadIndex probes are answered by the test. */
+/** A member whose ReadIndex probes are completed by the test. */
 function setUp() {
   let nowMs = 1_000_000;
   const probes: Uint8Array[] = [];

@@ -17,12 +17,12 @@ function setUp() {
   const until = (endMs: number, fromMs: number) => {
     for (let nowMs = fromMs; nowMs <= endMs; nowMs += 100) log.tick(nowMs);
   };
-  return { node, log, handedOver: transfers, until };
+  return { node, log, transfers, until };
 }
 
 describe("a stalled WAL on the leader", () => {
   it("triggers a transfer once the peers have been ahead for an election timeout, and retries later", () => {
-    const { node, handedOver: transfers, until } = setUp();
+    const { node, transfers, until } = setUp();
     until(0, 0);
     node.lastIndex = 5;
     until(300, 100);
@@ -36,7 +36,7 @@ describe("a stalled WAL on the leader", () => {
   });
 
   it("triggers no transfer while writes progress, while no peer is ahead, or on a follower", () => {
-    const { node, handedOver: transfers, until } = setUp();
+    const { node, transfers, until } = setUp();
     // The WAL is slow and the peers are ahead, but writes complete.
     for (let nowMs = 0; nowMs < 10_000; nowMs += 900) {
       node.lastIndex += 2;
@@ -53,7 +53,7 @@ describe("a stalled WAL on the leader", () => {
   });
 
   it("tolerates a consistently slow disk, but not a much slower write", () => {
-    const { node, handedOver: transfers, until } = setUp();
+    const { node, transfers, until } = setUp();
     let nowMs = 0;
     // Each write takes longer than an election timeout, starting as a follower.
     node.role = "follower";

@@ -42,7 +42,7 @@ const failed = (id: number, error: Error): PeerHashResult => ({
 const state = {
   now: [] as RevisionHash[],
   compactions: [] as CompactionHash[],
-  answers: [] as PeerHashResult[],
+  results: [] as PeerHashResult[],
   requested: [] as number[],
   alarms: [] as bigint[],
 };
@@ -55,7 +55,7 @@ const deps: CheckDependencies = {
   compactionHashes: () => state.compactions,
   fetchPeerHashes: async (revision) => {
     state.requested.push(revision);
-    return state.answers;
+    return state.results;
   },
   linearize: async () => {},
   raiseAlarm: (id) => state.alarms.push(id),
@@ -64,14 +64,14 @@ const deps: CheckDependencies = {
 beforeEach(() => {
   state.now = [hashOf(1)];
   state.compactions = [];
-  state.answers = [];
+  state.results = [];
   state.requested = [];
   state.alarms = [];
 });
 
 describe("initial corruption check", () => {
   it("passes if every peer has the same hash or cannot be compared", async () => {
-    state.answers = [
+    state.results = [
       responded(2, hashOf(1)),
       responded(3, hashOf(2, 10, 4)),
       failed(4, errors.futureRev()),
@@ -84,7 +84,7 @@ describe("initial corruption check", () => {
   });
 
   it("fails if a peer has a different hash at the same revisions", async () => {
-    state.answers = [responded(2, hashOf(1)), responded(3, hashOf(2))];
+    state.results = [responded(2, hashOf(1)), responded(3, hashOf(2))];
     await assert.rejects(initialCheck(deps), { message: "1 found data inconsistency with peers" });
   });
 
@@ -96,7 +96,7 @@ describe("initial corruption check", () => {
 
 describe("periodic corruption check", () => {
   it("raises no alarm if all members agree", async () => {
-    state.answers = [
+    state.results = [
       responded(2, hashOf(1)),
       responded(3, { ...hashOf(7), compactRevision: 4 }),
       failed(4, errors.compacted()),
@@ -106,7 +106,7 @@ describe("periodic corruption check", () => {
   });
 
   it("raises a single alarm, for a follower whose hash differs", async () => {
-    state.answers = [
+    state.results = [
       responded(2, hashOf(1)),
       responded(3, hashOf(2)),
       responded(4, hashOf(3)),
@@ -117,32 +117,32 @@ describe("periodic corruption check", () => {
   });
 
   it("blames the leader if a majority agrees on a different hash", async () => {
-    state.answers = [responded(2, hashOf(2)), responded(3, hashOf(2))];
+    state.results = [responded(2, hashOf(2)), responded(3, hashOf(2))];
     await periodicCheck(deps);
     assert.deepEqual(state.alarms, [localId]);
   });
 
   it("raises an alarm for member 0 if there is no majority", async () => {
-    state.answers = [responded(2, hashOf(2)), failed(3, errors.timeout())];
+    state.results = [responded(2, hashOf(2)), failed(3, errors.timeout())];
     await periodicCheck(deps);
     assert.deepEqual(state.alarms, [0n]);
   });
 
   it("blames a follower that is ahead of the committed log", async () => {
-    state.answers = [responded(2, { ...hashOf(1), revision: 11 })];
+    state.results = [responded(2, { ...hashOf(1), revision: 11 })];
     await periodicCheck(deps);
     assert.deepEqual(state.alarms, [2n]);
   });
 
   it("blames a follower that has compacted further than the leader", async () => {
-    state.answers = [responded(2, { ...hashOf(9), compactRevision: 6 })];
+    state.results = [responded(2, { ...hashOf(9), compactRevision: 6 })];
     await periodicCheck(deps);
     assert.deepEqual(state.alarms, [2n]);
   });
 
   it("allows a follower to advance while the leader is hashing", async () => {
     state.now = [hashOf(1), hashOf(5, 12, 8)];
-    state.answers = [
+    state.results = [
       responded(2, { ...hashOf(1), revision: 12 }),
       responded(3, { ...hashOf(4), compactRevision: 8 }),
     ];
@@ -163,7 +163,7 @@ describe("compact hash check", () => {
   it("checks the latest compaction, and never rechecks one that matched", async () => {
     const check = new CompactHashCheck(deps);
     state.compactions = [hashOf(1, 20), hashOf(1, 10)];
-    state.answers = [of(1)];
+    state.results = [of(1)];
     await check.run();
     await check.run();
     assert.deepEqual(state.requested, [20]);
@@ -176,7 +176,7 @@ describe("compact hash check", () => {
   it("falls back to older compactions if a peer has no hash", async () => {
     const check = new CompactHashCheck(deps);
     state.compactions = [hashOf(1, 20), hashOf(1, 10)];
-    state.answers = [of(1), failed(3, errors.timeout())];
+    state.results = [of(1), failed(3, errors.timeout())];
     await check.run();
     assert.deepEqual(state.requested, [20, 10]);
     assert.deepEqual(state.alarms, []);
@@ -185,7 +185,7 @@ describe("compact hash check", () => {
   it("blames members that differ from the majority, including the leader", async () => {
     const check = new CompactHashCheck(deps);
     state.compactions = [hashOf(1)];
-    state.answers = [
+    state.results = [
       responded(2, hashOf(1)),
       responded(3, hashOf(1)),
       responded(4, hashOf(2)),
@@ -194,7 +194,7 @@ describe("compact hash check", () => {
     await check.run();
     assert.deepEqual(state.alarms, [4n, 5n]);
     state.alarms = [];
-    state.answers = [responded(2, hashOf(2)), responded(3, hashOf(2))];
+    state.results = [responded(2, hashOf(2)), responded(3, hashOf(2))];
     await check.run();
     assert.deepEqual(state.alarms, [1n]);
   });
@@ -202,12 +202,12 @@ describe("compact hash check", () => {
   it("raises an alarm for member 0 if there is no majority", async () => {
     const check = new CompactHashCheck(deps);
     state.compactions = [hashOf(1)];
-    state.answers = [responded(2, hashOf(2))];
+    state.results = [responded(2, hashOf(2))];
     await check.run();
     assert.deepEqual(state.alarms, [0n]);
     state.alarms = [];
     // Two of four members are unreachable, and the other two disagree.
-    state.answers = [responded(2, hashOf(2)), failed(3, errors.timeout()), failed(4, errors.timeout())];
+    state.results = [responded(2, hashOf(2)), failed(3, errors.timeout()), failed(4, errors.timeout())];
     await check.run();
     assert.deepEqual(state.alarms, [0n]);
   });
@@ -215,7 +215,7 @@ describe("compact hash check", () => {
   it("does not compare hashes with different compact revisions", async () => {
     const check = new CompactHashCheck(deps);
     state.compactions = [hashOf(1)];
-    state.answers = [responded(2, hashOf(2, 10, 4))];
+    state.results = [responded(2, hashOf(2, 10, 4))];
     await check.run();
     assert.deepEqual(state.alarms, []);
   });

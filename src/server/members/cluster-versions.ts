@@ -1,6 +1,6 @@
 /**
  * The cluster version is the lowest server version of any member. The leader determines and proposes it, and
- * only a downgrade lowers it. Until all members have responded, it is the minimum supported cluster version.
+ * only a downgrade lowers it. A new cluster uses the minimum supported version until all members have reported theirs.
  */
 
 import type { Clock } from "../../lib/clock.ts";

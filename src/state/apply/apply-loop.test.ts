@@ -23,13 +23,13 @@ function setUp(apply: (entry: Entry) => Generator<undefined, void, undefined> | 
     onApplied: (index) => reported.push(index),
     onFatal: (error) => fatal.push(error.message),
   });
-  return { clock, told: reported, fatal, loop };
+  return { clock, reported, fatal, loop };
 }
 
 describe("apply loop", () => {
   it("applies short entries in order within the call", () => {
     const seen: number[] = [];
-    const { loop, told: reported } = setUp((entry) => {
+    const { loop, reported } = setUp((entry) => {
       seen.push(entry.index);
       return undefined;
     });

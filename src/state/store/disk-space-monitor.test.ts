@@ -51,14 +51,14 @@ async function startMonitor(prepare: (disk: TestDisk) => void = () => {}) {
   const monitor = new DiskSpaceMonitor(clock, logger, [disk]);
   await monitor.start();
   const countLogs = (pattern: RegExp) => logger.lines.filter(({ message }) => pattern.test(message)).length;
-  return { clock, disk, room: monitor, said: countLogs };
+  return { clock, disk, monitor, countLogs };
 }
 
 const full = new Error("no space left on device");
 
 describe("DiskSpaceMonitor", () => {
   it("creates the reserve once, and not for a short-lived server", async () => {
-    const { clock, disk, room: monitor } = await startMonitor();
+    const { clock, disk, monitor } = await startMonitor();
     await clock.advance(4_000);
     assert.equal(disk.reservesCreated, 0);
     await clock.advance(600_000);
@@ -71,7 +71,7 @@ describe("DiskSpaceMonitor", () => {
   });
 
   it("releases the reserve for the first failed write and makes later ones wait", async () => {
-    const { clock, disk, room: monitor, said: countLogs } = await startMonitor();
+    const { clock, disk, monitor, countLogs } = await startMonitor();
     const events: string[] = [];
     monitor.onFull = () => events.push("full");
     monitor.reclaim = async () => {
@@ -103,7 +103,7 @@ describe("DiskSpaceMonitor", () => {
   });
 
   it("releases the rest of the reserve on a restart with a full disk", async () => {
-    const { disk, room: monitor } = await startMonitor((before) => {
+    const { disk, monitor } = await startMonitor((before) => {
       before.reserved = MiB;
       before.hadReserve = true;
       before.othersBytes = 1023 * MiB;
@@ -112,11 +112,7 @@ describe("DiskSpaceMonitor", () => {
   });
 
   it("lets a new member on a shared disk run without a reserve", async () => {
-    const {
-      clock,
-      disk,
-      room: monitor,
-    } = await startMonitor((before) => {
+    const { clock, disk, monitor } = await startMonitor((before) => {
       before.othersBytes = 950 * MiB;
     });
     await clock.advance(600_000);
@@ -131,7 +127,7 @@ describe("DiskSpaceMonitor", () => {
   });
 
   it("makes the store leave space for the WAL", async () => {
-    const { clock, disk, room: monitor } = await startMonitor();
+    const { clock, disk, monitor } = await startMonitor();
     assert.equal(monitor.waitForWalHeadroom(500 * MiB), undefined);
     await monitor.whenFull(full);
     disk.othersBytes = 1022 * MiB;
@@ -152,7 +148,7 @@ describe("DiskSpaceMonitor", () => {
   });
 
   it("aborts waits when stopped", async () => {
-    const { room: monitor } = await startMonitor();
+    const { monitor } = await startMonitor();
     await monitor.whenFull(full);
     const rejected = assert.rejects(monitor.whenFull(full), full);
     monitor.stop();
@@ -161,7 +157,7 @@ describe("DiskSpaceMonitor", () => {
   });
 
   it("warns about low space once a day", async () => {
-    const { clock, disk, room: monitor, said: countLogs } = await startMonitor();
+    const { clock, disk, monitor, countLogs } = await startMonitor();
     disk.othersBytes = 880 * MiB;
     await clock.advance(120_000);
     assert.equal(countLogs(/disk space is low/), 1);
@@ -170,7 +166,7 @@ describe("DiskSpaceMonitor", () => {
   });
 
   it("does not report a full disk if the reserve fails for another reason", async () => {
-    const { clock, disk, room: monitor, said: countLogs } = await startMonitor();
+    const { clock, disk, monitor, countLogs } = await startMonitor();
     disk.broken = new Error("operation not permitted");
     await clock.advance(600_000);
     assert.deepEqual([monitor.isFull, countLogs(/failed to reserve/)], [false, 1]);

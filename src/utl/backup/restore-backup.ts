@@ -71,7 +71,8 @@ export async function restoreBackup(options: BackupRestoreOptions, logger: Logge
       const replay = new Replay({ backend, clock: systemClock, logger });
       const reached = await applyEntries(target, plan, snapshot, goal, replay);
       await replay.finish();
-      // The recovery point is part of the cluster ID, so members restored to different points cannot form one cluster.
+      // The cluster ID is derived from the recovery point, so members restored to different points cannot form
+      // one cluster.
       const { index, revision } = reached.point;
       const bumpRevision = bumpBeyond(catalog, revision, options.bumpRevision);
       const data = `entry ${index} revision ${revision + bumpRevision}`;

@@ -33,7 +33,7 @@ async function ctl(showsExtensions: boolean, ...args: string[]): Promise<string>
     },
     readLine: async () => undefined,
     readAll: async () => Buffer.alloc(0),
-    askSecret: async () => "",
+    promptSecret: async () => "",
     env: {},
     isTerminal: false,
   };

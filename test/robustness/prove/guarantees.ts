@@ -71,7 +71,8 @@ export const guarantees: readonly Guarantee[] = [
   },
   {
     statement: "A successful Lock call means that the caller holds the lock.",
-    method: "On a single member, leases expire or are revoked and calls are cancelled while callers wait for the lock.",
+    method:
+      "On a single member, leases expire or are revoked and calls are cancelled while callers wait for the lock.",
     command: "bun test ./src/rpc/lock ./src/rpc/election",
     ...tests,
   },
