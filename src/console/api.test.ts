@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { errors, goStatusText } from "../errors/table.ts";
+import { txnResponseTooLarge } from "../mvcc/read/txn-reads.ts";
 import { failure, loginRequired } from "./api.ts";
 
 it("prompts for a login when the token is missing or invalid, but not when permission is denied", () => {
@@ -17,4 +18,10 @@ it("prompts for a login when the token is missing or invalid, but not when permi
   prompts = 0;
   failure({ code: "permission_denied", message: permissionDenied.text });
   assert.equal(prompts, 0);
+});
+
+it("recognizes the server's response size error, so that an import retries with a smaller batch", () => {
+  const code = "resource_exhausted";
+  assert.ok(failure({ code, message: txnResponseTooLarge().message }).isTooLarge);
+  assert.ok(!failure({ code, message: errors.noSpace.text }).isTooLarge);
 });

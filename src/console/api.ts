@@ -26,7 +26,7 @@ export class ApiError extends Error {
 
   /** The response exceeds the server's size limit. */
   get isTooLarge(): boolean {
-    return this.code === "resource_exhausted" && /an answer of .* is too large/.test(this.message);
+    return this.code === "resource_exhausted" && /transaction response would exceed/.test(this.message);
   }
 
   /** The user is not logged in, or the token is no longer valid. */

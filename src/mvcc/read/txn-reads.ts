@@ -102,12 +102,15 @@ export class TxnReads {
   #take(bytes: number): boolean {
     this.#remainingBytes -= bytes;
     if (this.#remainingBytes >= 0 || !this.#mayReject) return this.#remainingBytes >= 0;
-    throw new EtcdError(
-      GrpcCode.resourceExhausted,
-      `etclite: transaction response would exceed ${txnResponseBytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,
-    );
+    throw txnResponseTooLarge();
   }
 }
+
+export const txnResponseTooLarge = (): EtcdError =>
+  new EtcdError(
+    GrpcCode.resourceExhausted,
+    `etclite: transaction response would exceed ${txnResponseBytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,
+  );
 
 /** Whether the response could exceed the limit, judging by the request alone, if no pair is larger than `pairBytesMax`. */
 export function mayExceedResponseLimit(request: TxnRequest, pairBytesMax: number): boolean {
