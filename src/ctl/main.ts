@@ -1,11 +1,11 @@
 /** The entry point for etcdctl's commands and etclite's extensions. Each command is loaded on demand. */
 import { type Command, runCommand } from "../lib/command-line/command.ts";
 import { ConnectionHints } from "./connection-hints.ts";
+import { runnerFor } from "./define-command.ts";
 import { Exit, QuietExit } from "./exit.ts";
 import { globalFlags } from "./global-flags.ts";
 import type { CtlIo } from "./io.ts";
 import { authCommands } from "./tree/auth.ts";
-import { runnerFor } from "./tree/build.ts";
 import { extensionCommands } from "./tree/extensions.ts";
 import { kvCommands } from "./tree/kv.ts";
 import { maintenanceCommands } from "./tree/maintenance.ts";

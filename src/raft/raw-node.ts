@@ -17,7 +17,6 @@ import { appendProposals, checkConfChange, type ProposalRejection } from "./lead
 import { requestRead } from "./leader/read-index.ts";
 import { reportSnapshot, reportUnreachable } from "./leader/report.ts";
 import type { RaftStart } from "./log/start.ts";
-import { oldestNeededIndex, trimLog } from "./log/trim.ts";
 import { isForwardable, isLocal, isResponse } from "./message.ts";
 import { Raft, type Role } from "./raft.ts";
 import { type Ready, ReadyBuilder } from "./ready.ts";
@@ -26,6 +25,7 @@ import { releaseProposals } from "./release-proposals.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
 import { step } from "./step.ts";
 import { tick } from "./tick.ts";
+import { oldestNeededIndex, trimLog } from "./trim-log.ts";
 
 /** The reason why a ReadIndex request was rejected. */
 export type ReadRejection = "no leader" | "too many pending reads";

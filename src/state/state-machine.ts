@@ -33,8 +33,8 @@ import { type LoadedState, loadState } from "./load-state.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "./snapshot/database-snapshot.ts";
 import { fillNextStore, type SnapshotFile } from "./snapshot/next-store.ts";
 import type { StoreSlots } from "./snapshot/store-slots.ts";
+import { Storage, type StorageSettings } from "./storage.ts";
 import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
-import { Storage, type StorageSettings } from "./store/storage.ts";
 import { WatchDriver } from "./watch-driver.ts";
 
 export interface StateMachineSettings extends StorageSettings {

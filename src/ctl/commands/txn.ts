@@ -11,8 +11,8 @@ import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { splitLine, takeQuoted } from "../go-unquote.ts";
 import type { CtlIo } from "../io.ts";
 import { delRequest, getRequest, type ParsedArgs, putRequest } from "../operations.ts";
-import * as tree from "../tree/kv-flags.ts";
 import { bytesOf, parseInteger } from "../words.ts";
+import * as tree from "./kv-flags.ts";
 
 export async function txn(call: CtlCall): Promise<undefined> {
   const { io, flags } = call;

@@ -1,6 +1,6 @@
 /** Definitions of the auth, role and user commands. */
 import type { Command } from "../../lib/command-line/command.ts";
-import { bool, type Runner, text } from "./build.ts";
+import { bool, type Runner, text } from "../define-command.ts";
 
 const group = "Authentication commands";
 

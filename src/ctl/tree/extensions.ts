@@ -1,6 +1,6 @@
 /** Definitions of the commands that etclite adds to etcdctl. */
 import type { Command } from "../../lib/command-line/command.ts";
-import { bool, int, type Runner, text } from "./build.ts";
+import { bool, int, type Runner, text } from "../define-command.ts";
 
 const group = "etclite extensions";
 

@@ -1,6 +1,5 @@
 /** Definitions of the key-value and lease commands. */
 import type { Command } from "../../lib/command-line/command.ts";
-import { bool, type Runner } from "./build.ts";
 import {
   atTimeFlag,
   delFlags,
@@ -13,7 +12,8 @@ import {
   putShort,
   putUse,
   watchFlags,
-} from "./kv-flags.ts";
+} from "../commands/kv-flags.ts";
+import { bool, type Runner } from "../define-command.ts";
 
 const putLong = `
 Puts the given key into the store.

@@ -1,6 +1,6 @@
 /** Definitions of the cluster maintenance commands. */
 import type { Command } from "../../lib/command-line/command.ts";
-import { bool, int, type Runner, text } from "./build.ts";
+import { bool, int, type Runner, text } from "../define-command.ts";
 import { leaveCommand } from "./extensions.ts";
 
 const group = "Cluster maintenance commands";

@@ -2,7 +2,7 @@
 import type { Command } from "../../lib/command-line/command.ts";
 import { checkShell } from "../../lib/command-line/completion-script.ts";
 import type { Flag } from "../../lib/command-line/flags.ts";
-import { bool, int, type Runner, text } from "./build.ts";
+import { bool, int, type Runner, text } from "../define-command.ts";
 
 const concurrency = "Concurrency commands";
 const group = "Utility commands";

@@ -26,7 +26,7 @@ export class Progress {
   recentActive = false;
   /** The value of `recentActive` at the last quorum check. */
   wasActive = false;
-  /** Whether the member was sent a snapshot and is still far behind (see log/trim.ts). */
+  /** Whether the member was sent a snapshot and is still far behind (see trim-log.ts). */
   isCatchingUp = false;
   /** Whether appends are paused until the next append or heartbeat response. */
   paused = false;

@@ -1,7 +1,7 @@
 /** Retention of log entries in memory. */
-import { catchUpFloor } from "../leader/catch-up.ts";
-import type { Raft } from "../raft.ts";
-import type { Progress } from "../tracker/progress.ts";
+import { catchUpFloor } from "./leader/catch-up.ts";
+import type { Raft } from "./raft.ts";
+import type { Progress } from "./tracker/progress.ts";
 
 /**
  * Evicts entries that are applied, durable and covered by the latest snapshot. Retains the last `keepEntries`

@@ -3,22 +3,22 @@
  * leader's snapshot replaces the entire `Storage`.
  */
 
-import type { Backend } from "../../backend/backend.ts";
-import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
-import { errors } from "../../errors/table.ts";
-import type { Clock, Timer } from "../../lib/clock.ts";
-import type { RaftIndex } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import type { ServerMetrics } from "../../metrics/server-metrics.ts";
-import type { MvccStore } from "../../mvcc/store.ts";
-import type { CooperativeScheduler } from "../cooperative-scheduler.ts";
-import { SnapshotFactory } from "../snapshot/database-snapshot.ts";
-import type { StoreSlots } from "../snapshot/store-slots.ts";
-import { CompactionHashes } from "./compaction-hashes.ts";
-import { type CompactionPaceSettings, CompactionRunner } from "./compaction-runner.ts";
-import type { DiskSpaceMonitor } from "./disk-space-monitor.ts";
-import { RevisionTimes } from "./revision-times.ts";
-import { StoreWriter, type StoreWriterLimits } from "./store-writer.ts";
+import type { Backend } from "../backend/backend.ts";
+import { BackendCorruptError, unlessCorrupt } from "../backend/errors.ts";
+import { errors } from "../errors/table.ts";
+import type { Clock, Timer } from "../lib/clock.ts";
+import type { RaftIndex } from "../lib/ids.ts";
+import type { Logger } from "../lib/logger.ts";
+import type { ServerMetrics } from "../metrics/server-metrics.ts";
+import type { MvccStore } from "../mvcc/store.ts";
+import type { CooperativeScheduler } from "./cooperative-scheduler.ts";
+import { SnapshotFactory } from "./snapshot/database-snapshot.ts";
+import type { StoreSlots } from "./snapshot/store-slots.ts";
+import { CompactionHashes } from "./store/compaction-hashes.ts";
+import { type CompactionPaceSettings, CompactionRunner } from "./store/compaction-runner.ts";
+import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
+import { RevisionTimes } from "./store/revision-times.ts";
+import { StoreWriter, type StoreWriterLimits } from "./store/store-writer.ts";
 
 export interface StorageSettings {
   readonly storeLimits: StoreWriterLimits;

@@ -1,9 +1,9 @@
 /** Helpers for defining the command tree. */
-import type { Command } from "../../lib/command-line/command.ts";
-import type { Flag } from "../../lib/command-line/flags.ts";
-import { CtlCall } from "../call.ts";
-import type { ConnectionHints } from "../connection-hints.ts";
-import type { CtlIo } from "../io.ts";
+import type { Command } from "../lib/command-line/command.ts";
+import type { Flag } from "../lib/command-line/flags.ts";
+import { CtlCall } from "./call.ts";
+import type { ConnectionHints } from "./connection-hints.ts";
+import type { CtlIo } from "./io.ts";
 
 /** Resolves to the exit status; undefined means 0. */
 export type Handler = (call: CtlCall) => Promise<number | undefined>;
