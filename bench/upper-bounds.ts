@@ -3,7 +3,7 @@
  * work.
  */
 import { join } from "node:path";
-import { sqliteDriver } from "../src/runtime/sqlite.ts";
+import { sqliteDriver } from "../src/runtime/sqlite-driver.ts";
 import { mustExec } from "../test/support/exec.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
 import { buildGoBinary } from "../test/support/tools.ts";

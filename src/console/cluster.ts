@@ -2,8 +2,9 @@
  * Polls the cluster state from the member that serves the page. That member queries its peers, because a
  * browser behind a tunnel or proxy can reach only one member.
  */
+
 import { ApiError, abortPendingCalls, call, type Header } from "./api.ts";
-import { isDiskFull } from "./health-summary.ts";
+import { samplesIn } from "./metrics-text.ts";
 
 export interface Member {
   readonly ID: string;
@@ -168,6 +169,13 @@ export function problemsOf(state: MemberState): string[] {
   });
   return [problem, ...reported].filter((text) => text !== "");
 }
+
+/**
+ * Whether the member's disk is full. Such a member raises NOSPACE itself and clears it when space is
+ * available.
+ */
+export const isDiskFull = ({ metrics = "" }: MemberState): boolean =>
+  [...samplesIn(metrics)].some(({ name, value }) => name === "etclite_disk_full" && value > 0);
 
 /** Whether a member is healthy, or undefined if it has not been polled yet. */
 export function isHealthy(state: MemberState): boolean | undefined {

@@ -2,8 +2,10 @@
  * Summarizes disk space, backups, certificates and clock skew from the metrics of all members. Items without
  * metrics are omitted.
  */
+
 import { humanBytes } from "./bytes.ts";
 import type { MemberState } from "./cluster.ts";
+import { isDiskFull } from "./cluster.ts";
 import type { Fact } from "./facts.ts";
 import { type Sample, samplesIn } from "./metrics-text.ts";
 import { humanSeconds } from "./times.ts";
@@ -56,13 +58,6 @@ function clockFact(samples: readonly MemberSample[], nameOf: (id?: string) => st
   const text = `${humanSeconds(Math.abs(worst.value))} apart`;
   return { name: "Clocks", text, more: `${worst.member} and ${nameOf(worst.labels["To"])}`, isBad: true };
 }
-
-/**
- * Whether the member's disk is full. Such a member raises NOSPACE itself and clears it when space is
- * available.
- */
-export const isDiskFull = ({ metrics = "" }: MemberState): boolean =>
-  [...samplesIn(metrics)].some(({ name, value }) => name === "etclite_disk_full" && value > 0);
 
 /** Only the member that writes the backup exports this metric. */
 function backupFact(samples: readonly MemberSample[], now: number): Fact | undefined {

@@ -1,8 +1,7 @@
 /** The banner below the header, which warns about cluster problems and is hidden otherwise. */
 
-import { cluster } from "./cluster.ts";
+import { cluster, isDiskFull } from "./cluster.ts";
 import { h, replace } from "./dom.ts";
-import { isDiskFull } from "./health-summary.ts";
 import { clockTime } from "./times.ts";
 
 /** How long the recovery message stays visible. */

@@ -1,10 +1,16 @@
 /** Builds client options from the flags: endpoints, TLS and credentials. */
 import type { ConnectionOptions } from "node:tls";
 import type { ClientOptions } from "../client/client.ts";
-import type { CtlCall } from "./call.ts";
+import type { FlagValues } from "../lib/command-line/flags.ts";
 import { badArguments, Exit, ExitCode, orExit } from "./exit.ts";
+import type { CtlIo } from "./io.ts";
 
-export async function optionsFromFlags(call: CtlCall): Promise<ClientOptions> {
+interface Invocation {
+  readonly flags: FlagValues;
+  readonly io: CtlIo;
+}
+
+export async function optionsFromFlags(call: Invocation): Promise<ClientOptions> {
   const { flags } = call;
   const endpoints = await endpointsFromFlags(call);
   const paths = pathsFromFlags(call);
@@ -26,7 +32,7 @@ export async function optionsFromFlags(call: CtlCall): Promise<ClientOptions> {
   };
 }
 
-export function limitsFromFlags({ flags }: CtlCall): Partial<ClientOptions> {
+export function limitsFromFlags({ flags }: Invocation): Partial<ClientOptions> {
   const send = Number(flags.int("max-request-bytes"));
   const receive = Number(flags.int("max-recv-bytes"));
   if (receive > 0 && send > receive) {
@@ -46,7 +52,7 @@ export function limitsFromFlags({ flags }: CtlCall): Partial<ClientOptions> {
   };
 }
 
-export async function endpointsFromFlags(call: CtlCall): Promise<string[]> {
+export async function endpointsFromFlags(call: Invocation): Promise<string[]> {
   const { flags, io } = call;
   const domain = flags.string("discovery-srv");
   if (domain !== "") {
@@ -70,7 +76,7 @@ interface Paths {
   readonly cacert: string;
 }
 
-function pathsFromFlags({ flags }: CtlCall): Paths {
+function pathsFromFlags({ flags }: Invocation): Paths {
   for (const name of ["cert", "key", "cacert"]) {
     if (flags.isGiven(name) && flags.string(name) === "") {
       badArguments(`empty string is passed to --${name} option`);
@@ -111,7 +117,7 @@ export async function tlsFrom(settings: TlsSettings): Promise<ConnectionOptions 
 
 type Credentials = Pick<ClientOptions, "user" | "token">;
 
-async function userFromFlags(call: CtlCall): Promise<Credentials> {
+async function userFromFlags(call: Invocation): Promise<Credentials> {
   const token = call.flags.string("auth-jwt-token");
   if (token !== "") return { token };
   const { flags } = call;
@@ -120,7 +126,7 @@ async function userFromFlags(call: CtlCall): Promise<Credentials> {
 
 /** Parses `name` or `name:password`, or takes a separate password. Prompts if there is none. */
 export async function userFrom(
-  { io }: CtlCall,
+  { io }: Invocation,
   user: string,
   password: string,
   prompt: string,

@@ -3,7 +3,12 @@
  * requests, applying entries, reading and sending responses all share one budget per process, so each yields
  * earlier when the others have used most of it.
  */
-import type { Clock } from "./clock.ts";
+
+/** The part of `Clock` that a budget uses. */
+interface TurnClock {
+  monotonicMs(): number;
+  nextTurn(callback: () => void): void;
+}
 
 /**
  * Up to two such budgets can elapse between socket polls: one for I/O callbacks and one for `nextTurn`
@@ -12,14 +17,14 @@ import type { Clock } from "./clock.ts";
 const turnMs = 5;
 
 export class TurnBudget {
-  readonly #clock: Pick<Clock, "monotonicMs" | "nextTurn">;
+  readonly #clock: TurnClock;
   /** Undefined until the budget is first checked in this iteration. */
   #endMs: number | undefined;
   readonly #end = (): void => {
     this.#endMs = undefined;
   };
 
-  constructor(clock: Pick<Clock, "monotonicMs" | "nextTurn">) {
+  constructor(clock: TurnClock) {
     this.#clock = clock;
   }
 

@@ -5,7 +5,6 @@
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
 import { countVote } from "./election.ts";
 import { stepFollower } from "./follower/follower.ts";
-import { holdProposal } from "./held-proposals.ts";
 import type { Raft } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";
 
@@ -25,7 +24,7 @@ export function stepCandidate(raft: Raft, message: Message): void {
       if (raft.role === "preCandidate") countVote(raft, message.from, !message.reject);
       break;
     case MessageType.prop:
-      holdProposal(raft, message);
+      raft.holdProposal(message);
       break;
     // Reads are dropped because there is no leader. The caller retries them.
   }

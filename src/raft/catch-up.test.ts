@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MessageType } from "../codec/raftpb/message.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { LogRead } from "./leader/catch-up.ts";
+import type { LogRead } from "./log/raft-log.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 /** Creates three members with small limits. `serve` performs the log reads of member 1, the leader. */

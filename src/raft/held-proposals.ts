@@ -5,7 +5,6 @@
  * proposal is not in any log yet. It is released at most once, to this member's log or to the leader.
  */
 import type { Message } from "../codec/raftpb/message.ts";
-import type { Raft } from "./raft.ts";
 
 /** Enough for the proposal windows of two followers (replication/raft/proposal-window.ts). */
 const messagesMax = 4096;
@@ -51,11 +50,6 @@ export class HeldProposals {
       this.#bytes += proposal.bytes;
     }
   }
-}
-
-/** Buffers a proposal for up to one election timeout. */
-export function holdProposal(raft: Raft, message: Message): void {
-  raft.heldProposals.hold(message, raft.ticks + raft.config.electionTicks);
 }
 
 function bytesOf(message: Message): number {

@@ -10,7 +10,7 @@ import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.t
 import { checkConfig } from "./confchange/changer.ts";
 import type { ResolvedConfig } from "./config.ts";
 import { HeldProposals } from "./held-proposals.ts";
-import type { LogRead } from "./leader/catch-up.ts";
+import type { LogRead } from "./log/raft-log.ts";
 import { RaftLog } from "./log/raft-log.ts";
 import type { RaftStart } from "./log/start.ts";
 import { ReadOnly } from "./read-only.ts";
@@ -207,5 +207,10 @@ export class Raft {
     if (applied > 0 && term !== undefined && applied >= (this.log.snapshotMeta?.index ?? 0)) {
       this.log.snapshotMeta = { index: applied, term, confState };
     }
+  }
+
+  /** Buffers a proposal for up to one election timeout. */
+  holdProposal(message: Message): void {
+    this.heldProposals.hold(message, this.ticks + this.config.electionTicks);
   }
 }

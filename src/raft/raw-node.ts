@@ -12,10 +12,11 @@ import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.t
 import { acknowledgeSelf } from "./commit.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
 import { hup } from "./election.ts";
-import { finishLogRead, type LogRead, type LogReadResult } from "./leader/catch-up.ts";
+import { finishLogRead } from "./leader/catch-up.ts";
 import { appendProposals, checkConfChange, type ProposalRejection } from "./leader/propose.ts";
 import { requestRead } from "./leader/read-index.ts";
 import { reportSnapshot, reportUnreachable } from "./leader/report.ts";
+import type { LogRead, LogReadResult } from "./log/raft-log.ts";
 import type { RaftStart } from "./log/start.ts";
 import { isForwardable, isLocal, isResponse } from "./message.ts";
 import { Raft, type Role } from "./raft.ts";

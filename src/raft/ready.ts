@@ -3,8 +3,8 @@
 import type { Entry, HardState } from "../codec/raftpb/entry.ts";
 import { type Message, noEntries, type Snapshot } from "../codec/raftpb/message.ts";
 import type { MemberId } from "../lib/ids.ts";
-import type { LogRead } from "./leader/catch-up.ts";
 import { replicate } from "./leader/replicate.ts";
+import type { LogRead } from "./log/raft-log.ts";
 import type { Raft, ReadState, Role } from "./raft.ts";
 
 /** Volatile state that is not persisted. */

@@ -1,12 +1,12 @@
 /** The replicated state that requests are applied to, and its change callbacks. */
 import type { AuthState } from "../auth/auth-state.ts";
+import type { TokenGrant } from "../auth/caller.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { LeaseId, Revision } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import type { KeyValueStore } from "../mvcc/types.ts";
 import type { Alarms } from "./alarm/alarms.ts";
-import type { TokenGrant } from "./auth/authenticate.ts";
 
 export interface ApplyState extends MembershipState {
   readonly store: KeyValueStore;

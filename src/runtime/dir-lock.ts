@@ -11,7 +11,8 @@ import { closeSync, existsSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { diagnoseDatabaseAccess } from "./access-error.ts";
 import { chownFileToDirOwner } from "./dir-owner.ts";
-import { SqliteCode, type SqliteDatabase, sqliteCodeOf, sqliteDriver } from "./sqlite.ts";
+import { SqliteCode, type SqliteDatabase, sqliteCodeOf } from "./sqlite.ts";
+import { sqliteDriver } from "./sqlite-driver.ts";
 
 /** The lock file is never removed, because two processes could then lock two different files. */
 export const lockFileName = "lock";

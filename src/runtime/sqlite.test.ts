@@ -4,7 +4,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { SqliteCode, type SqliteDriver, sqliteCodeOf, sqliteDriver, sqliteDriverNames } from "./sqlite.ts";
+import { SqliteCode, type SqliteDriver, sqliteCodeOf, sqliteDriverNames } from "./sqlite.ts";
+import { sqliteDriver } from "./sqlite-driver.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-sqlite-"));
 after(() => rmSync(dir, { recursive: true, force: true }));

@@ -5,10 +5,11 @@ import type { RaftIndex, Term } from "../lib/ids.ts";
 import { EntriesGoneError, type EntryRun, type LogPosition } from "./entry-runs.ts";
 import { LiveReader, type LiveReaderOptions } from "./live-reader.ts";
 import { readRecords } from "./records.ts";
+import type { EntryCursor } from "./wal.ts";
 
 const ignore = () => {};
 
-export class EntryCursor {
+export class SegmentCursor implements EntryCursor {
   readonly #options: LiveReaderOptions;
   #reader: LiveReader | undefined;
   /** Consecutive entries up to the reader's position: the last result and the rest of its frame. */
@@ -18,12 +19,6 @@ export class EntryCursor {
     this.#options = options;
   }
 
-  /**
-   * Returns the entries that follow `after`, up to the committed entry `last`, and the term at `after`. The result has at
-   * least one entry and otherwise at most `bytesMax` bytes of data. Sequential and repeated reads are cheap; any other read
-   * scans one segment. Calls must not overlap.
-   * @throws EntriesGoneError if the WAL no longer has the entries; WalCorruptError; WalIoError.
-   */
   async read(
     after: RaftIndex,
     last: LogPosition,

@@ -7,7 +7,7 @@ import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.t
 import { fail } from "../lib/assert.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import { EntryCursor } from "./entry-cursor.ts";
+import { SegmentCursor } from "./entry-cursor.ts";
 import { frameTargetBytes } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";
 import { type LogState, sameHardState, snapshotReplacesLog } from "./log-state.ts";
@@ -108,8 +108,8 @@ export class GroupCommit implements Wal {
     );
   }
 
-  openCursor(): EntryCursor {
-    return new EntryCursor(this.#writer.files);
+  openCursor(): SegmentCursor {
+    return new SegmentCursor(this.#writer.files);
   }
 
   close(): Promise<void> {

@@ -6,7 +6,7 @@ import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.t
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { EntryCursor } from "./entry-cursor.ts";
+import type { LogPosition } from "./entry-runs.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 
 export interface WalOptions {
@@ -84,6 +84,17 @@ export interface LogHold {
   readonly after: RaftIndex;
   /** Maximum total size of the segments retained for the reader. */
   readonly bytesMax: number;
+}
+
+/** Reads committed entries of an open WAL. */
+export interface EntryCursor {
+  /**
+   * Returns the entries that follow `after`, up to the committed entry `last`, and the term at `after`. The result has at
+   * least one entry and otherwise at most `bytesMax` bytes of data. Sequential and repeated reads are cheap; any other read
+   * scans one segment. Calls must not overlap.
+   * @throws EntriesGoneError if the WAL no longer has the entries; WalCorruptError; WalIoError.
+   */
+  read(after: RaftIndex, last: LogPosition, bytesMax: number): Promise<{ prevTerm: Term; entries: Entry[] }>;
 }
 
 /**

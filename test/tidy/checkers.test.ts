@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { banViolations, genericDirNames } from "./bans.ts";
 import { missingFiles } from "./documents.ts";
-import { cycles, layerViolations, missingExtensions } from "./imports.ts";
+import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
 import type { Source } from "./sources.ts";
 
@@ -78,8 +78,27 @@ describe("imports", () => {
       "src/raft/b.ts": to("./c.ts"),
       "src/raft/c.ts": to("./a.ts"),
     };
-    assertOneProblem(cycles(repo(files)), /a\.ts -> .*b\.ts -> .*c\.ts -> .*a\.ts/);
-    assert.deepEqual(cycles(repo({ ...files, "src/raft/c.ts": "" })), []);
+    assertOneProblem(fileCycles(repo(files), []), /a\.ts -> .*b\.ts -> .*c\.ts -> .*a\.ts/);
+    assert.deepEqual(fileCycles(repo({ ...files, "src/raft/c.ts": "" }), []), []);
+    assertOneProblem(fileCycles(repo(files), ["src/raft"]), /^cycle/);
+  });
+  it("of types must not form a cycle, except in a listed directory", () => {
+    const files = { "src/raft/a.ts": to("./b.ts"), "src/raft/b.ts": `import type { A } from "./a.ts";` };
+    assertOneProblem(fileCycles(repo(files), []), /^cycle/);
+    assert.deepEqual(fileCycles(repo(files), ["src/raft"]), []);
+    assertOneProblem(fileCycles(repo(files), ["src/raft", "src/wal"]), /src\/wal has no cycles/);
+  });
+  it("must not form a cycle between sibling directories", () => {
+    const files = {
+      "src/server/main.ts": to("./a/one.ts"),
+      "src/server/a/one.ts": to("../b/deep/one.ts") + to("../options.ts"),
+    };
+    const back = `import type { A } from "../a/two.ts";`;
+    assert.deepEqual(dirCycles(repo({ ...files, "src/server/b/two.test.ts": back })), []);
+    assertOneProblem(
+      dirCycles(repo({ ...files, "src/server/b/two.ts": back })),
+      /server\/a -> src\/server\/b -> src\/server\/a$/,
+    );
   });
 });
 

@@ -1,5 +1,5 @@
 /** Checks the import graph of src/ against the layer table. Each check returns a list of problems. */
-import { layers, sideways } from "./layers.ts";
+import { cyclicDirs, layers, sideways } from "./layers.ts";
 import { at, codeOf, inSrc, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
 
 export interface Import {
@@ -11,6 +11,8 @@ export interface Import {
   /** The import is erased at run time. */
   readonly isTypeOnly: boolean;
 }
+
+type Edge = readonly [from: string, to: string];
 
 const importPatterns = [
   /(?:^|\n)\s*(?:import|export)\b[^;"'`]*?\bfrom\s*"([^"]+)"/g,
@@ -93,36 +95,55 @@ export function missingExtensions(sources: readonly Source[]): string[] {
   );
 }
 
+/** The imports of the files in src/, by default including type-only and dynamic ones. */
+function fileEdges(sources: readonly Source[], counts = (_: Import) => true): Edge[] {
+  const files = sources.filter((s) => inSrc(s) && isTypeScript(s));
+  return files.flatMap((source) =>
+    importsOf(source)
+      .filter(counts)
+      .flatMap(({ target }): Edge[] => (target === undefined ? [] : [[source.path, target]])),
+  );
+}
+
+/** Reports import cycles between files, types included. Within `exempt`, only value imports count. */
+export function fileCycles(sources: readonly Source[], exempt = cyclicDirs): string[] {
+  const edges = fileEdges(sources);
+  const isWithin = (dir: string) => (edge: Edge) => edge.every((path) => path.startsWith(`${dir}/`));
+  const values = fileEdges(sources, (found) => !found.isTypeOnly);
+  const checked = edges.filter((edge) => !exempt.some((dir) => isWithin(dir)(edge)));
+  const stale = exempt.filter((dir) => cyclesOf(edges.filter(isWithin(dir))).length === 0);
+  return [
+    ...new Set([...cyclesOf(checked), ...cyclesOf(values)]),
+    ...stale.map((dir) => `${dir} has no cycles; remove it from cyclicDirs`),
+  ];
+}
+
 /**
- * Reports each import cycle once. Type-only imports are ignored: they are erased at run time, and closely
- * related modules (a connection and its streams) may refer to each other's types.
+ * Reports import cycles between sibling directories in product code. An import counts for the two
+ * directories at which the paths diverge, so a directory and its own subdirectories may import each other.
  */
-export function cycles(sources: readonly Source[]): string[] {
-  const files = new Map(sources.filter((s) => inSrc(s) && isTypeScript(s)).map((s) => [s.path, s]));
-  const edges = new Map<string, string[]>();
-  for (const [path, source] of files) {
-    const targets = importsOf(source)
-      .filter((found) => !found.isTypeOnly)
-      .map((found) => found.target);
-    edges.set(
-      path,
-      targets.filter((target): target is string => target !== undefined && files.has(target)),
-    );
-  }
+export function dirCycles(sources: readonly Source[]): string[] {
+  const edges = fileEdges(sources.filter((source) => !isTest(source))).flatMap((edge): Edge[] => {
+    const [from, to] = edge.map((path) => path.split("/").slice(0, -1)) as [string[], string[]];
+    const depth = from.findIndex((name, at) => name !== to[at]) + 1;
+    if (depth === 0 || depth > to.length) return [];
+    return [[from.slice(0, depth).join("/"), to.slice(0, depth).join("/")]];
+  });
+  return cyclesOf(edges);
+}
+
+function cyclesOf(edges: readonly Edge[]): string[] {
+  const targets = new Map<string, Set<string>>();
+  for (const [from, to] of edges) targets.set(from, (targets.get(from) ?? new Set<string>()).add(to));
   const problems: string[] = [];
-  const state = new Map<string, "open" | "done">();
-  const trail: string[] = [];
-  const visit = (path: string): void => {
-    state.set(path, "open");
-    trail.push(path);
-    for (const target of edges.get(path) ?? []) {
-      if (state.get(target) === "open") {
-        problems.push(`cycle: ${[...trail.slice(trail.indexOf(target)), target].join(" -> ")}`);
-      } else if (!state.has(target)) visit(target);
-    }
-    trail.pop();
-    state.set(path, "done");
+  const done = new Set<string>();
+  const visit = (trail: readonly string[], node: string): void => {
+    if (done.has(node)) return;
+    const start = trail.indexOf(node);
+    if (start >= 0) return void problems.push(`cycle: ${[...trail.slice(start), node].join(" -> ")}`);
+    for (const target of targets.get(node) ?? []) visit([...trail, node], target);
+    done.add(node);
   };
-  for (const path of files.keys()) if (!state.has(path)) visit(path);
+  for (const node of targets.keys()) visit([], node);
   return problems;
 }

@@ -6,7 +6,7 @@ import { describe, it } from "node:test";
 import { repository } from "../support/paths.ts";
 import { banViolations, genericDirNames } from "./bans.ts";
 import { missingFiles } from "./documents.ts";
-import { cycles, layerViolations, missingExtensions } from "./imports.ts";
+import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
 import { layers, pureDirs } from "./layers.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
 import { allSources } from "./sources.ts";
@@ -20,7 +20,8 @@ describe("tidy", () => {
     assert.ok(!sources.some((s) => s.path.startsWith("node_modules/")));
   });
   it("imports only from lower layers", () => none(layerViolations(sources)));
-  it("has no import cycles", () => none(cycles(sources)));
+  it("has no import cycles between files", () => none(fileCycles(sources)));
+  it("has no import cycles between directories", () => none(dirCycles(sources)));
   it("imports files with their extension", () => none(missingExtensions(sources)));
   it("keeps files short unless they state a reason", () => none(longFiles(sources)));
   it("keeps functions short", () => none(longFunctions(sources)));

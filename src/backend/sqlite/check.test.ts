@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { sqliteDriver } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { rev } from "../testing/contract-subject.ts";
 import { KnownHistory } from "../testing/known-history.ts";
 import { openLocally } from "../testing/local-client.ts";

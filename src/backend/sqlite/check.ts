@@ -5,12 +5,8 @@
 import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import {
-  type SqliteDatabase,
-  type SqliteDriverName,
-  type SqliteStatement,
-  sqliteDriver,
-} from "../../runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteDriverName, SqliteStatement } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { BinaryKey } from "../backend.ts";
 import { BackendCopyError, BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import { sqliteDriver } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { type LogPosition, LogPrefetcher, LogPrefetchReader } from "./read-ahead.ts";
 import { schema } from "./schema.ts";
 

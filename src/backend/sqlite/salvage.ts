@@ -4,7 +4,8 @@
  */
 import { join } from "node:path";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
-import { type SqliteDatabase, sqliteDriver } from "../../runtime/sqlite.ts";
+import type { SqliteDatabase } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, metaCheck, valueCheck } from "./checks.ts";

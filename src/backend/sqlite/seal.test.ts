@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFi
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { sqliteDriver } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { Backend } from "../backend.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { checkStore } from "./check.ts";

@@ -7,7 +7,7 @@ import { after, before, describe, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import type { SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
-import { sqliteDriver } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { KeySpan, ScanPartOptions } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { countAll, everything, rev } from "../testing/contract-subject.ts";

@@ -4,12 +4,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
-import {
-  type SqliteDatabase,
-  type SqliteDriverName,
-  sqliteDriver,
-  sqliteDriverNames,
-} from "../../runtime/sqlite.ts";
+import { type SqliteDatabase, type SqliteDriverName, sqliteDriverNames } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { contractSuite } from "../testing/contract-suite.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";

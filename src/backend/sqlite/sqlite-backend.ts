@@ -6,7 +6,7 @@ import { assert } from "../../lib/assert.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import type { SqliteDatabase, SqliteDriverName, SqliteStatement } from "../../runtime/sqlite.ts";
-import { sqliteDriver } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type {
   Backend,
   BackendPosition,

@@ -1,7 +1,7 @@
 /** Entry point of the writer thread. */
 import { parentPort, workerData } from "node:worker_threads";
 import { collectNow } from "../../runtime/release-memory.ts";
-import { sqliteDriver } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { verifyIfCopied } from "./check.ts";
 import { toBackendError, toFailure } from "./failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";

@@ -1,6 +1,7 @@
 /** Runs the SQLite backend with its writer in the same thread, for tests that open thousands of stores. */
 import { join } from "node:path";
-import { type SqliteDriver, sqliteDriver } from "../../runtime/sqlite.ts";
+import type { SqliteDriver } from "../../runtime/sqlite.ts";
+import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { Generation } from "../backend.ts";
 import { openReader } from "../sqlite/connection.ts";
 import { toBackendError } from "../sqlite/failures.ts";

@@ -1,8 +1,8 @@
 /** One gRPC call on a connection: request messages, response messages and the final status. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
+import type { FrameWriter } from "../../transport/http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../../transport/http2/protocol.ts";
-import type { ClientConnection } from "./connection.ts";
 
 /** A stream sends a WINDOW_UPDATE after this many bytes, a quarter of its window. */
 const streamWindowUpdateBytes = 256 * 1024;
@@ -18,10 +18,20 @@ export interface StreamListener {
   onEnd(error: EtcdError | undefined, isUnprocessed: boolean): void;
 }
 
+/** What a stream needs from its connection. */
+export interface StreamConnection {
+  readonly frames: FrameWriter;
+  readonly isSocketFull: boolean;
+  sendWindow: number;
+  markBlocked(stream: ClientStream): void;
+  writeData(id: number, data: Uint8Array, isLast: boolean): void;
+  release(stream: ClientStream): void;
+}
+
 export class ClientStream {
   /** The encoded request headers. */
   readonly headerBlock: Uint8Array;
-  readonly #connection: ClientConnection;
+  readonly #connection: StreamConnection;
   readonly #listener: StreamListener;
   readonly #deframer = new Deframer();
   #output: Buffer[] = [];
@@ -38,7 +48,7 @@ export class ClientStream {
   /** Larger response messages are rejected. */
   maxMessageBytes = 0x7fffffff;
 
-  constructor(connection: ClientConnection, head: Uint8Array, listener: StreamListener) {
+  constructor(connection: StreamConnection, head: Uint8Array, listener: StreamListener) {
     this.#connection = connection;
     this.headerBlock = head;
     this.#listener = listener;

@@ -5,13 +5,14 @@ import {
   type Alarm,
   type ClusterState,
   cluster,
+  isDiskFull,
   isHealthy,
   type MemberState,
   problemsOf,
 } from "../cluster.ts";
 import { action, h, notify, replace, showDialog } from "../dom.ts";
 import { type Fact, factList } from "../facts.ts";
-import { healthFacts, isDiskFull } from "../health-summary.ts";
+import { healthFacts } from "../health-summary.ts";
 import { humanSeconds } from "../times.ts";
 import type { ViewFactory } from "../view.ts";
 

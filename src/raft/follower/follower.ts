@@ -6,7 +6,6 @@
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { noMember } from "../../lib/ids.ts";
 import { hup } from "../election.ts";
-import { holdProposal } from "../held-proposals.ts";
 import type { Raft } from "../raft.ts";
 import { handleAppend } from "./append.ts";
 import { handleHeartbeat } from "./heartbeat.ts";
@@ -27,7 +26,7 @@ export function stepFollower(raft: Raft, message: Message): void {
       handleSnapshot(raft, message);
       break;
     case MessageType.prop:
-      if (raft.leader === noMember) holdProposal(raft, message);
+      if (raft.leader === noMember) raft.holdProposal(message);
       else raft.forward(message);
       break;
     case MessageType.transferLeader:

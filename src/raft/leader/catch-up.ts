@@ -7,6 +7,7 @@
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { MessageType, noEntries } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
+import type { LogRead, LogReadResult } from "../log/raft-log.ts";
 import { entryBytes } from "../log/window.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
@@ -16,23 +17,6 @@ import type { Progress } from "../tracker/progress.ts";
  * by a catch-up.
  */
 const windowMessages = 8;
-
-/** A request for durable entries. At most one per follower is outstanding in a term. */
-export interface LogRead {
-  readonly to: MemberId;
-  /** Requests the entries after this index, and the term at this index. */
-  readonly after: RaftIndex;
-  /** The last entry that may be returned. It is committed and durable. */
-  readonly last: { readonly index: RaftIndex; readonly term: Term };
-  /** Soft limit: the result has at least one entry. */
-  readonly bytesMax: number;
-}
-
-export interface LogReadResult {
-  /** The term of the entry at `LogRead.after`; 0 for index 0. */
-  readonly prevTerm: Term;
-  readonly entries: readonly Entry[];
-}
 
 /**
  * Serves a follower whose next entry is not in memory. Returns false if it needs a snapshot instead: the durable log lacks

@@ -5,7 +5,6 @@ import { confChangeOf } from "../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { type Message, noBytes } from "../../codec/raftpb/message.ts";
 import { noMember, type RaftIndex } from "../../lib/ids.ts";
-import { holdProposal } from "../held-proposals.ts";
 import type { Raft } from "../raft.ts";
 
 /** The reason why a batch of proposals was rejected. No entry of a rejected batch is appended. */
@@ -53,7 +52,7 @@ export function appendProposals(raft: Raft, entries: readonly Entry[]): Proposal
 
 /** Appends or buffers a forwarded proposal. Failures are not reported; the proposer times out. */
 export function proposeForwarded(raft: Raft, message: Message): void {
-  if (!tryAppendForwarded(raft, message)) holdProposal(raft, message);
+  if (!tryAppendForwarded(raft, message)) raft.holdProposal(message);
 }
 
 /** Appends a forwarded proposal. Returns false if it cannot be appended yet. */

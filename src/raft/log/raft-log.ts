@@ -16,7 +16,7 @@
 import { type Entry, EntryType, type SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import type { Snapshot } from "../../codec/raftpb/message.ts";
 import { assert, fail, LostEntriesError } from "../../lib/assert.ts";
-import type { RaftIndex, Term } from "../../lib/ids.ts";
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { PersistQueue } from "./persist-queue.ts";
 import type { LogStart } from "./start.ts";
 import { EntryWindow, entryBytes } from "./window.ts";
@@ -328,4 +328,21 @@ function logOrigin(start: LogStart): { before: number; term: Term; entries: read
     fail(`raft: term of entry ${before}, which precedes the log, is unknown`);
   }
   return { before: first.index, term: first.term, entries: entries.slice(1) };
+}
+
+/** A request for durable entries. At most one per follower is outstanding in a term. */
+export interface LogRead {
+  readonly to: MemberId;
+  /** Requests the entries after this index, and the term at this index. */
+  readonly after: RaftIndex;
+  /** The last entry that may be returned. It is committed and durable. */
+  readonly last: { readonly index: RaftIndex; readonly term: Term };
+  /** Soft limit: the result has at least one entry. */
+  readonly bytesMax: number;
+}
+
+export interface LogReadResult {
+  /** The term of the entry at `LogRead.after`; 0 for index 0. */
+  readonly prevTerm: Term;
+  readonly entries: readonly Entry[];
 }

@@ -2,10 +2,9 @@
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
-import type { LogRead, LogReadResult } from "../../raft/leader/catch-up.ts";
-import type { EntryCursor } from "../../wal/entry-cursor.ts";
+import type { LogRead, LogReadResult } from "../../raft/log/raft-log.ts";
 import { EntriesGoneError } from "../../wal/entry-runs.ts";
-import type { Wal } from "../../wal/wal.ts";
+import type { EntryCursor, Wal } from "../../wal/wal.ts";
 
 /** Raft ticks after which an unused cursor and its buffer are released. */
 const idleTicksMax = 50;

@@ -2,26 +2,13 @@
  * Applies an Authenticate call by registering its token on every member. The password was verified before the
  * entry was proposed.
  */
+import type { TokenGrant } from "../../auth/caller.ts";
 import { errors } from "../../errors/table.ts";
 import { InternalAuthenticateRequestSchema } from "../../gen/tables/etcdserverpb/raft_internal.ts";
 import { allowAnyone } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { messageKind } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
-
-/** The user that a token identifies, and the auth store revision at which that was established. */
-export interface TokenIdentity {
-  readonly username: string;
-  readonly authRevision: number;
-}
-
-/** A replicated token grant. Every member derives a simple token from these fields. */
-export interface TokenGrant extends TokenIdentity {
-  /** The random part of a simple token; empty for stateless (signed) tokens. */
-  readonly prefix: string;
-  /** Index of the entry that granted the token. */
-  readonly index: number;
-}
 
 export const authenticate = messageKind({
   field: 1012,

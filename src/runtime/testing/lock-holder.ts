@@ -3,7 +3,7 @@
  * user ID to switch to.
  */
 import { lockDir } from "../dir-lock.ts";
-import { sqliteDriver } from "../sqlite.ts";
+import { sqliteDriver } from "../sqlite-driver.ts";
 
 const [dir, userId] = process.argv.slice(2);
 try {

@@ -5,7 +5,7 @@
  */
 import { createHash } from "node:crypto";
 import type { AuthState } from "../../auth/auth-state.ts";
-import type { TokenGrant, TokenIdentity } from "../../requests/auth/authenticate.ts";
+import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
 import type { JwtIdentity, JwtTokens } from "./jwt-tokens.ts";
 import type { TokenHost, TokenProvider } from "./token-provider.ts";
 

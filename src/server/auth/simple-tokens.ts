@@ -2,9 +2,10 @@
  * Simple tokens consist of random letters and a Raft index. Each member stores them in memory and expires
  * those unused for `--auth-token-ttl`.
  */
+
+import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { TokenGrant, TokenIdentity } from "../../requests/auth/authenticate.ts";
 import type { TokenProvider } from "./token-provider.ts";
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";

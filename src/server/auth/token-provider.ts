@@ -3,8 +3,8 @@
  * tokens (JWT).
  */
 import type { AuthState } from "../../auth/auth-state.ts";
+import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
-import type { TokenGrant, TokenIdentity } from "../../requests/auth/authenticate.ts";
 
 export interface TokenProvider {
   /**

@@ -4,15 +4,14 @@ import type { RequestHead } from "../http2/request-head.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import { Call } from "./call.ts";
 import { CallRecords, type GrpcCounters } from "./call-records.ts";
-import { type CallPlan, CallPlanner, type Route } from "./plan.ts";
+import { type CallPlan, CallPlanner, type Route, type ServiceContext } from "./plan.ts";
 import { RejectedCall } from "./rejected-call.ts";
 
 /** The gRPC part of a server: routes, their counters, and the settings shared by all calls. */
-export class GrpcService {
+export class GrpcService implements ServiceContext {
   readonly routes: ReadonlyMap<string, Route>;
   readonly maxReceiveBytes: number;
   readonly counters: GrpcCounters;
-  /** Receives any handler exception that is not an EtcdError. */
   readonly onError: (cause: unknown) => void;
   readonly times: CallTimes | undefined;
   readonly #planner: CallPlanner;

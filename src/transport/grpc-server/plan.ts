@@ -1,15 +1,24 @@
 import { GrpcCode } from "../../errors/etcd-error.ts";
 import { goQuote } from "../../lib/go-quote.ts";
-import type { GrpcHandler, Metadata } from "../grpc.ts";
+import type { CallTimes, GrpcHandler, Metadata } from "../grpc.ts";
 import type { RequestHead } from "../http2/request-head.ts";
-import type { MethodRecord } from "./call-records.ts";
-import type { GrpcService } from "./grpc-service.ts";
+import type { GrpcCounters, MethodRecord } from "./call-records.ts";
 import { HeaderMetadata, invalidBase64Offset } from "./metadata.ts";
 import { parseGrpcTimeout } from "./timeout.ts";
 
 /** A registered method. */
 export interface Route extends MethodRecord {
   readonly handler: GrpcHandler;
+}
+
+/** The routes, settings and counters that all calls of a server share. */
+export interface ServiceContext {
+  readonly routes: ReadonlyMap<string, Route>;
+  readonly maxReceiveBytes: number;
+  readonly counters: GrpcCounters;
+  /** Receives any handler exception that is not an EtcdError. */
+  readonly onError: (cause: unknown) => void;
+  readonly times: CallTimes | undefined;
 }
 
 /** An error response that is sent without invoking a handler. */
@@ -24,7 +33,7 @@ export type CallPlan = ServedCallPlan | RejectedCallPlan;
 
 export interface ServedCallPlan {
   readonly kind: "call";
-  readonly service: GrpcService;
+  readonly service: ServiceContext;
   readonly route: Route;
   readonly timeoutMs: number | undefined;
   readonly metadata: Metadata;
@@ -51,10 +60,10 @@ export function isGrpc(contentType: string | undefined): contentType is string {
 }
 
 export class CallPlanner {
-  readonly #service: GrpcService;
+  readonly #service: ServiceContext;
   readonly #serviceNames = new Set<string>();
 
-  constructor(service: GrpcService) {
+  constructor(service: ServiceContext) {
     this.#service = service;
     for (const path of service.routes.keys()) this.#serviceNames.add(path.slice(1, path.lastIndexOf("/")));
   }

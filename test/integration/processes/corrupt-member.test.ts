@@ -1,4 +1,5 @@
 /** Tests the policy in docs/corruption.md as clients and operators observe it. */
+
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,12 +11,13 @@ import { isCorruption } from "../../../src/errors/etcd-error.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { nodeDisk } from "../../../src/runtime/disk.ts";
-import { sqliteDriver } from "../../../src/runtime/sqlite.ts";
+import { sqliteDriver } from "../../../src/runtime/sqlite-driver.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { runUtl } from "../../../src/utl/main.ts";
-import { EntryCursor } from "../../../src/wal/entry-cursor.ts";
+import { SegmentCursor } from "../../../src/wal/entry-cursor.ts";
 import { EntriesGoneError } from "../../../src/wal/entry-runs.ts";
 import { verifyWal } from "../../../src/wal/verify.ts";
+
 import { freePort } from "../../support/ports.ts";
 import { MemberProcess, until } from "./member-process.ts";
 
@@ -391,7 +393,7 @@ describe("utl repair", () => {
     const options = { disk: nodeDisk, clock: systemClock, dir: join(member.dataDir, "member", "log") };
     const { firstIndex } = await verifyWal(options.dir);
     const last = { index: firstIndex, term: 100 as Term };
-    const read = new EntryCursor(options).read((firstIndex - 4) as RaftIndex, last, 1);
+    const read = new SegmentCursor(options).read((firstIndex - 4) as RaftIndex, last, 1);
     await assert.rejects(read, EntriesGoneError);
   });
 

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { valueCheck } from "../../../src/backend/sqlite/checks.ts";
-import { sqliteDriver } from "../../../src/runtime/sqlite.ts";
+import { sqliteDriver } from "../../../src/runtime/sqlite-driver.ts";
 import { flagsOf, leaderOf, type MemberProcess, startCluster, until } from "./member-process.ts";
 
 interface AlarmResponse {

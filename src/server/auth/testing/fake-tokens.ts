@@ -1,6 +1,7 @@
 /** Fast, insecure tokens and password hashes for tests. */
+
+import type { TokenGrant, TokenIdentity } from "../../../auth/caller.ts";
 import { errors } from "../../../errors/table.ts";
-import type { TokenGrant, TokenIdentity } from "../../../requests/auth/authenticate.ts";
 import type { AuthenticationOptions } from "../authentication.ts";
 import type { TokenProvider } from "../token-provider.ts";
 
