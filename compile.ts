@@ -11,6 +11,7 @@ import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { buildConsole } from "./scripts/console.ts";
 
 const root = dirname(fileURLToPath(import.meta.url));
 const src = join(root, "src");
@@ -72,6 +73,7 @@ function buildArguments(): string[] {
   ];
 }
 
+buildConsole();
 mkdirSync(dirname(outfile), { recursive: true });
 const build = spawnSync(process.execPath, buildArguments(), {
   cwd: root,

@@ -1,6 +1,7 @@
-// Installs the dependencies if node_modules is missing or older than package-lock.json. Every npm script runs this first,
-// so it is plain JavaScript for Node 20: Bun is one of the dependencies.
-import { spawn } from "node:child_process";
+// Prepares a clone: installs the dependencies if node_modules is missing or older than package-lock.json, and bundles the
+// console if its sources have changed. The npm scripts run this first, so it is plain JavaScript for Node 20: Bun is one of
+// the dependencies.
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -31,5 +32,10 @@ if (!existsSync(installed) || statSync(installed).mtimeMs < statSync(lockFile).m
   const code = (await npm(["ci"], "ignore")) === 0 ? 0 : await npm(["install", "--no-save"], 2);
   clearInterval(progress);
   console.error(code === 0 ? ` done in ${Math.round((Date.now() - startedMs) / 1000)} s` : " failed");
-  process.exitCode = code;
+  if (code !== 0) process.exit(code);
 }
+
+const bun = join(root, "node_modules", "bun", "bin", "bun.exe"); // the same name on every platform
+const bundling = spawnSync(bun, [join(root, "scripts", "console.ts")], { stdio: ["ignore", 2, 2] });
+if (bundling.error) throw bundling.error;
+process.exitCode = bundling.status ?? 1;

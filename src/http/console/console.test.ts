@@ -1,10 +1,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
-import { consoleAssets, sourcesHash } from "../../gen/console-assets.ts";
+import { consoleAssets } from "../../gen/console-assets.ts";
 import { startTestApp, type TestApp } from "../testing/test-app.ts";
-import { consoleSourcesHash } from "./sources-hash.ts";
 
 /** The size budget for all compressed assets. */
 const compressedBytesMax = 60_000;
@@ -16,11 +14,6 @@ before(async () => {
 after(() => app.stop());
 
 describe("the console", () => {
-  it("is built from the current sources", () => {
-    const dir = fileURLToPath(new URL("../../console", import.meta.url));
-    assert.equal(sourcesHash, consoleSourcesHash(dir), "run `npm run console`");
-  });
-
   it("stays within its size budget", () => {
     const bytes = Object.values(consoleAssets).reduce(
       (sum, { gzip }) => sum + Buffer.from(gzip, "base64").length,
