@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
-import { concatBytes } from "../lib/concat-bytes.ts";
+import { concatBytes } from "../lib/bytes.ts";
 import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
 import { type EntriesFile, EntriesFileError, EntriesWriter, readEntriesFile } from "./entries-file.ts";
 import type { RecoveryPoint } from "./names.ts";

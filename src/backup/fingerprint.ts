@@ -4,7 +4,7 @@
  */
 
 import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
-import { compareBytes } from "../lib/compare-bytes.ts";
+import { compareBytes } from "../lib/bytes.ts";
 import type { History } from "./histories.ts";
 import { BadFileError, forEachEntry, tryRead } from "./read-files.ts";
 import type { BackupTarget } from "./target.ts";

@@ -1,6 +1,6 @@
 /** Reads a snapshot and verifies its trailing SHA-256. */
 import { createHash } from "node:crypto";
-import { concatBytes } from "../lib/concat-bytes.ts";
+import { concatBytes } from "../lib/bytes.ts";
 import type { BackupTarget } from "./target.ts";
 
 const hashBytes = 32;

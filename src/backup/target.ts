@@ -1,5 +1,5 @@
 /** Stores the immutable, named files of a backup. Implemented by a directory (directory-target.ts) and by S3. */
-import { concatBytes } from "../lib/concat-bytes.ts";
+import { concatBytes } from "../lib/bytes.ts";
 
 /** Every method rejects with `BackupTargetError` if the target fails. A directory that does not exist yet is empty. */
 export interface BackupTarget {

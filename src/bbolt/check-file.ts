@@ -4,10 +4,9 @@
  * two bits of memory per page.
  */
 
-import { compareBytes } from "../lib/compare-bytes.ts";
-import { BboltCorruptError } from "./corrupt-error.ts";
+import { compareBytes } from "../lib/bytes.ts";
 import type { BucketRoot, DatabaseFile } from "./database-file.ts";
-import { PageFlag, pageHeaderBytes } from "./format.ts";
+import { BboltCorruptError, PageFlag, pageHeaderBytes } from "./format.ts";
 import type { NodePage } from "./node-page.ts";
 
 /** Further problems are counted but not reported. */

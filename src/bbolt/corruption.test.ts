@@ -2,10 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Prng } from "../lib/prng.ts";
 import { checkFile } from "./check-file.ts";
-import { BboltCorruptError } from "./corrupt-error.ts";
 import { DatabaseFile } from "./database-file.ts";
 import type { Row } from "./database-source.ts";
-import { pageBytes, pageHeaderBytes, readMeta, writeMeta } from "./format.ts";
+import { BboltCorruptError, pageBytes, pageHeaderBytes, readMeta, writeMeta } from "./format.ts";
 import { readBuckets, readLeaves } from "./read-rows.ts";
 import { databaseBytes, diskWith, path, randomBuckets } from "./testing/random-database.ts";
 

@@ -4,8 +4,14 @@
  */
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import { BlockCache } from "./block-cache.ts";
-import { BboltCorruptError } from "./corrupt-error.ts";
-import { bucketHeaderBytes, type Meta, metaBytes, pageHeaderBytes, readMeta } from "./format.ts";
+import {
+  BboltCorruptError,
+  bucketHeaderBytes,
+  type Meta,
+  metaBytes,
+  pageHeaderBytes,
+  readMeta,
+} from "./format.ts";
 import { NodePage, PageError, type PageHeader, readPageHeader } from "./node-page.ts";
 
 /** The range of page sizes that bbolt probes when the page size is unknown. */

@@ -2,7 +2,7 @@
  * A leaf or branch page, fully validated before use: every key and value is within the page, no key is empty,
  * and keys are in ascending order.
  */
-import { compareBytes } from "../lib/compare-bytes.ts";
+import { compareBytes } from "../lib/bytes.ts";
 import { bucketRowFlag, elementBytes, PageFlag, pageHeaderBytes } from "./format.ts";
 
 export interface PageHeader {

@@ -1,6 +1,6 @@
 /** Iterates over the rows of a bucket in key order, one leaf at a time. */
 import { toBinaryKey } from "../lib/binary-key.ts";
-import { compareBytes } from "../lib/compare-bytes.ts";
+import { compareBytes } from "../lib/bytes.ts";
 import type { BucketRoot, DatabaseFile } from "./database-file.ts";
 import type { Row } from "./database-source.ts";
 import type { NodePage } from "./node-page.ts";

@@ -4,7 +4,7 @@
  * forward, and their contents come from the plan.
  */
 import { assert, fail } from "../lib/assert.ts";
-import { compareBytes } from "../lib/compare-bytes.ts";
+import { compareBytes } from "../lib/bytes.ts";
 import { isPause, type Pause } from "../lib/steps.ts";
 import { ChunkWriter } from "./chunk-writer.ts";
 import type { BucketSource, Row } from "./database-source.ts";

@@ -7,9 +7,8 @@
  *     client.close();
  */
 import { setTimeout as delay } from "node:timers/promises";
-import type { MethodKind } from "../codec/message-table.ts";
+import type { MethodKind, PlainInit } from "../codec/message-table.ts";
 import { decode, encode } from "../codec/messages.ts";
-import type { PlainInit } from "../codec/plain-init.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { quorumOf } from "../lib/quorum.ts";

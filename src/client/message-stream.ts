@@ -1,7 +1,6 @@
 /** A streaming call: send requests with `send`, and read responses by iterating. */
-import type { MethodKind } from "../codec/message-table.ts";
+import type { MethodKind, PlainInit } from "../codec/message-table.ts";
 import { decode, encode } from "../codec/messages.ts";
-import type { PlainInit } from "../codec/plain-init.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { OpenCall } from "./channel.ts";
 import { clientError } from "./client-error.ts";

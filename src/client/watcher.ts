@@ -3,7 +3,7 @@
  * last revision that it received. A watch that the server cancels is not resumed.
  */
 import { setTimeout as delay } from "node:timers/promises";
-import type { PlainInit } from "../codec/plain-init.ts";
+import type { PlainInit } from "../codec/message-table.ts";
 import { GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type {

@@ -1,7 +1,6 @@
 /** CompactionRequest. CompactionResponse contains only a header, so `encodeHeader` encodes it. */
 import type { CompactionRequest } from "./kv.ts";
-import type { Mutable } from "./mutable.ts";
-import { Reader } from "./protowire-read.ts";
+import { type Mutable, Reader } from "./protowire-read.ts";
 
 export function decodeCompactionRequest(bytes: Uint8Array): CompactionRequest {
   const reader = new Reader(bytes);

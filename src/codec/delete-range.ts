@@ -4,8 +4,7 @@ import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-write
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse } from "./kv.ts";
-import type { Mutable } from "./mutable.ts";
-import { noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
 import { checkFilled, numberFieldSize, writeNumberField } from "./protowire-write.ts";
 
 const prevKvsTag = 0x1a;

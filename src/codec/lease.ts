@@ -3,8 +3,7 @@
  */
 import type { LeaseId } from "../lib/ids.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
-import type { Mutable } from "./mutable.ts";
-import { Reader } from "./protowire-read.ts";
+import { type Mutable, Reader } from "./protowire-read.ts";
 import {
   bigFieldSize,
   checkFilled,

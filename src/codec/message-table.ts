@@ -147,3 +147,13 @@ export function plainTable(table: MessageTable): MessageTable {
 /** Converts `range_end` to `rangeEnd`. Names without an underscore are unchanged. */
 const camelCase = (name: string): string =>
   name.replaceAll(/_(.)/g, (_, letter: string) => letter.toUpperCase());
+
+/**
+ * The input for encoding a client message: a plain object with the field names of the .proto file, all of
+ * them optional.
+ */
+export type PlainInit<T> = T extends Uint8Array | string | number | bigint | boolean | undefined
+  ? T
+  : T extends readonly (infer E)[]
+    ? readonly PlainInit<E>[]
+    : { readonly [K in keyof T]?: PlainInit<T[K]> | undefined };

@@ -5,7 +5,7 @@ import type { DescEnum, DescMessage, DescService } from "@bufbuild/protobuf";
 import * as generated from "@bufbuild/protobuf";
 import { tableFiles } from "../../scripts/message-tables.ts";
 import { LeaseTimeToLiveResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
-import { concatBytes } from "../lib/concat-bytes.ts";
+import { concatBytes } from "../lib/bytes.ts";
 import { Prng } from "../lib/prng.ts";
 import { finish } from "../lib/steps.ts";
 import { type EnumTable, layoutOf, type MessageTable, type ServiceTable } from "./message-table.ts";

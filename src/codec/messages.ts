@@ -8,11 +8,11 @@ import type { Steps } from "../lib/steps.ts";
 import {
   layoutOf,
   type MessageTable,
+  type PlainInit,
   type PlainTable,
   plainTable,
   type TableField,
 } from "./message-table.ts";
-import type { PlainInit } from "./plain-init.ts";
 import { DecodeError, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,

@@ -251,3 +251,6 @@ function decodeUtf8(bytes: Uint8Array, at: number, end: number): string | undefi
     return undefined;
   }
 }
+
+/** Removes `readonly` from a message type, for use during decoding. */
+export type Mutable<T> = { -readonly [K in keyof T]: T[K] };

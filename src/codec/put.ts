@@ -3,8 +3,7 @@ import type { LeaseId } from "../lib/ids.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
 import type { PutRequest, PutResponse } from "./kv.ts";
-import type { Mutable } from "./mutable.ts";
-import { noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
 import { checkFilled } from "./protowire-write.ts";
 
 export function decodePutRequest(bytes: Uint8Array): PutRequest {

@@ -9,8 +9,7 @@ import type { ChunkWriter } from "./chunk-writer.ts";
 import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
 import type { KeyValue, RangeRequest, RangeResponse } from "./kv.ts";
-import type { Mutable } from "./mutable.ts";
-import { noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
 import {
   boolFieldSize,
   checkFilled,

@@ -1,8 +1,7 @@
 /** TxnRequest with its comparisons and operations, including nested transactions. */
 import { emptyDeleteRangeRequest, readDeleteRangeRequest } from "./delete-range.ts";
 import type { Compare, RequestOp, TxnRequest } from "./kv.ts";
-import type { Mutable } from "./mutable.ts";
-import { noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
 import { emptyPutRequest, readPutRequest } from "./put.ts";
 import { emptyRangeRequest, readRangeRequest } from "./range.ts";
 

@@ -2,7 +2,7 @@
  * The encoded events of one or more revisions, and their division into WatchResponses. The server and the gRPC proxy both
  * use it, so both apply etcd's rules for message boundaries.
  */
-import { concatBytes } from "../lib/concat-bytes.ts";
+import { concatBytes } from "../lib/bytes.ts";
 
 /** Small events are copied into chunks of about this size; an event of this size is a chunk of its own. */
 const chunkBytes = 64 * 1024;

@@ -5,8 +5,7 @@
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";
-import type { Mutable } from "./mutable.ts";
-import { noBytes, Reader } from "./protowire-read.ts";
+import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
 import {
   bigFieldSize,
   boolFieldSize,

@@ -9,14 +9,11 @@ import type { Option } from "./option.ts";
 import { authOptions } from "./options/auth.ts";
 import { backupOptions } from "./options/backup.ts";
 import { clusteringOptions } from "./options/clustering.ts";
-import { featureOptions } from "./options/features.ts";
+import { featureOptions, unsafeOptions } from "./options/features.ts";
 import { loggingOptions } from "./options/logging.ts";
-import { memberOptions } from "./options/member.ts";
-import { monitoringOptions } from "./options/monitoring.ts";
+import { memberOptions, storageOptions } from "./options/member.ts";
+import { monitoringOptions, tracingOptions } from "./options/monitoring.ts";
 import { securityOptions } from "./options/security.ts";
-import { storageOptions } from "./options/storage.ts";
-import { tracingOptions } from "./options/tracing.ts";
-import { unsafeOptions } from "./options/unsafe.ts";
 
 /** The option tables by section, in --help order. */
 export const optionSections = {

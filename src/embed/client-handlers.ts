@@ -14,7 +14,7 @@ import { callTimes } from "../rpc/call-times.ts";
 import { HealthStatus } from "../rpc/health/health-status.ts";
 import { authenticateCall, createRoutes, extensionServices, services } from "../rpc/services.ts";
 import { type CallTracer, traceRoutes } from "../rpc/trace-routes.ts";
-import { registerWatchMetrics } from "../rpc/watch/watch-metrics.ts";
+import { registerWatchMetrics } from "../rpc/watch/watch.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import type { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";

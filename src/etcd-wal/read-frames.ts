@@ -1,7 +1,6 @@
 /** Reads the records of one segment in chunks, because a segment is 64 MB and may be mostly zeros. */
 import type { DiskFile } from "../lib/disk.ts";
-import { EtcdWalError } from "./errors.ts";
-import { decodeRecord, frameHeaderBytes, readFrameLength, type WalRecord } from "./record.ts";
+import { decodeRecord, EtcdWalError, frameHeaderBytes, readFrameLength, type WalRecord } from "./record.ts";
 
 const chunkBytes = 1024 * 1024;
 /** The unit in which disks write atomically. */

@@ -4,9 +4,8 @@ import { decodeEntry, decodeHardState } from "../codec/raft-log.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { EtcdWalError } from "./errors.ts";
 import { type Frame, readFrames } from "./read-frames.ts";
-import { nextCrc, RecordType } from "./record.ts";
+import { EtcdWalError, nextCrc, RecordType } from "./record.ts";
 import { parseSegmentNames, type SegmentName } from "./segment-names.ts";
 import { decodeSnapshotRecord } from "./snapshot-record.ts";
 

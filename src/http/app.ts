@@ -15,10 +15,9 @@ import { addPprof, type Profiles } from "./debug/pprof.ts";
 import { addVariables, type Variables } from "./debug/vars.ts";
 import { addHealth, type HealthSource, rejectOtherMethods } from "./health.ts";
 import { checkHost } from "./host-whitelist.ts";
-import { redirectToCleanPath } from "./redirect.ts";
 import { addScrape } from "./scrape.ts";
 import { addServices, type ServicesOptions } from "./services.ts";
-import { httpError, textResponse } from "./text-response.ts";
+import { httpError, redirectToCleanPath, textResponse } from "./text-response.ts";
 
 export interface HttpOptions {
   readonly services: readonly ServiceTable[];

@@ -1,3 +1,6 @@
+/** Short text responses and redirects. */
+import type { MiddlewareHandler } from "hono";
+
 /**
  * Creates a short text response with explicit headers. Without Content-Length it would use chunked encoding,
  * which HTTP/1.0 probes cannot read, and not every runtime sets a Content-Type for text.
@@ -20,3 +23,16 @@ export const httpError = (
   status: number,
   extraHeaders: Readonly<Record<string, string>> = {},
 ): Response => textResponse(text, status, { ...extraHeaders, "X-Content-Type-Options": "nosniff" });
+
+/**
+ * Redirects paths with repeated slashes, as Go's `ServeMux` does. They typically come from a base URL with a trailing slash.
+ * Uses status 307, which preserves the POST method. With `hasGateway`, `/v3` is also redirected to `/v3/`.
+ */
+export function redirectToCleanPath(hasGateway: boolean): MiddlewareHandler {
+  return async (context, next) => {
+    const { pathname, search } = new URL(context.req.url);
+    const clean = hasGateway && pathname === "/v3" ? "/v3/" : pathname.replaceAll(/\/{2,}/g, "/");
+    if (clean === pathname) return next();
+    return textResponse("", 307, { Location: `${clean}${search}` });
+  };
+}

@@ -1,8 +1,13 @@
 /** The headers that identify a member and its cluster, and their validation. */
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import { isBefore, type MinorVersion, parseVersion } from "../lib/minor-version.ts";
-import { etcdVersion, minClusterVersion } from "../lib/versions.ts";
+import {
+  etcdVersion,
+  isBefore,
+  type MinorVersion,
+  minClusterVersion,
+  parseVersion,
+} from "../lib/versions.ts";
 import { formatId } from "../membership/member.ts";
 import type { Exchange } from "./http1/exchange.ts";
 

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { MessageType } from "../codec/raftpb/message.ts";
-import { concatBytes } from "../lib/concat-bytes.ts";
+import { concatBytes } from "../lib/bytes.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import type { MemberId } from "../lib/ids.ts";
 import { testCertificates as certificates } from "../transport/testing/certificates.ts";

@@ -3,19 +3,21 @@ import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import { backupCheckpointPath, handleBackupCheckpoint } from "./backup-checkpoint.ts";
 import { clusterIdMismatch, isForOtherCluster } from "./cluster-headers.ts";
-import { auditLinesPath, handleAuditLines } from "./handlers/audit-lines.ts";
-import { downgradeEnabledPath, handleDowngradeEnabled } from "./handlers/downgrade-enabled.ts";
+import {
+  downgradeEnabledPath,
+  handleDowngradeEnabled,
+  handleMembers,
+  handleProbing,
+  handleVersion,
+} from "./handlers/cluster.ts";
+import { auditLinesPath, handleAuditLines, handleReport, reportPath } from "./handlers/explore.ts";
 import { handleHashKv, hashKvPath } from "./handlers/hash-kv.ts";
 import { handleJoin, handleStatus } from "./handlers/join.ts";
 import { handleLeases, leaseBatchPath, leasesInternalPath, leasesPath } from "./handlers/leases.ts";
-import { handleMembers } from "./handlers/members.ts";
 import { handlePipeline } from "./handlers/pipeline.ts";
-import { handleProbing } from "./handlers/probing.ts";
 import { handlePromote, promotePath } from "./handlers/promote.ts";
-import { handleReport, reportPath } from "./handlers/report.ts";
 import { SnapshotHandler } from "./handlers/snapshot.ts";
 import { handleStream, streamPrefix } from "./handlers/stream.ts";
-import { handleVersion } from "./handlers/version.ts";
 import type { Exchange } from "./http1/exchange.ts";
 import { joinHerePath, joinPath, statusPath } from "./join-messages.ts";
 import type { LocalMember } from "./local-member.ts";

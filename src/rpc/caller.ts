@@ -217,3 +217,21 @@ export function passwordJobContext(call: GrpcCall): PasswordJobContext {
   call.onCancel(() => controller.abort());
   return { source: call.peer.address.replace(/:\d+$/, ""), signal: controller.signal };
 }
+
+type Handle<Request, Response> = (request: Request, call: GrpcCall, bytes: Uint8Array) => Promise<Response>;
+
+/**
+ * Wraps `handle` to write an audit record when it succeeds, for methods that are not recorded by the proposal path.
+ * The access guard must have identified the caller.
+ */
+export function audited<Request, Response>(
+  { audit }: AuthSource,
+  handle: Handle<Request, Response>,
+): Handle<Request, Response> {
+  if (audit === undefined) return handle;
+  return async (request, call, bytes) => {
+    const response = await handle(request, call, bytes);
+    audit.recordCall(call, bytes);
+    return response;
+  };
+}

@@ -3,10 +3,11 @@ import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/prot
 import type { MessageTable } from "../codec/message-table.ts";
 import { create, fromBinary, toBinary, toBinaryChunks } from "../codec/messages.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
+import type { ResponseHeaderSchema } from "../gen/etcdserverpb/rpc_pb.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import type { ProposedRequest } from "../requests/request-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../transport/grpc.ts";
-import type { RpcServer } from "./rpc-server.ts";
+import type { ClusterSource, RpcServer } from "./rpc-server.ts";
 import { statusOf, statusOfStream } from "./status-of.ts";
 
 export { statusOf, statusOfStream } from "./status-of.ts";
@@ -133,4 +134,17 @@ export function stepped<T>(
   return new Promise((resolve, reject) => {
     server.runSteps(steps, resolve, reject, () => call.cancelled);
   });
+}
+
+/** Builds the response header for table-encoded messages. */
+export function responseHeader(
+  server: ClusterSource,
+  revision?: number,
+): MessageInitShape<typeof ResponseHeaderSchema> {
+  return {
+    clusterId: server.cluster.id,
+    memberId: server.cluster.localId,
+    revision: BigInt(revision ?? server.store.revision),
+    raftTerm: BigInt(server.raftStatus().term),
+  };
 }

@@ -1,4 +1,4 @@
-/** The definition that each RPC method exports from its file. */
+/** The definition of an RPC method. */
 import type { SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import type { Access } from "./access.ts";
 import type { HealthStatus } from "./health/health-status.ts";

@@ -1,8 +1,7 @@
 /** The registry of served methods. Unknown methods fail with Unimplemented. */
 
 import { checkUser } from "../auth/permission.ts";
-import type { ServiceTable } from "../codec/message-table.ts";
-import { methodsOf } from "../codec/message-table.ts";
+import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
 import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../gen/tables/etcdserverpb/rpc.ts";
 import { Explore } from "../gen/tables/etclitepb/explore.ts";
 import { Health } from "../gen/tables/grpc/health/v1/health.ts";
@@ -11,42 +10,29 @@ import { Lock } from "../gen/tables/v3lockpb/v3lock.ts";
 import { Metrics } from "../lib/metrics.ts";
 import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
 import { guardAccess } from "./access.ts";
-import { authDisableMethod } from "./auth/auth-disable.ts";
-import { authEnableMethod } from "./auth/auth-enable.ts";
-import { authStatusMethod } from "./auth/auth-status.ts";
+import { roleAddMethod, userAddMethod, userChangePasswordMethod } from "./auth/accounts.ts";
 import { authenticateMethod } from "./auth/authenticate.ts";
-import { roleAddMethod } from "./auth/role-add.ts";
-import { roleDeleteMethod } from "./auth/role-delete.ts";
-import { roleGetMethod } from "./auth/role-get.ts";
-import { roleGrantPermissionMethod } from "./auth/role-grant-permission.ts";
-import { roleListMethod } from "./auth/role-list.ts";
-import { roleRevokePermissionMethod } from "./auth/role-revoke-permission.ts";
-import { userAddMethod } from "./auth/user-add.ts";
-import { userChangePasswordMethod } from "./auth/user-change-password.ts";
-import { userDeleteMethod } from "./auth/user-delete.ts";
-import { userGetMethod } from "./auth/user-get.ts";
-import { userGrantRoleMethod } from "./auth/user-grant-role.ts";
-import { userListMethod } from "./auth/user-list.ts";
-import { userRevokeRoleMethod } from "./auth/user-revoke-role.ts";
+import { proposingMethods } from "./auth/proposing.ts";
 import { type AuthSource, asCaller } from "./caller.ts";
 import { ClientRequests } from "./client-requests.ts";
-import { memberAddMethod } from "./cluster/member-add.ts";
-import { memberListMethod } from "./cluster/member-list.ts";
-import { memberPromoteMethod } from "./cluster/member-promote.ts";
-import { memberRemoveMethod } from "./cluster/member-remove.ts";
-import { memberUpdateMethod } from "./cluster/member-update.ts";
-import { campaignMethod } from "./election/campaign.ts";
-import { leaderMethod } from "./election/leader.ts";
+import {
+  memberAddMethod,
+  memberListMethod,
+  memberPromoteMethod,
+  memberRemoveMethod,
+  memberUpdateMethod,
+} from "./cluster.ts";
+import { campaignMethod, leaderMethod, proclaimMethod, resignMethod } from "./election/election.ts";
 import { observeMethod } from "./election/observe.ts";
-import { proclaimMethod } from "./election/proclaim.ts";
-import { resignMethod } from "./election/resign.ts";
-import { auditLinesMethod } from "./explore/audit-lines.ts";
-import { backupStateMethod } from "./explore/backup-state.ts";
-import { clusterStateMethod } from "./explore/cluster-state.ts";
-import { findKeysMethod } from "./explore/find-keys.ts";
-import { listLevelMethod } from "./explore/list-level.ts";
-import { revisionAtMethod } from "./explore/revision-at.ts";
-import { timesOfMethod } from "./explore/times-of.ts";
+import {
+  auditLinesMethod,
+  backupStateMethod,
+  clusterStateMethod,
+  findKeysMethod,
+  listLevelMethod,
+  revisionAtMethod,
+  timesOfMethod,
+} from "./explore.ts";
 import { type GuardedServer, RouteGuard } from "./guard-routes.ts";
 import { healthCheckMethod } from "./health/check.ts";
 import type { HealthStatus } from "./health/health-status.ts";
@@ -60,19 +46,15 @@ import { rangeStreamMethod } from "./kv/range-stream.ts";
 import { txnMethod } from "./kv/txn.ts";
 import { grantMethod } from "./lease/grant.ts";
 import { keepAliveMethod } from "./lease/keep-alive.ts";
-import { leasesMethod } from "./lease/leases.ts";
 import { revokeMethod } from "./lease/revoke.ts";
-import { timeToLiveMethod } from "./lease/time-to-live.ts";
-import { lockMethod } from "./lock/lock.ts";
-import { unlockMethod } from "./lock/unlock.ts";
-import { alarmMethod } from "./maintenance/alarm.ts";
+import { leasesMethod, timeToLiveMethod } from "./lease/time-to-live.ts";
+import { lockMethod, unlockMethod } from "./lock/lock.ts";
 import { defragmentMethod } from "./maintenance/defragment.ts";
 import { downgradeMethod } from "./maintenance/downgrade.ts";
-import { hashMethod } from "./maintenance/hash.ts";
-import { hashKvMethod } from "./maintenance/hash-kv.ts";
+import { hashKvMethod, hashMethod } from "./maintenance/hash.ts";
 import { moveLeaderMethod } from "./maintenance/move-leader.ts";
 import { snapshotMethod } from "./maintenance/snapshot.ts";
-import { statusMethod } from "./maintenance/status.ts";
+import { alarmMethod, statusMethod } from "./maintenance/status.ts";
 import type { RpcMethod, RpcStreamMethod } from "./method.ts";
 import type { LeaseSource, MaintenanceSource, MembersService, WatchService } from "./rpc-server.ts";
 import { WaiterQueue } from "./waiters/waiter-queue.ts";
@@ -132,20 +114,8 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   authenticateMethod,
   userAddMethod,
   userChangePasswordMethod,
-  authEnableMethod,
-  authDisableMethod,
-  authStatusMethod,
-  userGetMethod,
-  userListMethod,
-  userDeleteMethod,
-  userGrantRoleMethod,
-  userRevokeRoleMethod,
+  ...proposingMethods,
   roleAddMethod,
-  roleGetMethod,
-  roleListMethod,
-  roleDeleteMethod,
-  roleGrantPermissionMethod,
-  roleRevokePermissionMethod,
   listLevelMethod,
   revisionAtMethod,
   timesOfMethod,

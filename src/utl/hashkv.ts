@@ -9,8 +9,7 @@ import { finish } from "../lib/steps.ts";
 import { textTable } from "../lib/text-table.ts";
 import { MvccStore } from "../mvcc/store.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import { ExitCode, failWith } from "./exit-codes.ts";
-import { goFileError } from "./go-file-error.ts";
+import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { type HashKv, hashFile } from "./hash-file.ts";
 
 const heads = ["hash", "hash revision", "compact revision"];

@@ -76,7 +76,7 @@ export const utlCommands: Command = {
       use: "completion [bash|zsh|fish|powershell]",
       short: "Generate completion script",
       checkArgs: checkShell,
-      run: async (call) => (await import("./completion.ts")).completion(call),
+      run: async (call) => (await import("./utility.ts")).completion(call),
     },
     {
       use: "defrag",
@@ -144,7 +144,7 @@ export const utlCommands: Command = {
           usage: "Ignore migration failure and forcefully override storage version. Not recommended.",
         },
       ],
-      run: async (call) => (await import("./migrate.ts")).migrate(call),
+      run: async (call) => (await import("./utility.ts")).migrate(call),
     },
     {
       use: "repair --data-dir {data dir}",
@@ -174,7 +174,7 @@ export const utlCommands: Command = {
     {
       use: "version",
       short: "Prints the version of etcdutl",
-      run: async (call) => (await import("./version.ts")).version(call),
+      run: async (call) => (await import("./utility.ts")).version(call),
     },
   ],
 };

@@ -12,7 +12,7 @@ import { formatId } from "../membership/member.ts";
 import { firstTerm } from "../replication/initial-members.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import type { Imported } from "../state/snapshot/import-database.ts";
-import { goFileError } from "./go-file-error.ts";
+import { goFileError } from "./exit-codes.ts";
 import { verifyHash } from "./hash-trailer.ts";
 
 export interface RestoreOptions extends NewMemberOptions {

@@ -3,8 +3,7 @@ import type { CommandCall } from "../lib/command-line/command.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import { textTable } from "../lib/text-table.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import { ExitCode, failWith } from "./exit-codes.ts";
-import { goFileError } from "./go-file-error.ts";
+import { ExitCode, failWith, goFileError } from "./exit-codes.ts";
 import { readStatus, type SnapshotStatus } from "./read-status.ts";
 
 const heads = ["hash", "revision", "total keys", "total size", "version"];

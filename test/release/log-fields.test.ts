@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { it } from "node:test";
-import { isBefore, parseVersion } from "../../src/lib/minor-version.ts";
+import { isBefore, parseVersion } from "../../src/lib/versions.ts";
 import { requestKinds } from "../../src/requests/all-kinds.ts";
 import { logFields } from "./log-fields.ts";
 

@@ -11,7 +11,7 @@ import {
   type S3Client,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
-import { concatBytes } from "../../lib/concat-bytes.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 import { download, head, type ObjectKey } from "./download.ts";
 import { digest } from "./payload-digests.ts";
 import { mayBeUnsupportedHeader } from "./s3-error.ts";

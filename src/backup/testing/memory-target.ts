@@ -1,5 +1,5 @@
 /** An in-memory backup target for tests. */
-import { concatBytes } from "../../lib/concat-bytes.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 import {
   type BackupContent,
   type BackupTarget,

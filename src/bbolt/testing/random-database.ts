@@ -1,6 +1,6 @@
 /** Test helpers: seeded random databases and in-memory files. */
 
-import { compareBytes } from "../../lib/compare-bytes.ts";
+import { compareBytes } from "../../lib/bytes.ts";
 import type { Disk } from "../../lib/disk.ts";
 import type { Prng } from "../../lib/prng.ts";
 import { finish, isPause } from "../../lib/steps.ts";

@@ -2,7 +2,7 @@
  * The key layout that clientv3 uses for locks and elections: `NAME/LEASE`, with the lease ID in hexadecimal.
  * The key with the lowest create revision under a name is the lock holder or leader.
  */
-import type { PlainInit } from "../../codec/plain-init.ts";
+import type { PlainInit } from "../../codec/message-table.ts";
 import type { Compare, RangeRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
 import {
   Compare_CompareResult,

@@ -1,5 +1,5 @@
 /** Options for background tasks and warning thresholds. */
-import { duration, integer, type OptionTable } from "../option.ts";
+import { bool, duration, integer, type OptionTable } from "../option.ts";
 
 export const featureOptions = {
   corruptCheckTimeMs: duration("corrupt-check-time", {
@@ -50,5 +50,17 @@ export const featureOptions = {
   snapshotCatchupEntries: integer("snapshot-catchup-entries", "uint64", {
     default: 5_000,
     help: "Number of entries retained for lagging followers, in up to 1 GiB of WAL. A follower that lags further receives a snapshot.",
+  }),
+} satisfies OptionTable;
+
+/** Options that can break the cluster's consistency or durability guarantees. */
+export const unsafeOptions = {
+  forceNewCluster: bool("force-new-cluster", {
+    default: false,
+    help: "Create a new single-member cluster from this member's data.",
+  }),
+  unsafeNoFsync: bool("unsafe-no-fsync", {
+    default: false,
+    help: "Disable fsync. Acknowledged writes can be lost if the host crashes or loses power.",
   }),
 } satisfies OptionTable;

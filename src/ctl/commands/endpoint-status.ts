@@ -1,11 +1,13 @@
-/** `endpoint status`. */
+/** `endpoint status` and `endpoint hashkv`. */
 import { Client } from "../../client/client.ts";
 import { backupState } from "../../client/methods/explore.ts";
-import { status } from "../../client/methods/maintenance.ts";
+import { hashKV, status } from "../../client/methods/maintenance.ts";
 import type { CtlCall } from "../call.ts";
 import { eachEndpoint } from "../each-endpoint.ts";
-import type { EndpointStatus } from "../print/results.ts";
+import { Exit, ExitCode } from "../exit.ts";
+import type { EndpointHash, EndpointStatus } from "../print/results.ts";
 
+/** `endpoint status`. */
 export const endpointStatus = (call: CtlCall): Promise<number> => statusOf(call, async () => {});
 
 /** Also reports the backup's age. That goes to stderr so that stdout stays identical to etcdctl's. */
@@ -49,4 +51,22 @@ async function statusOf(call: CtlCall, onStatus: (endpoint: string) => Promise<v
   });
   await call.display("endpointStatus", list);
   return hasFailed ? 1 : 0;
+}
+
+/** `endpoint hashkv`. */
+export async function endpointHashKv(call: CtlCall): Promise<undefined> {
+  const list: EndpointHash[] = [];
+  let last: Error | undefined;
+  await eachEndpoint(call, async (connecting, endpoint) => {
+    try {
+      const revision = call.flags.int("rev");
+      const client = await connecting;
+      list.push({ endpoint, hash: await client.unary(hashKV, { revision }, call.timeout) });
+    } catch (error) {
+      last = error as Error;
+      call.io.err(`Failed to get the hash of endpoint ${endpoint} (${last.message})\n`);
+    }
+  });
+  await call.display("endpointHash", list);
+  if (last !== undefined) throw new Exit(ExitCode.error, last.message);
 }

@@ -4,7 +4,7 @@ import type { Client, ClientOptions } from "../../client/client.ts";
 import { put, range, txn } from "../../client/methods/kv.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
 import { type WatchEvent, Watcher } from "../../client/watcher.ts";
-import type { PlainInit } from "../../codec/plain-init.ts";
+import type { PlainInit } from "../../codec/message-table.ts";
 import { errors } from "../../errors/table.ts";
 import type { RequestOp } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { CtlCall } from "../call.ts";

@@ -2,7 +2,7 @@
  * `txn`: reads the comparisons, success requests and failure requests from stdin, separated by blank lines.
  */
 import { txn as method } from "../../client/methods/kv.ts";
-import type { PlainInit } from "../../codec/plain-init.ts";
+import type { PlainInit } from "../../codec/message-table.ts";
 import type { Compare, RequestOp } from "../../gen/plain/etcdserverpb/rpc.ts";
 import { type Command, runCommand } from "../../lib/command-line/command.ts";
 import { goQuote } from "../../lib/go-quote.ts";

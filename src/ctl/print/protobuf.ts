@@ -1,7 +1,6 @@
 /** `-w protobuf`: responses in their wire encoding. */
-import type { PlainTable } from "../../codec/message-table.ts";
+import type { PlainInit, PlainTable } from "../../codec/message-table.ts";
 import { encode } from "../../codec/messages.ts";
-import type { PlainInit } from "../../codec/plain-init.ts";
 import type * as wire from "../../gen/plain/etcdserverpb/rpc.ts";
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authResponses } from "./auth-responses.ts";

@@ -68,14 +68,14 @@ export function kvCommands(run: Runner): readonly Command[] {
       short: "Compacts the event history in etcd",
       group,
       flags: [bool("physical", "'true' to wait for compaction to physically remove all old revisions")],
-      run: run(async () => (await import("../commands/compaction.ts")).compaction),
+      run: run(async () => (await import("../commands/write.ts")).compaction),
     },
     {
       use: delUse,
       short: delShort,
       group,
       flags: delFlags,
-      run: run(async () => (await import("../commands/del.ts")).del),
+      run: run(async () => (await import("../commands/write.ts")).del),
     },
     {
       use: getUse,
@@ -91,7 +91,7 @@ export function kvCommands(run: Runner): readonly Command[] {
       long: putLong,
       group,
       flags: putFlags,
-      run: run(async () => (await import("../commands/put.ts")).put),
+      run: run(async () => (await import("../commands/write.ts")).put),
     },
     {
       use: "txn [options]",

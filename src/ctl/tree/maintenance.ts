@@ -128,7 +128,7 @@ function endpoint(run: Runner, showsExtensions: boolean): Command {
         use: "hashkv",
         short: "Prints the KV history hash for each endpoint in --endpoints",
         persistentFlags: [int("rev", "maximum revision to hash (default: latest revision)")],
-        run: run(async () => (await import("../commands/endpoint-hashkv.ts")).endpointHashKv),
+        run: run(async () => (await import("../commands/endpoint-status.ts")).endpointHashKv),
       },
       {
         use: "health",

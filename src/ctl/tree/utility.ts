@@ -108,7 +108,7 @@ export function utilityCommands(run: Runner): readonly Command[] {
       long: completionLong,
       group,
       checkArgs: checkShell,
-      run: run(async () => (await import("../commands/completion.ts")).completion),
+      run: run(async () => (await import("../commands/utility.ts")).completion),
     },
     {
       use: "help [command]",
@@ -129,13 +129,13 @@ export function utilityCommands(run: Runner): readonly Command[] {
       use: "options",
       short: "Show the global command-line flags",
       group,
-      run: run(async () => (await import("../commands/options.ts")).options),
+      run: run(async () => (await import("../commands/utility.ts")).options),
     },
     {
       use: "version",
       short: "Prints the version of etcdctl",
       group,
-      run: run(async () => (await import("../commands/version.ts")).version),
+      run: run(async () => (await import("../commands/utility.ts")).version),
     },
   ];
 }

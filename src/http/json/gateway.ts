@@ -9,17 +9,15 @@
 import type { Context, Hono } from "hono";
 import { methodsOf, type ServiceTable, type TableMethod } from "../../codec/message-table.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { GrpcRoutes, Peer } from "../../transport/grpc.ts";
+import type { GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
 import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { parseGrpcTimeout } from "../../transport/grpc-server/timeout.ts";
 import { LocalCall } from "../../transport/local/local-call.ts";
-import { metadataOf } from "../metadata.ts";
 import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { bufferingHeader, encodeJoined, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
 import { fromBase64, jsonBytesMax, parseMessage } from "./parse-message.ts";
 import { gatewayPaths } from "./paths.ts";
-import { bytesOfPlainText, plainTextOf } from "./plain-text.ts";
 import { ValueSplitter } from "./value-splitter.ts";
 import { chunkCharacters, escapeHtml, type WriteOptions, writeMessage } from "./write-message.ts";
 
@@ -264,4 +262,42 @@ function errorResponse({ code, message }: EtcdError): Response {
   const headers: Record<string, string> = { "Content-Type": "application/json", ...lengthOf(body) };
   if (code === GrpcCode.unauthenticated) headers["WWW-Authenticate"] = message;
   return new Response(body, { status: httpStatusOf(code), headers });
+}
+
+const prefix = "grpc-metadata-";
+
+/**
+ * Converts HTTP headers to gRPC metadata as grpc-gateway does: `Authorization` is kept, and `Grpc-Metadata-X`
+ * becomes `x`.
+ */
+function metadataOf(headers: Headers): Metadata {
+  const entries = new Map<string, string>();
+  for (const [name, value] of headers) {
+    if (name === "authorization") entries.set(name, value);
+    else if (name.startsWith(prefix)) entries.set(name.slice(prefix.length), value);
+  }
+  return { get: (name) => entries.get(name), entries: () => entries };
+}
+
+const marker = "base64:";
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const encoder = new TextEncoder();
+
+/**
+ * Encodes bytes as plain text, for hand-written requests (`?keys=utf8`). Bytes that are not valid UTF-8, or
+ * that themselves start with `base64:`, are written as `base64:...`. Input with that prefix is decoded as
+ * base64.
+ */
+function plainTextOf(bytes: Uint8Array): string {
+  try {
+    const text = decoder.decode(bytes);
+    if (!text.startsWith(marker)) return text;
+  } catch {
+    // Not UTF-8.
+  }
+  return marker + Buffer.from(bytes).toString("base64");
+}
+
+function bytesOfPlainText(text: string): Uint8Array | undefined {
+  return text.startsWith(marker) ? fromBase64(text.slice(marker.length)) : encoder.encode(text);
 }

@@ -3,7 +3,7 @@
  * message, so malformed input is a bug.
  */
 import { assert } from "../../lib/assert.ts";
-import { concatBytes } from "../../lib/concat-bytes.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 
 /** Protobuf wire types. */
 const varintType = 0;

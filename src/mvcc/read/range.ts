@@ -4,20 +4,17 @@
  * limit.
  */
 import type { KeySpan, Version } from "../../backend/backend.ts";
-import type { KeyValue, RangeRequest } from "../../codec/kv.ts";
-import { SortOrder, SortTarget } from "../../codec/kv.ts";
+import { type KeyValue, type RangeRequest, SortOrder, SortTarget } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import type { LeaseId, Revision } from "../../lib/ids.ts";
-import { noLease } from "../../lib/ids.ts";
-import { itemsPerStepMax, sortInSteps } from "../../lib/sort-in-steps.ts";
+import { compareBytes } from "../../lib/bytes.ts";
+import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
+import { type Compare, itemsPerStepMax, sortInSteps } from "../../lib/sort-in-steps.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { keyBytesOf } from "../overlay/generation.ts";
 import { countLive } from "./count.ts";
 import { MergedScan } from "./merged-scan.ts";
-import type { ReadView } from "./read-view.ts";
-import { isEmpty, spanOf } from "./read-view.ts";
-import { rowOrder } from "./row-order.ts";
+import { isEmpty, type ReadView, spanOf } from "./read-view.ts";
 
 /** Receives the size in bytes of rows as they are read and retained. */
 export type Meter = (bytes: number) => void;
@@ -285,4 +282,21 @@ export class Collector {
     const rest = this.#descending ? { from, to: last } : { from: `${last}\0`, to };
     return this.#scanned + (yield* countLive(this.#view, rest));
   }
+}
+
+const ascending: Readonly<Record<number, Compare<Version>>> = {
+  [SortTarget.version]: (a, b) => a.version - b.version,
+  [SortTarget.create]: (a, b) => a.createRevision - b.createRevision,
+  [SortTarget.mod]: (a, b) => a.modRevision - b.modRevision,
+  [SortTarget.value]: (a, b) => compareBytes(a.value, b.value),
+};
+
+/**
+ * Returns the comparator for a sort target other than the key. Equal rows stay in key order, even when
+ * descending.
+ */
+function rowOrder(target: number, descending: boolean): Compare<Version> {
+  const compare = ascending[target];
+  if (compare === undefined) throw new Error(`mvcc: unknown sort target ${target}`);
+  return descending ? (a, b) => compare(b, a) : compare;
 }

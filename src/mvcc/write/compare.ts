@@ -1,15 +1,12 @@
 /** Evaluates the comparisons of a transaction. */
 import type { Version } from "../../backend/backend.ts";
-import type { Compare } from "../../codec/kv.ts";
-import { CompareResult, CompareTarget } from "../../codec/kv.ts";
+import { type Compare, CompareResult, CompareTarget } from "../../codec/kv.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
-import { compareBytes } from "../../lib/compare-bytes.ts";
-import type { LeaseId, Revision } from "../../lib/ids.ts";
-import { noLease } from "../../lib/ids.ts";
+import { compareBytes } from "../../lib/bytes.ts";
+import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { keysPerStep, MergedScan } from "../read/merged-scan.ts";
-import type { ReadView } from "../read/read-view.ts";
-import { isEmpty, spanOf } from "../read/read-view.ts";
+import { isEmpty, type ReadView, spanOf } from "../read/read-view.ts";
 
 const noBytes = new Uint8Array(0);
 

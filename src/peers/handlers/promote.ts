@@ -6,7 +6,7 @@ import { formatId } from "../../membership/member.ts";
 import type { LocalIdentity } from "../cluster-headers.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { LocalMember } from "../local-member.ts";
-import { respondWithMembers } from "./members.ts";
+import { respondWithMembers } from "./cluster.ts";
 
 export const promotePath = "/members/promote/";
 export const memberNotFoundText = "membership: ID not found";

@@ -2,8 +2,8 @@
  * The HTTP client for requests to peers. Methods reject on transport errors, never because of an HTTP status.
  */
 import { Buffer } from "node:buffer";
+import { concatBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import { concatBytes } from "../../lib/concat-bytes.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { ClientConnection } from "./client-connection.ts";
 import { aborted, dial, hostPort, type TlsSource } from "./dial.ts";

@@ -1,6 +1,6 @@
 /** One request and its response, as seen by a handler. */
 import { Buffer } from "node:buffer";
-import { concatBytes } from "../../lib/concat-bytes.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 import { HttpError, type HttpHeaders, type RequestHead } from "./head.ts";
 
 /** Receives a request body. Exactly one of `end` and `fail` is called, and nothing after it. */

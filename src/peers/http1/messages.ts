@@ -1,6 +1,7 @@
-/** Client request and buffered response types. */
+/** Request and response types, and the byte views of their bodies. */
 import type { HttpHeaders } from "./head.ts";
 
+/** Client request and buffered response types. */
 export interface HttpRequest {
   readonly method: string;
   readonly path: string;
@@ -14,4 +15,11 @@ export interface HttpResponse {
   readonly status: number;
   readonly headers: HttpHeaders;
   readonly body: Uint8Array;
+}
+
+/**
+ * Returns a plain Uint8Array view. Slices of it become Raft entries, which must not depend on Node's Buffer.
+ */
+export function plain(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes.buffer as ArrayBuffer, bytes.byteOffset, bytes.length);
 }

@@ -16,8 +16,8 @@ import {
 } from "./head.ts";
 import { IdleTimer } from "./idle-timer.ts";
 import type { Http1Limits } from "./limits.ts";
+import { plain } from "./messages.ts";
 import { HttpParser } from "./parser.ts";
-import { plain } from "./plain.ts";
 
 export interface ServerConnectionOptions {
   readonly socket: Socket;

@@ -1,7 +1,7 @@
 /** Sends a request with a large body, with backpressure. */
 import { Buffer } from "node:buffer";
+import { concatBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import { concatBytes } from "../../lib/concat-bytes.ts";
 import type { ClientConnection } from "./client-connection.ts";
 import { aborted } from "./dial.ts";
 import type { HttpHeaders } from "./head.ts";

@@ -3,7 +3,7 @@ import { create, fromBinary, toBinary } from "../../codec/messages.ts";
 import { AuditLinesRequestSchema, AuditLinesResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Member } from "../../membership/member.ts";
-import { auditLinesPath } from "../handlers/audit-lines.ts";
+import { auditLinesPath } from "../handlers/explore.ts";
 import type { RequestOptions } from "./cluster.ts";
 import { atFirstUrl, bodyOf } from "./first-url.ts";
 

@@ -4,7 +4,7 @@ import { MemberStateSchema } from "../../gen/tables/etclitepb/explore.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Member } from "../../membership/member.ts";
 import type { MemberReport } from "../../server/members/member-report.ts";
-import { reportPath } from "../handlers/report.ts";
+import { reportPath } from "../handlers/explore.ts";
 import type { RequestOptions } from "./cluster.ts";
 import { atFirstUrl, bodyOf } from "./first-url.ts";
 import { fetchVersions } from "./versions.ts";

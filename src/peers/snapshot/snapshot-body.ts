@@ -4,7 +4,7 @@
  */
 import { createHash, type Hash } from "node:crypto";
 import type { Message } from "../../codec/raftpb/message.ts";
-import { concatBytes } from "../../lib/concat-bytes.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { HttpHeaders } from "../http1/head.ts";

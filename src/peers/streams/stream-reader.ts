@@ -4,7 +4,7 @@ import type { Message } from "../../codec/raftpb/message.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { isBefore } from "../../lib/minor-version.ts";
+import { isBefore } from "../../lib/versions.ts";
 import { formatId } from "../../membership/member.ts";
 import {
   clusterIdMismatch,

@@ -2,13 +2,11 @@
  * Message handling for followers: processes the leader's messages and forwards client requests to it (Raft
  * paper, 5.1 and 8).
  */
-
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { noMember } from "../../lib/ids.ts";
 import { hup } from "../election.ts";
 import type { Raft } from "../raft.ts";
 import { handleAppend } from "./append.ts";
-import { handleHeartbeat } from "./heartbeat.ts";
 import { handleSnapshot } from "./snapshot.ts";
 
 export function stepFollower(raft: Raft, message: Message): void {
@@ -53,4 +51,12 @@ export function recordLeaderContact(raft: Raft, message: Message): void {
 
 function forwardToLeader(raft: Raft, message: Message): void {
   if (raft.leader !== noMember) raft.forward(message);
+}
+
+/**
+ * Handles a heartbeat. The leader caps its commit index at this member's match index, so it is safe to adopt.
+ */
+function handleHeartbeat(raft: Raft, message: Message): void {
+  raft.log.commitTo(message.commit);
+  raft.send({ type: MessageType.heartbeatResp, to: message.from, context: message.context });
 }

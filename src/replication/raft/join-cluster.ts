@@ -6,8 +6,14 @@ import { type EtcdUrl, parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { urlsEqual } from "../../lib/host-names.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { isBefore, parseVersion } from "../../lib/minor-version.ts";
-import { clusterVersion, type MemberVersions, minClusterVersion, oldestPeer } from "../../lib/versions.ts";
+import {
+  clusterVersion,
+  isBefore,
+  type MemberVersions,
+  minClusterVersion,
+  oldestPeer,
+  parseVersion,
+} from "../../lib/versions.ts";
 import { compareIds, formatId, type Member } from "../../membership/member.ts";
 
 /** The requests that a starting member makes before it has joined. */

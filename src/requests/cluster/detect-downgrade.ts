@@ -1,6 +1,5 @@
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
-import { formatMinor, isBefore, parseVersion } from "../../lib/minor-version.ts";
-import { etcdVersion } from "../../lib/versions.ts";
+import { etcdVersion, formatMinor, isBefore, parseVersion } from "../../lib/versions.ts";
 
 /**
  * Checks that this server is not older than the cluster version, because it might misinterpret entries from

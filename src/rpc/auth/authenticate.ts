@@ -10,9 +10,8 @@ import { authenticate } from "../../requests/auth/authenticate.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { auditDenial, passwordJobContext } from "../caller.ts";
-import { linearized, proposed, unaryMessages } from "../handler.ts";
+import { linearized, proposed, responseHeader, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
 /** Maximum number of attempts when users or roles change while the call is in progress. */

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { newWal, startTestServer } from "../../../test/support/test-server.ts";
+import type { PlainInit } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
-import type { PlainInit } from "../../codec/plain-init.ts";
 import { GrpcCode } from "../../errors/etcd-error.ts";
 import type { TxnRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
 import { TxnRequestSchema, TxnResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";

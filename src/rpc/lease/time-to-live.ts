@@ -1,20 +1,22 @@
-/** Lease.LeaseTimeToLive. For an unknown lease it returns a TTL of -1 instead of an error. */
+/** The methods that read leases: LeaseTimeToLive and LeaseLeases. */
 import { checkUser } from "../../auth/permission.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import {
+  LeaseLeasesRequestSchema,
+  LeaseLeasesResponseSchema,
   LeaseTimeToLiveRequestSchema,
   LeaseTimeToLiveResponseSchema,
 } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller } from "../caller.ts";
-import { unaryList } from "../handler.ts";
+import { responseHeader, stepped, unaryList } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import { responseHeader } from "../response-header.ts";
 import type { LeaseSource } from "../rpc-server.ts";
-import { checkLeases, checkReadable } from "./check-keys.ts";
+import { checkLeases, checkLeasesReadable, checkReadable } from "./check-keys.ts";
 
+/** Lease.LeaseTimeToLive. For an unknown lease it returns a TTL of -1 instead of an error. */
 export const timeToLiveMethod: RpcMethod<LeaseSource> = {
   path: "/etcdserverpb.Lease/LeaseTimeToLive",
   access: "in the handler",
@@ -46,4 +48,20 @@ function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
       }
     },
   );
+}
+
+/** Lease.LeaseLeases. */
+export const leasesMethod: RpcMethod<LeaseSource> = {
+  path: "/etcdserverpb.Lease/LeaseLeases",
+  access: "in the handler",
+  learnerServes: "none",
+  handler: leasesHandler,
+};
+
+function leasesHandler(server: LeaseSource): SingleRequestHandler {
+  return unaryList(server, LeaseLeasesRequestSchema, LeaseLeasesResponseSchema, async (_request, call) => {
+    const ids = await stepped(server, call, server.lessor.list());
+    await checkLeases(server, call, (caller) => checkLeasesReadable(server, caller, ids));
+    return { header: responseHeader(server), leases: ids.map((ID) => ({ ID })) };
+  });
 }

@@ -1,13 +1,18 @@
-/** Lock.Lock: responds once the caller holds the lock. */
+/** The Lock service. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { LockRequestSchema, LockResponseSchema } from "../../gen/tables/v3lockpb/v3lock.ts";
+import {
+  LockRequestSchema,
+  LockResponseSchema,
+  UnlockRequestSchema,
+  UnlockResponseSchema,
+} from "../../gen/tables/v3lockpb/v3lock.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";
-import { concurrencyHandler } from "../waiters/handler.ts";
-import type { WaiterQueue } from "../waiters/waiter-queue.ts";
+import { concurrencyHandler, type WaiterQueue } from "../waiters/waiter-queue.ts";
 
 const sessionExpired = () => new EtcdError(GrpcCode.unknown, "mutex: session is expired");
 
+/** Lock.Lock: responds once the caller holds the lock. */
 export const lockMethod: RpcMethod = {
   path: "/v3lockpb.Lock/Lock",
   access: "in its own calls",
@@ -19,5 +24,22 @@ function lockHandler(waiters: WaiterQueue): SingleRequestHandler {
   return concurrencyHandler(LockRequestSchema, LockResponseSchema, async ({ name, lease }, call) => {
     const { waiter, header } = await waiters.acquire(call, { name, lease, value: undefined }, sessionExpired);
     return { header, key: waiter.key };
+  });
+}
+
+/**
+ * Lock.Unlock. As in etcd, ownership is not checked: any caller that may delete the key can release the lock.
+ */
+export const unlockMethod: RpcMethod = {
+  path: "/v3lockpb.Lock/Unlock",
+  access: "in its own calls",
+  learnerServes: "none",
+  handler: (_server, { waiters }) => unlockHandler(waiters),
+};
+
+function unlockHandler(waiters: WaiterQueue): SingleRequestHandler {
+  return concurrencyHandler(UnlockRequestSchema, UnlockResponseSchema, async ({ key }, call) => {
+    const { header } = await waiters.clientFor(call).deleteKey(key);
+    return { header };
   });
 }

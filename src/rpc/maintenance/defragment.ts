@@ -1,7 +1,7 @@
 /** Maintenance.Defragment: reclaims free space without blocking other requests. */
 import { DefragmentRequestSchema, DefragmentResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
-import { audited } from "../audited.ts";
+import { audited } from "../caller.ts";
 import { unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";

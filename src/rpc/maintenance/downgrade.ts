@@ -6,10 +6,9 @@ import {
   DowngradeResponseSchema,
 } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
-import { audited } from "../audited.ts";
-import { unaryMessages } from "../handler.ts";
+import { audited } from "../caller.ts";
+import { responseHeader, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import { responseHeader } from "../response-header.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 
 export const downgradeMethod: RpcMethod<MaintenanceSource> = {

@@ -1,11 +1,16 @@
-/** Maintenance.Hash. */
-import { HashRequestSchema, HashResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
+/** Maintenance.Hash and Maintenance.HashKV. */
+import {
+  HashKVRequestSchema,
+  HashKVResponseSchema,
+  HashRequestSchema,
+  HashResponseSchema,
+} from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
-import { stepped, unaryMessages } from "../handler.ts";
+import { responseHeader, stepped, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import { responseHeader } from "../response-header.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 
+/** Maintenance.Hash. */
 export const hashMethod: RpcMethod<MaintenanceSource> = {
   path: "/etcdserverpb.Maintenance/Hash",
   access: "root",
@@ -17,5 +22,25 @@ function hashHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(HashRequestSchema, HashResponseSchema, async (_request, call) => {
     const { hash, revision } = await stepped(server, call, server.hashAll());
     return { header: responseHeader(server, revision), hash };
+  });
+}
+
+/** Maintenance.HashKV. */
+export const hashKvMethod: RpcMethod<MaintenanceSource> = {
+  path: "/etcdserverpb.Maintenance/HashKV",
+  access: "root",
+  learnerServes: "none",
+  handler: hashKvHandler,
+};
+
+function hashKvHandler(server: MaintenanceSource): SingleRequestHandler {
+  return unaryMessages(HashKVRequestSchema, HashKVResponseSchema, async (request, call) => {
+    const result = await stepped(server, call, server.hashKv(Number(request.revision)));
+    return {
+      header: responseHeader(server, result.currentRevision),
+      hash: result.hash,
+      compactRevision: BigInt(result.compactRevision),
+      hashRevision: BigInt(result.hashRevision),
+    };
   });
 }

@@ -3,7 +3,7 @@ import { errors } from "../../errors/table.ts";
 import { MoveLeaderRequestSchema, MoveLeaderResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
-import { audited } from "../audited.ts";
+import { audited } from "../caller.ts";
 import { unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { MembersService } from "../rpc-server.ts";

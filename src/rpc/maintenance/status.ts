@@ -1,11 +1,23 @@
-/** Maintenance.Status: returns all member status fields of etcd 3.7. */
-import { StatusRequestSchema, StatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
+/** Maintenance.Status and Maintenance.Alarm. */
+
+import { fromBinary } from "../../codec/messages.ts";
+import {
+  type AlarmMember,
+  AlarmRequest_AlarmAction,
+  AlarmRequestSchema,
+  AlarmResponseSchema,
+  AlarmType,
+  StatusRequestSchema,
+  StatusResponseSchema,
+} from "../../gen/tables/etcdserverpb/rpc.ts";
+import { alarm } from "../../requests/alarm/alarm.ts";
 import { statusFields } from "../../server/members/member-report.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
-import { unaryMessages } from "../handler.ts";
+import { proposed, responseHeader, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 
+/** Maintenance.Status: returns all member status fields of etcd 3.7. */
 export const statusMethod: RpcMethod<MaintenanceSource> = {
   path: "/etcdserverpb.Maintenance/Status",
   access: "user",
@@ -15,4 +27,42 @@ export const statusMethod: RpcMethod<MaintenanceSource> = {
 
 function statusHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(StatusRequestSchema, StatusResponseSchema, async () => statusFields(server));
+}
+
+/** Maintenance.Alarm: lists, raises and disarms alarms through Raft. */
+export const alarmMethod: RpcMethod<MaintenanceSource> = {
+  path: "/etcdserverpb.Maintenance/Alarm",
+  access: (message) => (isList(message) ? "user" : "root"),
+  learnerServes: "none",
+  handler: alarmHandler,
+};
+
+const isSame = (a: AlarmMember, b: Pick<AlarmMember, "memberID" | "alarm">): boolean =>
+  a.memberID === b.memberID && a.alarm === b.alarm;
+
+/** A malformed request counts as a change, so only root gets the handler's decode error. */
+function isList(message: Uint8Array): boolean {
+  try {
+    return fromBinary(AlarmRequestSchema, message).action === AlarmRequest_AlarmAction.GET;
+  } catch {
+    return false;
+  }
+}
+
+function alarmHandler(server: MaintenanceSource): SingleRequestHandler {
+  return unaryMessages(AlarmRequestSchema, AlarmResponseSchema, async (request, call, bytes) => {
+    const alarms = await proposed(server, { kind: alarm, request, bytes, origin: call });
+    if (request.action === AlarmRequest_AlarmAction.DEACTIVATE) {
+      const local = server.alarms().filter((raised) => isSame(raised, request));
+      server.disarmLocal(request);
+      const isCleared = alarms.length === 0 && !server.alarms().some((raised) => isSame(raised, request));
+      return { header: responseHeader(server), alarms: isCleared ? local : alarms };
+    }
+    if (request.action !== AlarmRequest_AlarmAction.GET) return { header: responseHeader(server), alarms };
+    // Local alarms that have not been replicated.
+    const localOnly = server.alarms().filter((raised) => !alarms.some((known) => isSame(known, raised)));
+    const matchesFilter = (raised: AlarmMember) =>
+      request.alarm === AlarmType.NONE || request.alarm === raised.alarm;
+    return { header: responseHeader(server), alarms: [...alarms, ...localOnly.filter(matchesFilter)] };
+  });
 }

@@ -5,9 +5,8 @@
 import { deleteRange, txn } from "../../client/methods/kv.ts";
 import { leaseGrant, leaseKeepAlive, leaseRevoke } from "../../client/methods/lease.ts";
 import type { Method } from "../../client/methods/method.ts";
-import type { MethodKind } from "../../codec/message-table.ts";
+import type { MethodKind, PlainInit } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
-import type { PlainInit } from "../../codec/plain-init.ts";
 import { errors } from "../../errors/table.ts";
 import type { TxnRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { GrpcCall, GrpcRoutes } from "../../transport/grpc.ts";

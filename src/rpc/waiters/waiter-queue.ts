@@ -6,14 +6,17 @@ import { type Caller, rootName } from "../../auth/caller.ts";
 import { checkRange, checkWrite } from "../../auth/permission.ts";
 import { before } from "../../client/concurrency/waiter-keys.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
+import type { PlainInit, PlainTable } from "../../codec/message-table.ts";
+import { decode, encode } from "../../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { ResponseHeader } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import type { GrpcCall, GrpcRoutes } from "../../transport/grpc.ts";
+import type { GrpcCall, GrpcRoutes, SingleRequestHandler } from "../../transport/grpc.ts";
 import { type AuthSource, callerOf } from "../caller.ts";
+import { unary } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import { InternalClient } from "./internal-client.ts";
 import { KeyWatch } from "./key-watch.ts";
@@ -210,4 +213,18 @@ export class WaiterQueue {
 export function asUnknown(error: unknown): EtcdError {
   const { message } = EtcdError.from(error);
   return new EtcdError(GrpcCode.unknown, message);
+}
+
+/** Creates the handler of a unary Lock or Election method. */
+export function concurrencyHandler<Request, Response>(
+  input: PlainTable<Request>,
+  output: PlainTable<Response>,
+  handle: (request: Request, call: GrpcCall) => Promise<PlainInit<Response>>,
+): SingleRequestHandler {
+  return unary((call, bytes) => {
+    handle(decode(input, bytes), call).then(
+      (response) => call.respond(encode(output, response)),
+      (error: unknown) => call.fail(asUnknown(error)),
+    );
+  });
 }

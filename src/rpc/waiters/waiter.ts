@@ -3,7 +3,7 @@
  * package, whose users may share the queue.
  */
 import { createdAt, keyOf, oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
-import type { PlainInit } from "../../codec/plain-init.ts";
+import type { PlainInit } from "../../codec/message-table.ts";
 import type { RequestOp, ResponseHeader, ResponseOp } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
 import { Compare_CompareResult, Compare_CompareTarget } from "../../gen/tables/etcdserverpb/rpc.ts";

@@ -7,6 +7,8 @@ import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors, goStatusText } from "../../errors/table.ts";
 import { WatchRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
+import type { Metrics } from "../../lib/metrics.ts";
+import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { WatchStream } from "../../mvcc/watch/watch-stream.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
 import { auditDenial, callerOf, pinStreamStart } from "../caller.ts";
@@ -220,4 +222,19 @@ class WatchHandler {
     this.#stream.close();
     this.#responses.close();
   }
+}
+
+/** Registers the watch metrics under etcd's names. */
+export function registerWatchMetrics(metrics: Metrics, hub: WatchHub): void {
+  const gauge = (name: string, help: string, read: () => number) =>
+    metrics.observed("gauge", `etcd_debugging_mvcc_${name}`, help, read);
+  gauge("watch_stream_total", "Total number of watch streams.", () => hub.counts.streams);
+  gauge("watcher_total", "Total number of watchers.", () => hub.counts.watchers);
+  gauge("slow_watcher_total", "Total number of unsynced slow watchers.", () => hub.counts.slow);
+  metrics.observed(
+    "counter",
+    "etcd_debugging_mvcc_events_total",
+    "Total number of events sent by this member.",
+    () => hub.counts.events,
+  );
 }

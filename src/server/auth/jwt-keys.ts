@@ -2,8 +2,7 @@
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
 import { type CryptoKey, importPKCS8, importSPKI } from "jose";
 import { errnoMessage } from "../../lib/errno-message.ts";
-import type { KeyFiles } from "./key-files.ts";
-import { TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
+import { type KeyFiles, TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 
 /** The signing methods that etcd supports, and the key type of each. */
 const families: Readonly<Record<string, Family>> = {

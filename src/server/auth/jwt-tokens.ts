@@ -12,8 +12,8 @@ import { parseGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { WorkSlots } from "../work-slots.ts";
 import { isSignMethod, type JwtKeySettings, type JwtKeys, loadJwtKeys } from "./jwt-keys.ts";
-import type { KeyFiles } from "./key-files.ts";
 import {
+  type KeyFiles,
   type TokenOptions,
   TokenOptionsError,
   tokenErrorMessages,

@@ -1,9 +1,8 @@
 /** Creates the token provider that `--auth-token` selects. */
 import { errors } from "../../errors/table.ts";
-import type { KeyFiles } from "./key-files.ts";
 import { PresharedSecret, PresharedToken } from "./preshared-token.ts";
 import { SimpleTokens, type SimpleTokensOptions, ttlMsOf } from "./simple-tokens.ts";
-import { parseTokenOptions, TokenOptionsError } from "./token-options.ts";
+import { type KeyFiles, parseTokenOptions, TokenOptionsError } from "./token-options.ts";
 import type { TokenHost, TokenProvider, TokenProviderFactory } from "./token-provider.ts";
 
 export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "appliedIndex"> {

@@ -5,8 +5,7 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { KeyFiles } from "./key-files.ts";
-import { TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
+import { type KeyFiles, TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 import type { TokenProvider } from "./token-provider.ts";
 
 /** The minimum also prevents a misspelled token type from becoming a guessable secret. */

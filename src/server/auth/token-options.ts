@@ -49,3 +49,11 @@ export function warnAboutUnknownOptions({ settings }: TokenOptions, logger: Logg
   const keys = [...settings.keys()].filter((name) => !knownOptions.has(name));
   if (keys.length > 0) logger.warn("unknown JWT options", { keys });
 }
+
+/** The file access that token providers need. */
+export interface KeyFiles {
+  /** Reads an entire file. Rejects with a `node:fs` error. */
+  read(path: string): Promise<Uint8Array>;
+  /** Calls `changed` whenever one of the files is modified, created or deleted, until closed. */
+  watch(paths: readonly string[], changed: () => void): { close(): void };
+}

@@ -3,6 +3,7 @@
  * Followers keep sampling revisions, so that a new leader immediately knows which are old enough.
  */
 
+import type { AutoCompaction } from "../../config/config.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -141,4 +142,15 @@ class RepeatingTask implements AutoCompactor {
     this.#stopped = true;
     this.#timer?.cancel();
   }
+}
+
+/** Starts the configured auto-compaction mode, if any. */
+export function startAutoCompaction(
+  config: AutoCompaction | undefined,
+  options: AutoCompactorOptions,
+): AutoCompactor | undefined {
+  if (!config) return undefined;
+  return config.mode === "periodic"
+    ? startPeriodicCompactor(options, config.retentionMs)
+    : startRevisionCompactor(options, config.retentionRevisions);
 }

@@ -8,10 +8,9 @@ import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
 import { type CompactionHash, CompactionHashes } from "../../state/store/compaction-hashes.ts";
 import type { PeerHash } from "../peers.ts";
-import type { CheckDependencies } from "./check-dependencies.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
 import { initialCheck } from "./initial-check.ts";
-import type { PeerHashResult } from "./peer-hashes.ts";
+import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
 
 const localId = 1n as MemberId;

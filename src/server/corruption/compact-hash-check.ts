@@ -7,9 +7,8 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { compareIds, formatId } from "../../membership/member.ts";
 import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
-import type { CheckDependencies } from "./check-dependencies.ts";
 import { type ComparedHashes, compareHashes } from "./compare-hashes.ts";
-import type { PeerHashResult } from "./peer-hashes.ts";
+import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 
 export class CompactHashCheck {
   readonly #deps: CheckDependencies;

@@ -11,11 +11,10 @@ import { alarmChange } from "../../requests/alarm/alarm.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { PeerQueries } from "../peers.ts";
-import type { CheckDependencies } from "./check-dependencies.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
 import { checkAgainstMajority, heal } from "./heal.ts";
 import { initialCheck } from "./initial-check.ts";
-import { fetchPeerHashes } from "./peer-hashes.ts";
+import { type CheckDependencies, fetchPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
 
 export interface CorruptionSettings {

@@ -4,8 +4,8 @@
  * alarm, which blocks all writes.
  */
 import { LostDataError } from "../../lib/lost-data-error.ts";
-import type { CheckDependencies } from "./check-dependencies.ts";
 import { compareHashes } from "./compare-hashes.ts";
+import type { CheckDependencies } from "./peer-hashes.ts";
 
 export interface HealDependencies {
   readonly check: Pick<CheckDependencies, "localId" | "hashNow" | "fetchPeerHashes">;

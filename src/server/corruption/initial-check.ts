@@ -6,8 +6,7 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { LogFields } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
-import type { CheckDependencies } from "./check-dependencies.ts";
-import type { PeerHashResult } from "./peer-hashes.ts";
+import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 
 /** etcd's log messages for peers that could not be compared, by error text. */
 const skipped: Readonly<Record<string, string>> = {

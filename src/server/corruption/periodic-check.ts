@@ -2,9 +2,8 @@
 import type { MemberId } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
-import type { CheckDependencies } from "./check-dependencies.ts";
 import { compareHashes } from "./compare-hashes.ts";
-import type { PeerHashResult } from "./peer-hashes.ts";
+import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 
 /** Raises at most one alarm. Rejects if the local data cannot be read or no quorum responds. */
 export async function periodicCheck(deps: CheckDependencies): Promise<void> {

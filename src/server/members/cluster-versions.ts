@@ -5,8 +5,16 @@
 
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { formatMinor, isBefore, isSame, type MinorVersion, parseVersion } from "../../lib/minor-version.ts";
-import { clusterVersion, etcdVersion, minClusterVersion } from "../../lib/versions.ts";
+import {
+  clusterVersion,
+  etcdVersion,
+  formatMinor,
+  isBefore,
+  isSame,
+  type MinorVersion,
+  minClusterVersion,
+  parseVersion,
+} from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";

@@ -6,7 +6,7 @@
 
 import { errors } from "../../errors/table.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { formatMinor, type MinorVersion, parseVersion } from "../../lib/minor-version.ts";
+import { formatMinor, type MinorVersion, parseVersion } from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
 import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";

@@ -3,6 +3,7 @@ import { authBuckets, authRevisionKey } from "../../auth/auth-state.ts";
 import type { Version } from "../../backend/backend.ts";
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
 import type { Row } from "../../bbolt/database-source.ts";
+import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
 import { decodeKeyValue } from "../../codec/key-value.ts";
 import { decodeLeaseRow, leaseIdOfRowKey } from "../../codec/lease-row.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
@@ -89,4 +90,22 @@ export function checkPlainRow(file: DatabaseFile, page: number, bucket: string, 
     if (error instanceof DecodeError) file.fail(page, `cannot decode lease: ${error.message}`);
     throw error;
   }
+}
+
+/**
+ * Finds `key` with a linear scan, so use it only for small buckets.
+ * @throws BboltCorruptError
+ */
+export async function readFileRow(
+  file: DatabaseFile,
+  bucket: string,
+  key: string,
+): Promise<Uint8Array | undefined> {
+  const root = (await readBuckets(file)).get(bucket);
+  if (root === undefined) return undefined;
+  for await (const { rows } of readLeaves(file, root)) {
+    const found = rows.find((row) => toBinaryKey(row.key) === key);
+    if (found) return found.value.slice();
+  }
+  return undefined;
 }

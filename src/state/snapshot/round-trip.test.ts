@@ -5,7 +5,7 @@ import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { plain, rev } from "../../backend/testing/contract-suite.ts";
 import { HistoryBuilder } from "../../backend/testing/history-builder.ts";
 import { checkFile } from "../../bbolt/check-file.ts";
-import { BboltCorruptError } from "../../bbolt/corrupt-error.ts";
+import { BboltCorruptError } from "../../bbolt/format.ts";
 import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
 import { decodeLeaseRow, encodeLeaseRow, leaseRowKey } from "../../codec/lease-row.ts";
 import type { LeaseId, RaftIndex, Term } from "../../lib/ids.ts";

@@ -11,7 +11,6 @@ import { type Http1Head, readHead } from "./http1-head.ts";
 import { Http1Response } from "./http1-response.ts";
 import type { FetchService } from "./http2-exchange.ts";
 import { plainResponse, runHandler } from "./respond.ts";
-import { isWebSocketUpgrade, serializeWithoutUpgrade } from "./upgrade.ts";
 
 /** Beyond this many bytes of a request body, the socket is read only on demand. */
 const readAheadBytes = 16 * 1024;
@@ -306,4 +305,24 @@ function rejectMalformed(cause: Error, socket: Socket): void {
     `HTTP/1.1 ${status}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n` +
       `Content-Length: ${status.length}\r\n\r\n${status}`,
   );
+}
+
+const tokens = (value: string | undefined): string[] =>
+  (value ?? "").split(",").map((token) => token.trim().toLowerCase());
+
+/** HTTP/1.1 protocol upgrade requests (RFC 9110, 7.8). */
+function isWebSocketUpgrade({ headers }: Pick<IncomingMessage, "headers">): boolean {
+  return tokens(headers.connection).includes("upgrade") && tokens(headers.upgrade).includes("websocket");
+}
+
+const upgradeHeaders: ReadonlySet<string> = new Set(["upgrade", "connection", "http2-settings"]);
+
+/** Serializes the request head as received, minus the upgrade headers. */
+function serializeWithoutUpgrade({ method, url, httpVersion, rawHeaders }: IncomingMessage): Buffer {
+  let text = `${method} ${url} HTTP/${httpVersion}\r\n`;
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    if (!upgradeHeaders.has(rawHeaders[at]!.toLowerCase()))
+      text += `${rawHeaders[at]}: ${rawHeaders[at + 1]}\r\n`;
+  }
+  return Buffer.from(`${text}\r\n`, "latin1");
 }

@@ -15,13 +15,13 @@ import { Http2Stream } from "../http2/stream.ts";
 import { type ReservationHolder, stalledRequestError } from "../request-budget.ts";
 import type { TimerTarget } from "../timers/coarse-timers.ts";
 import { CallListeners } from "./call-listeners.ts";
-import { Deadline } from "./deadline.ts";
 import { messagePrefixBytes } from "./deframer.ts";
 import { gunzipMessage } from "./gunzip.ts";
 import { MessageBuffer } from "./message-buffer.ts";
 import type { ServedCallPlan } from "./plan.ts";
 import { headersFor, type ResponseBlocks, trailersFor, trailersOnly } from "./response-blocks.ts";
 import { putMessage, putSmallResponse, smallResponseOverhead } from "./small-response.ts";
+import { Deadline } from "./timeout.ts";
 
 /** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
 export const callHighWaterBytes = 256 * 1024;

@@ -1,11 +1,17 @@
 import type { CallTimes, GrpcRoutes } from "../grpc.ts";
 import type { Http2Connection } from "../http2/connection.ts";
 import type { RequestHead } from "../http2/request-head.ts";
-import type { Http2Stream } from "../http2/stream.ts";
+import { Http2Stream } from "../http2/stream.ts";
 import { Call } from "./call.ts";
 import { CallRecords, type GrpcCounters } from "./call-records.ts";
-import { type CallPlan, CallPlanner, type Route, type ServiceContext } from "./plan.ts";
-import { RejectedCall } from "./rejected-call.ts";
+import {
+  type CallPlan,
+  CallPlanner,
+  type RejectedCallPlan,
+  type Route,
+  type ServiceContext,
+} from "./plan.ts";
+import { trailersOnly } from "./response-blocks.ts";
 
 /** The gRPC part of a server: routes, their counters, and the settings shared by all calls. */
 export class GrpcService implements ServiceContext {
@@ -44,4 +50,23 @@ export class GrpcService implements ServiceContext {
     if (plan.kind === "call") return new Call(connection, id, head, plan);
     return new RejectedCall(connection, id, head, plan);
   }
+}
+
+/** A call that is rejected based on its headers alone. */
+class RejectedCall extends Http2Stream {
+  readonly #plan: RejectedCallPlan;
+
+  constructor(connection: Http2Connection, id: number, head: RequestHead, plan: RejectedCallPlan) {
+    super(connection, id, head);
+    this.#plan = plan;
+  }
+
+  onOpen(): void {
+    const { httpStatus, code, message } = this.#plan.rejection;
+    this.sendHeaderBlock(trailersOnly(httpStatus, this.#plan.contentType, code, message), true);
+  }
+
+  onData(): void {}
+  onRequestEnd(): void {}
+  onAborted(): void {}
 }

@@ -1,4 +1,6 @@
+/** The grpc-timeout header and the deadline that it sets. */
 import { goQuote } from "../../lib/go-quote.ts";
+import type { CoarseTimers, TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
 
 /** Milliseconds in each unit of a grpc-timeout. */
 const unitMs: Readonly<Record<string, number>> = {
@@ -26,4 +28,25 @@ export function parseGrpcTimeout(value: string): number | { readonly problem: st
     return { problem: `strconv.ParseUint: parsing ${goQuote(digits)}: invalid syntax` };
   }
   return Number(digits) * unit;
+}
+
+/** The deadline of a call with a `grpc-timeout`. */
+export class Deadline {
+  readonly #timers: CoarseTimers;
+  readonly #atMs: number;
+  readonly #timer: TimerEntry;
+
+  constructor(timers: CoarseTimers, timeoutMs: number, target: TimerTarget) {
+    this.#timers = timers;
+    this.#atMs = timers.now() + timeoutMs;
+    this.#timer = timers.arm(timeoutMs, target);
+  }
+
+  get remainingMs(): number {
+    return Math.max(0, this.#atMs - this.#timers.now());
+  }
+
+  cancel(): void {
+    this.#timer.cancel();
+  }
 }

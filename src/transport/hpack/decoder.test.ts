@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { HpackDecoder } from "./decoder.ts";
 import { encodeFields } from "./encoder.ts";
-import { HpackError } from "./hpack-error.ts";
+import { HpackError } from "./huffman.ts";
 
 function decoderOf(tableBytes = 4096, maxListBytes = 65_536): HpackDecoder {
   return new HpackDecoder({ tableBytes, maxListBytes });

@@ -1,6 +1,5 @@
 import { DynamicTable, entryOverheadBytes } from "./dynamic-table.ts";
-import { HpackError } from "./hpack-error.ts";
-import { decodeHuffman } from "./huffman.ts";
+import { decodeHuffman, HpackError } from "./huffman.ts";
 import { staticNames, staticTableLength, staticValues } from "./static-table.ts";
 
 /** A decoded header block. `fields` alternates names and values, with one character per byte. */

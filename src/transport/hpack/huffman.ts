@@ -4,7 +4,6 @@
  * The code is canonical: codes of equal length are consecutive and ordered by symbol, and each length
  * continues where the previous one ended. The code lengths therefore define the entire table.
  */
-import { HpackError } from "./hpack-error.ts";
 
 /** Code length in bits for each byte value. */
 const codeLengths = [
@@ -129,4 +128,12 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
   }
   if (!(entry & accepts)) throw new HpackError("invalid padding in a Huffman string");
   return out.toString("latin1", 0, length);
+}
+
+/** A header block cannot be decoded. The connection is closed with COMPRESSION_ERROR (RFC 9113, 4.3). */
+export class HpackError extends Error {
+  constructor(message: string) {
+    super(message);
+    this.name = "HpackError";
+  }
 }

@@ -11,7 +11,6 @@ import { FrameWriter } from "./frame-writer.ts";
 import { dispatchFrame } from "./frames/dispatch.ts";
 import type { HeaderAssembly } from "./frames/headers.ts";
 import { HeadMemo } from "./head-memo.ts";
-import { IdRing } from "./id-ring.ts";
 import { Input } from "./input.ts";
 import { Keepalive } from "./keepalive.ts";
 import type { ConnectionLimits } from "./limits.ts";
@@ -432,5 +431,24 @@ export class Http2Connection {
     }
     // There may be very many streams to notify, so yield to the event loop in between.
     forEachYielding(open, this.environment.clock, (stream) => stream.onAborted(ErrorCode.cancel));
+  }
+}
+
+/** A ring buffer of recent stream IDs, used to distinguish late frames from invalid ones. */
+class IdRing {
+  readonly #ids: Int32Array;
+  #at = 0;
+
+  constructor(length: number) {
+    this.#ids = new Int32Array(length);
+  }
+
+  add(id: number): void {
+    this.#ids[this.#at] = id;
+    this.#at = this.#at + 1 === this.#ids.length ? 0 : this.#at + 1;
+  }
+
+  has(id: number): boolean {
+    return this.#ids.includes(id);
   }
 }

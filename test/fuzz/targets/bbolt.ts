@@ -1,11 +1,11 @@
 /** etcd's bbolt database file. */
 import assert from "node:assert/strict";
 import { checkFile } from "../../../src/bbolt/check-file.ts";
-import { BboltCorruptError } from "../../../src/bbolt/corrupt-error.ts";
 import { type BucketRoot, DatabaseFile } from "../../../src/bbolt/database-file.ts";
+import { BboltCorruptError } from "../../../src/bbolt/format.ts";
 import { readBuckets, readLeaves } from "../../../src/bbolt/read-rows.ts";
 import { databaseBytes, diskWith, path } from "../../../src/bbolt/testing/random-database.ts";
-import { compareBytes } from "../../../src/lib/compare-bytes.ts";
+import { compareBytes } from "../../../src/lib/bytes.ts";
 import { repairMetaPages } from "../repair-meta-pages.ts";
 import type { Target } from "../target.ts";
 

@@ -3,10 +3,10 @@
  */
 import assert from "node:assert/strict";
 import { DecodeError } from "../../../src/codec/protowire-read.ts";
-import { EtcdWalError } from "../../../src/etcd-wal/errors.ts";
 import { readEtcdLog } from "../../../src/etcd-wal/read-log.ts";
 import {
   decodeRecord,
+  EtcdWalError,
   encodeFrame,
   frameHeaderBytes,
   nextCrc,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { HpackDecoder } from "../../../src/transport/hpack/decoder.ts";
 import { encodeFields, type Field } from "../../../src/transport/hpack/encoder.ts";
-import { HpackError } from "../../../src/transport/hpack/hpack-error.ts";
+import { HpackError } from "../../../src/transport/hpack/huffman.ts";
 import { StreamError } from "../../../src/transport/http2/protocol.ts";
 import { parseRequestHead } from "../../../src/transport/http2/request-head.ts";
 import { grpcFields } from "../../../src/transport/testing/raw-client.ts";

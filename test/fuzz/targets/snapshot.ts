@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { MemoryBackend } from "../../../src/backend/memory/memory-backend.ts";
 import { HistoryBuilder } from "../../../src/backend/testing/history-builder.ts";
-import { BboltCorruptError } from "../../../src/bbolt/corrupt-error.ts";
+import { BboltCorruptError } from "../../../src/bbolt/format.ts";
 import type { RaftIndex, Revision, Term } from "../../../src/lib/ids.ts";
 import { importDatabase } from "../../../src/state/snapshot/import-database.ts";
 import { openBytes, snapshotOf } from "../../../src/state/snapshot/testing/snapshot-file.ts";

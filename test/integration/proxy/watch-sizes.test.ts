@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import type { Client } from "../../../src/client/client.ts";
 import { deleteRange, put } from "../../../src/client/methods/kv.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
-import type { PlainInit } from "../../../src/codec/plain-init.ts";
+import type { PlainInit } from "../../../src/codec/message-table.ts";
 import type { WatchCreateRequest, WatchResponse } from "../../../src/gen/plain/etcdserverpb/rpc.ts";
 import { withProxy } from "./with-proxy.ts";
 

@@ -4,7 +4,7 @@ import type { Client } from "../../../src/client/client.ts";
 import type { MessageStream } from "../../../src/client/message-stream.ts";
 import { compact, deleteRange, put } from "../../../src/client/methods/kv.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
-import type { PlainInit } from "../../../src/codec/plain-init.ts";
+import type { PlainInit } from "../../../src/codec/message-table.ts";
 import type {
   WatchCreateRequest,
   WatchRequest,

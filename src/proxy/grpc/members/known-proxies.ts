@@ -1,10 +1,15 @@
 /** The proxies registered under the same prefix, kept up to date by a watch. */
+
+import { hostname } from "node:os";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../../client/client.ts";
 import { range } from "../../../client/methods/kv.ts";
 import { prefixEnd } from "../../../client/prefix-end.ts";
 import { Watcher } from "../../../client/watcher.ts";
+import { encode } from "../../../codec/messages.ts";
+import { MemberListResponseSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 
 const retryMs = 1_000;
 
@@ -85,3 +90,19 @@ export class KnownProxies {
 }
 
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString("latin1");
+
+/**
+ * Cluster.MemberList returns proxies instead of members, so that clients that sync their endpoints do not
+ * bypass the proxy. It lists the registered proxies, or this one if there are none.
+ */
+export function memberListHandler(address: string, known: KnownProxies | undefined): SingleRequestHandler {
+  return {
+    kind: "single",
+    onRequest(call) {
+      const registered = known?.all ?? [];
+      const proxies = registered.length > 0 ? registered : [{ name: hostname(), address }];
+      const members = proxies.map((proxy) => ({ name: proxy.name, clientURLs: [proxy.address] }));
+      call.respond(encode(MemberListResponseSchema, { members }));
+    },
+  };
+}

@@ -4,8 +4,8 @@
  */
 import type { OpenCall } from "../../../client/channel.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
+import type { PlainInit } from "../../../codec/message-table.ts";
 import { encode } from "../../../codec/messages.ts";
-import type { PlainInit } from "../../../codec/plain-init.ts";
 import type { EncodedEvents } from "../../../codec/watch-events.ts";
 import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
 import type { WatchRequest } from "../../../gen/plain/etcdserverpb/rpc.ts";

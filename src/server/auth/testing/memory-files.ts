@@ -1,5 +1,5 @@
 /** In-memory key files that tests can modify. */
-import type { KeyFiles } from "../key-files.ts";
+import type { KeyFiles } from "../token-options.ts";
 
 export class MemoryFiles implements KeyFiles {
   readonly #contents = new Map<string, Uint8Array>();

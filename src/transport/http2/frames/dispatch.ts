@@ -13,14 +13,10 @@ import {
   frameSettings,
   frameWindowUpdate,
 } from "../protocol.ts";
+import { onGoaway, onPing, onPriority, onRstStream, onWindowUpdate } from "./control.ts";
 import { onData } from "./data.ts";
-import { onGoaway } from "./goaway.ts";
 import { onContinuation, onHeaders } from "./headers.ts";
-import { onPing } from "./ping.ts";
-import { onPriority } from "./priority.ts";
-import { onRstStream } from "./rst-stream.ts";
 import { onSettings } from "./settings.ts";
-import { onWindowUpdate } from "./window-update.ts";
 
 /** Applies the checks common to all frames, then calls the handler for the frame type. */
 export function dispatchFrame(

@@ -1,5 +1,5 @@
 import type { HeaderList } from "../../hpack/decoder.ts";
-import { HpackError } from "../../hpack/hpack-error.ts";
+import { HpackError } from "../../hpack/huffman.ts";
 import type { Http2Connection } from "../connection.ts";
 import {
   ConnectionError,
@@ -8,10 +8,10 @@ import {
   flagEndStream,
   flagPadded,
   flagPriority,
+  readUint32,
   StreamError,
 } from "../protocol.ts";
 import { checkTrailers, type RequestHead } from "../request-head.ts";
-import { readUint32 } from "./read-uint32.ts";
 
 /** Cost of one CONTINUATION frame, in control frames. */
 const controlFramesPerContinuation = 4;

@@ -6,12 +6,12 @@ import {
   flagAck,
   largestMaxFrameBytes,
   maxWindow,
+  readUint32,
   settingEnablePush,
   settingHeaderTableSize,
   settingInitialWindowSize,
   settingMaxFrameSize,
 } from "../protocol.ts";
-import { readUint32 } from "./read-uint32.ts";
 
 /** Handles a SETTINGS frame (RFC 9113, 6.5). */
 export function onSettings(

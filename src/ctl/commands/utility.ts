@@ -1,0 +1,23 @@
+/** The commands that need no server. */
+import type { shells } from "../../lib/command-line/complete.ts";
+import { completionScript } from "../../lib/command-line/completion-script.ts";
+import { describeFlags } from "../../lib/command-line/flags.ts";
+import { etcdVersion } from "../../lib/versions.ts";
+import type { CtlCall } from "../call.ts";
+import { shownFlags } from "../global-flags.ts";
+
+/** `completion`: prints a shell script that calls back into this binary for completions. */
+export async function completion({ args, io }: CtlCall): Promise<undefined> {
+  io.out(completionScript(args[0] as (typeof shells)[number], "etcdctl"));
+}
+
+/** `options`. */
+export async function options({ io }: CtlCall): Promise<undefined> {
+  io.out(`The following options can be passed to any command:\n\n${describeFlags(shownFlags)}`);
+}
+
+/** `version`. */
+export async function version({ io }: CtlCall): Promise<undefined> {
+  const api = etcdVersion.split(".").slice(0, 2).join(".");
+  io.out(`etcdctl version: ${etcdVersion}\nAPI version: ${api}\n`);
+}

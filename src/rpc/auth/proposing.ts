@@ -1,0 +1,80 @@
+/** The Auth methods that propose the client's request unchanged. */
+import type { DescMessage, MessageInitShape } from "@bufbuild/protobuf";
+import type { MessageTable } from "../../codec/message-table.ts";
+import {
+  AuthDisableResponseSchema,
+  AuthEnableResponseSchema,
+  AuthRoleDeleteResponseSchema,
+  AuthRoleGetResponseSchema,
+  AuthRoleGrantPermissionResponseSchema,
+  AuthRoleListResponseSchema,
+  AuthRoleRevokePermissionResponseSchema,
+  AuthStatusResponseSchema,
+  AuthUserDeleteResponseSchema,
+  AuthUserGetResponseSchema,
+  AuthUserGrantRoleResponseSchema,
+  AuthUserListResponseSchema,
+  AuthUserRevokeRoleResponseSchema,
+} from "../../gen/tables/etcdserverpb/rpc.ts";
+import { authDisable } from "../../requests/auth/disable.ts";
+import { authEnable } from "../../requests/auth/enable.ts";
+import { authRoleDelete } from "../../requests/auth/role-delete.ts";
+import { authRoleGet } from "../../requests/auth/role-get.ts";
+import { authRoleGrantPermission } from "../../requests/auth/role-grant-permission.ts";
+import { authRoleList } from "../../requests/auth/role-list.ts";
+import { authRoleRevokePermission } from "../../requests/auth/role-revoke-permission.ts";
+import { authStatus } from "../../requests/auth/status.ts";
+import { authUserDelete } from "../../requests/auth/user-delete.ts";
+import { authUserGet } from "../../requests/auth/user-get.ts";
+import { authUserGrantRole } from "../../requests/auth/user-grant-role.ts";
+import { authUserList } from "../../requests/auth/user-list.ts";
+import { authUserRevokeRole } from "../../requests/auth/user-revoke-role.ts";
+import type { MessageKind } from "../../requests/message-kind.ts";
+import { proposedFor } from "../caller.ts";
+import { responseHeader, unaryList } from "../handler.ts";
+import type { RpcMethod } from "../method.ts";
+
+export const proposingMethods: readonly RpcMethod[] = [
+  proposingMethod("AuthEnable", authEnable, AuthEnableResponseSchema),
+  proposingMethod("AuthDisable", authDisable, AuthDisableResponseSchema),
+  // Open to everyone, because a client must be able to find out whether it has to authenticate.
+  {
+    ...proposingMethod("AuthStatus", authStatus, AuthStatusResponseSchema, ({ enabled, revision }) => ({
+      enabled,
+      authRevision: BigInt(revision),
+    })),
+    access: "anyone",
+  },
+  proposingMethod("UserGet", authUserGet, AuthUserGetResponseSchema, (roles) => ({ roles })),
+  proposingMethod("UserList", authUserList, AuthUserListResponseSchema, (users) => ({ users })),
+  proposingMethod("UserDelete", authUserDelete, AuthUserDeleteResponseSchema),
+  proposingMethod("UserGrantRole", authUserGrantRole, AuthUserGrantRoleResponseSchema),
+  proposingMethod("UserRevokeRole", authUserRevokeRole, AuthUserRevokeRoleResponseSchema),
+  proposingMethod("RoleGet", authRoleGet, AuthRoleGetResponseSchema, (permissions) => ({
+    perm: permissions.map(({ type, key, rangeEnd }) => ({ permType: type, key, rangeEnd })),
+  })),
+  proposingMethod("RoleList", authRoleList, AuthRoleListResponseSchema, (roles) => ({ roles })),
+  proposingMethod("RoleDelete", authRoleDelete, AuthRoleDeleteResponseSchema),
+  proposingMethod("RoleGrantPermission", authRoleGrantPermission, AuthRoleGrantPermissionResponseSchema),
+  proposingMethod("RoleRevokePermission", authRoleRevokePermission, AuthRoleRevokePermissionResponseSchema),
+];
+
+/** `toFields` converts the apply result to the response fields other than the header. */
+function proposingMethod<Input extends DescMessage, Output extends DescMessage, Result>(
+  name: string,
+  kind: MessageKind<Input, Result>,
+  output: MessageTable<Output>,
+  toFields: (result: Result) => object = () => ({}),
+): RpcMethod {
+  return {
+    path: `/etcdserverpb.Auth/${name}`,
+    access: "at apply",
+    learnerServes: "none",
+    handler: (server) =>
+      unaryList(server, kind.schema, output, async (request, call, bytes) => {
+        const result = await proposedFor(server, call, { kind, request, bytes });
+        // Every Auth response has the header as field 1, which the types cannot express.
+        return { header: responseHeader(server), ...toFields(result) } as unknown as MessageInitShape<Output>;
+      }),
+  };
+}

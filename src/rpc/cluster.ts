@@ -1,0 +1,162 @@
+/** The Cluster service. */
+
+import { checkUser } from "../auth/permission.ts";
+import { errors } from "../errors/table.ts";
+import {
+  MemberAddRequestSchema,
+  MemberAddResponseSchema,
+  MemberListRequestSchema,
+  MemberListResponseSchema,
+  MemberPromoteRequestSchema,
+  MemberPromoteResponseSchema,
+  MemberRemoveRequestSchema,
+  MemberRemoveResponseSchema,
+  MemberUpdateRequestSchema,
+  MemberUpdateResponseSchema,
+} from "../gen/tables/etcdserverpb/rpc.ts";
+import { normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
+import type { MemberId } from "../lib/ids.ts";
+import type { Member } from "../membership/member.ts";
+import type { SingleRequestHandler } from "../transport/grpc.ts";
+import { asCaller, audited, tokenOf } from "./caller.ts";
+import { linearized, unaryMessages } from "./handler.ts";
+import type { RpcMethod } from "./method.ts";
+import type { ClusterSource, MembersService, RpcServer } from "./rpc-server.ts";
+
+/** Cluster.MemberAdd: adds a voter or a learner. */
+export const memberAddMethod: RpcMethod<MembersService> = {
+  path: "/etcdserverpb.Cluster/MemberAdd",
+  access: "root",
+  learnerServes: "none",
+  handler: memberAddHandler,
+};
+
+function memberAddHandler(server: MembersService): SingleRequestHandler {
+  return unaryMessages(
+    MemberAddRequestSchema,
+    MemberAddResponseSchema,
+    audited(server, async ({ peerURLs, isLearner }) => {
+      const { member, members } = await server.members.add(checkedUrls(peerURLs), isLearner);
+      const added = { ...memberMessage(member), name: "", clientURLs: [] };
+      return { header: memberHeader(server), member: added, members: memberMessages(members) };
+    }),
+  );
+}
+
+/** Cluster.MemberRemove. */
+export const memberRemoveMethod: RpcMethod<MembersService> = {
+  path: "/etcdserverpb.Cluster/MemberRemove",
+  access: "root",
+  learnerServes: "none",
+  handler: memberRemoveHandler,
+};
+
+function memberRemoveHandler(server: MembersService): SingleRequestHandler {
+  return unaryMessages(
+    MemberRemoveRequestSchema,
+    MemberRemoveResponseSchema,
+    audited(server, async ({ ID }) => {
+      const members = await server.members.remove(ID as MemberId);
+      return { header: memberHeader(server), members: memberMessages(members) };
+    }),
+  );
+}
+
+/** Cluster.MemberUpdate: changes a member's peer URLs. */
+export const memberUpdateMethod: RpcMethod<MembersService> = {
+  path: "/etcdserverpb.Cluster/MemberUpdate",
+  access: "root",
+  learnerServes: "none",
+  handler: memberUpdateHandler,
+};
+
+function memberUpdateHandler(server: MembersService): SingleRequestHandler {
+  return unaryMessages(
+    MemberUpdateRequestSchema,
+    MemberUpdateResponseSchema,
+    audited(server, async ({ ID, peerURLs }) => {
+      const members = await server.members.update(ID as MemberId, urlsFor(server, ID as MemberId, peerURLs));
+      return { header: memberHeader(server), members: memberMessages(members) };
+    }),
+  );
+}
+
+/**
+ * Validates the URLs. etcd accepts unparsable URLs, which are rejected here. As in etcd, an unknown member
+ * takes precedence.
+ */
+function urlsFor(server: MembersService, id: MemberId, texts: readonly string[]): string[] {
+  try {
+    return checkedUrls(texts);
+  } catch (error) {
+    if (server.cluster.members().some((member) => member.id === id)) throw error;
+    throw errors.memberNotFound();
+  }
+}
+
+/** Cluster.MemberList. */
+export const memberListMethod: RpcMethod = {
+  path: "/etcdserverpb.Cluster/MemberList",
+  access: "in the handler",
+  learnerServes: "none",
+  handler: memberListHandler,
+};
+
+function memberListHandler(server: RpcServer): SingleRequestHandler {
+  return unaryMessages(MemberListRequestSchema, MemberListResponseSchema, async (request, call) => {
+    if (request.linearizable) await linearized(server);
+    await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
+    return { header: memberHeader(server), members: memberMessages(server.cluster.members()) };
+  });
+}
+
+/** Cluster.MemberPromote: promotes a learner that has caught up to a voter. */
+export const memberPromoteMethod: RpcMethod<MembersService> = {
+  path: "/etcdserverpb.Cluster/MemberPromote",
+  access: "root",
+  learnerServes: "none",
+  handler: memberPromoteHandler,
+};
+
+function memberPromoteHandler(server: MembersService): SingleRequestHandler {
+  return unaryMessages(
+    MemberPromoteRequestSchema,
+    MemberPromoteResponseSchema,
+    audited(server, async ({ ID }, call) => {
+      const token = server.auth.enabled ? tokenOf(call.metadata) : undefined;
+      const members = await server.members.promote(ID as MemberId, token);
+      return { header: memberHeader(server), members: memberMessages(members) };
+    }),
+  );
+}
+
+/** Returns the header of Cluster responses. As in etcd, it has no revision. */
+function memberHeader(server: ClusterSource) {
+  const { cluster } = server;
+  return { clusterId: cluster.id, memberId: cluster.localId, raftTerm: BigInt(server.raftStatus().term) };
+}
+
+export function memberMessage(member: Member) {
+  return {
+    ID: member.id,
+    name: member.name,
+    peerURLs: [...member.peerUrls],
+    clientURLs: [...member.clientUrls],
+    isLearner: member.isLearner,
+  };
+}
+
+const memberMessages = (members: readonly Member[]) => members.map(memberMessage);
+
+/**
+ * Validates peer URLs and sorts them as etcd does.
+ * @throws EtcdError `memberBadUrls`
+ */
+function checkedUrls(texts: readonly string[]): string[] {
+  if (texts.length === 0) throw errors.memberBadUrls();
+  try {
+    return normalizeEtcdUrls(texts.map(parseEtcdUrl)).map(({ href }) => href);
+  } catch {
+    throw errors.memberBadUrls();
+  }
+}
