@@ -1,0 +1,82 @@
+# Runs the suites that are too long for .ci/run. test/README.md describes what each one verifies and requires.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  suite:
+    name: ${{ matrix.suite }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # `suite` is the name and its options. `apt` lists packages that the runner lacks. `release` builds dist/release first.
+        include:
+          - suite: accidents
+          - suite: backup
+          - suite: chart
+          - suite: clients # includes browser and gateway
+          - suite: conformance
+          - suite: conformance --etcd-suite
+          - suite: conformance --etcd-e2e
+          - suite: crash
+            apt: strace
+          - suite: ctl
+          - suite: deb
+            apt: debootstrap debian-archive-keyring
+            release: true
+          - suite: differential --minutes 10
+          - suite: faults --minutes 30
+          - suite: fuzz
+          - suite: growth
+          - suite: image
+            apt: umoci skopeo docker-registry
+            release: true
+          - suite: kubernetes
+          - suite: leases
+          - suite: limits
+          - suite: members
+          - suite: metrics
+          - suite: newcomer
+            apt: debootstrap debian-archive-keyring
+            release: true
+          - suite: package
+          - suite: peers
+          - suite: power
+            apt: fuse3
+          - suite: readme
+          - suite: sim --minutes 30
+          - suite: sim --auto --minutes 10
+          - suite: sim --bugs
+          - suite: specification
+          - suite: tls
+          - suite: transactions
+          - suite: upgrade
+          - suite: x509
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the upgrade suite builds a released version from the history
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - if: matrix.apt
+        run: sudo apt-get update && sudo apt-get install --yes ${{ matrix.apt }}
+      - run: npm run compile
+      - if: matrix.release
+        run: npm run release -- --target linux-amd64
+      # Several suites need root to create network namespaces, mount file systems or run containers.
+      - run: sudo --preserve-env env "PATH=$PATH" npm run suite -- ${{ matrix.suite }}
