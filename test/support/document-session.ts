@@ -36,3 +36,46 @@ function commandsFor(path: string, language: string, lines: string): string {
     );
   return `cat > ${file} <<'END OF ${file}'\n${lines}END OF ${file}\n`;
 }
+
+/** The fenced code blocks of a document, including those indented in lists. Records which ones a test uses. */
+export class CodeBlocks {
+  readonly #path: string;
+  readonly #blocks: { readonly language: string; readonly text: string; isUsed: boolean }[];
+
+  constructor(path: string) {
+    this.#path = path;
+    const found = readFileSync(join(repository, path), "utf8").matchAll(/^( *)```(.*)\n([\s\S]*?)^\1```$/gm);
+    this.#blocks = [...found].map(([, indent, language = "", text = ""]) => ({
+      language,
+      text: text.replace(new RegExp(`^${indent}`, "gm"), ""),
+      isUsed: false,
+    }));
+  }
+
+  /**
+   * Returns the concatenated blocks that contain `excerpts`, one block for each.
+   * @throws Error unless each excerpt occurs in exactly one block.
+   */
+  take(...excerpts: readonly string[]): string {
+    const texts = excerpts.map((excerpt) => {
+      const [block, ...others] = this.#blocks.filter(({ text }) => text.includes(excerpt));
+      if (block === undefined || others.length > 0)
+        throw new Error(`${this.#path}: expected exactly one code block with "${excerpt}"`);
+      block.isUsed = true;
+      return block.text;
+    });
+    return texts.join("");
+  }
+
+  /** Returns a shell command that writes the block containing `excerpt` to `file`. */
+  write(file: string, excerpt: string): string {
+    return `cat > ${file} <<'END OF FILE'\n${this.take(excerpt)}END OF FILE\n`;
+  }
+
+  /** The `sh` blocks that have not been taken. */
+  get unusedCommands(): string[] {
+    return this.#blocks
+      .filter(({ language, isUsed }) => language === "sh" && !isUsed)
+      .map(({ text }) => text);
+  }
+}

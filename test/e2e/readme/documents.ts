@@ -2,6 +2,8 @@
  * The documents whose code blocks are executed, and the expected output. Patterns may match in any order,
  * because servers and watches print concurrently.
  */
+import type { CodeBlocks } from "../../support/document-session.ts";
+import { guides } from "./guides.ts";
 
 export interface Document {
   readonly path: string;
@@ -11,6 +13,10 @@ export interface Document {
   readonly hasServer?: true;
   /** The document may require a newer Node version than the host has. */
   readonly needsNewNode?: true;
+  /** Builds the script from the document's blocks. By default, all blocks run verbatim and in order. */
+  readonly script?: (page: CodeBlocks) => string;
+  /** An excerpt of each `sh` block that `script` omits, with the reason. */
+  readonly notRun?: Readonly<Record<string, string>>;
   readonly expected: Readonly<Record<string, RegExp>>;
 }
 
@@ -106,4 +112,5 @@ export const documents: readonly Document[] = [
       "an application runs an embedded server": /^hello\nput app\/a 1\nhttp:\/\/127\.0\.0\.1:\d+$/m,
     },
   },
+  ...guides,
 ];

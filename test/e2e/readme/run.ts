@@ -1,14 +1,14 @@
 /**
  * `npm run suite -- readme`: executes the code blocks of README.md and other documents, each document from
  * top to bottom in one shell. The README runs in a fresh copy of the repository, so it installs, compiles and
- * starts the code under test. Only the ports are changed, to avoid conflicts with a server running on the
- * host.
+ * starts the code under test. The ports are changed, to avoid conflicts with a server running on the
+ * host; guides.ts lists the further substitutions for guides that span several hosts.
  */
 import assert from "node:assert/strict";
 import { copyFileSync, existsSync, mkdirSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
-import { sessionOf } from "../../support/document-session.ts";
+import { CodeBlocks, sessionOf } from "../../support/document-session.ts";
 import { exec, mustExec } from "../../support/exec.ts";
 import { httpGet } from "../../support/http.ts";
 import { repository } from "../../support/paths.ts";
@@ -88,8 +88,8 @@ async function runDocument(document: Document): Promise<void> {
 }
 
 /** The README runs its servers in the foreground. Here each runs in the background and replaces the previous one. */
-function scriptOf({ path }: Document, ports: PortNames): string {
-  const script = withPorts(sessionOf(path), ports);
+function scriptOf({ path, script: build }: Document, ports: PortNames): string {
+  const script = withPorts(build?.(new CodeBlocks(path)) ?? sessionOf(path), ports);
   if (path !== "README.md") return script;
   const [client, peer] = [`http://127.0.0.1:${ports.client}`, `http://127.0.0.1:${ports.peer}`];
   // The shell that npm starts does not forward signals, so the server of `npm start` is found by its arguments.
