@@ -3,7 +3,7 @@
  *
  * "etclbak\n", version (1 byte)
  *     records: kind (1 byte), length (varint), body
- *        2  raftpb.Entry, encoded as in the WAL (wal/records.ts)
+ *        2  raftpb.Entry, encoded as in the WAL (codec/entry-record.ts)
  *        7  recovery point: Unix milliseconds, index, revision (varints)
  *     CRC-32 of all preceding bytes (4 bytes, little-endian; the zip polynomial, which is
  *     hardware-accelerated)
@@ -11,13 +11,12 @@
  * Entries are consecutive. The last entry is followed by a recovery point with its index.
  */
 import { crc32 } from "node:zlib";
+import { type EntryRun, encodeEntryRecord, entryRecordKind } from "../codec/entry-record.ts";
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
 import { varintSize, writeVarint } from "../codec/protowire-write.ts";
 import { readEntry } from "../codec/raft-log.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision } from "../lib/ids.ts";
-import type { EntryRun } from "../wal/entry-runs.ts";
-import { entryOverheadBytes, RecordKind, writeEntry } from "../wal/records.ts";
 import type { RecoveryPoint } from "./names.ts";
 import { type IsRejected, redactEntries } from "./redact-entries.ts";
 
@@ -87,11 +86,10 @@ export class EntriesWriter {
 
   addEntry(entry: Entry): void {
     this.#advance(entry.index, entry.index);
-    const record = new Uint8Array(entryOverheadBytes + entry.data.length);
-    this.#add(record.subarray(0, writeEntry(record, 0, entry)));
+    this.#add(encodeEntryRecord(entry));
   }
 
-  /** Copies entries from the WAL, without their credentials. Every entry of a backup passes through here. */
+  /** Copies entries from the log, without their credentials. Every entry of a backup passes through here. */
   addRun(run: EntryRun, isRejected?: IsRejected): void {
     const { records, firstIndex, lastIndex } = redactEntries(run, isRejected);
     this.#advance(firstIndex, lastIndex);
@@ -235,7 +233,7 @@ function readRecord(reader: Reader): EntriesRecord {
   const kind = reader.bytes[reader.at++]!;
   const outerEnd = reader.enter();
   let record: EntriesRecord;
-  if (kind === RecordKind.entry) record = { entry: readEntry(reader) };
+  if (kind === entryRecordKind) record = { entry: readEntry(reader) };
   else if (kind === recoveryPointKind) record = { recoveryPoint: readRecoveryPoint(reader) };
   else throw new DecodeError(`unknown kind ${kind}`);
   reader.leave(outerEnd);

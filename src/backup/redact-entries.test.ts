@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { entryOverheadBytes, writeEntry } from "../codec/entry-record.ts";
 import { layoutOf } from "../codec/message-table.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
 import { EntryType } from "../codec/raftpb/entry.ts";
@@ -11,7 +12,6 @@ import { authUserAdd } from "../requests/auth/user-add.ts";
 import { authUserChangePassword } from "../requests/auth/user-change-password.ts";
 import { put } from "../requests/kv/put.ts";
 import { proposalOf } from "../requests/message-kind.ts";
-import { entryOverheadBytes, writeEntry } from "../wal/records.ts";
 import { EntriesWriter, readEntriesFile } from "./entries-file.ts";
 
 const header = { id: 7n, username: "root", authRevision: 3 };

@@ -3,17 +3,14 @@
  * access to the running cluster, and a restore needs neither auth tokens nor plaintext passwords.
  */
 
+import { type EntryRun, encodeEntryRecord, scanEntries } from "../codec/entry-record.ts";
 import { DecodeError } from "../codec/protowire-read.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
 import { EntryType } from "../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { kindOf } from "../requests/all-kinds.ts";
-import type { EntryRun } from "../wal/entry-runs.ts";
-import { entryOverheadBytes, readRecords, writeEntry } from "../wal/records.ts";
 
 export type IsRejected = (index: RaftIndex) => boolean;
-
-const ignore = (): void => {};
 
 /**
  * Returns `run` with the `secretFields` of every request cleared; indexes and terms are unchanged. Entries that the
@@ -23,20 +20,14 @@ const ignore = (): void => {};
 export function redactEntries(run: EntryRun, isRejected?: IsRejected): EntryRun {
   const chunks: Uint8Array[] = [];
   let copiedTo = 0;
-  readRecords(run.records, {
-    metadata: ignore,
-    hardState: ignore,
-    snapshot: ignore,
-    position: ignore,
+  scanEntries(run.records, {
     entry(type, term, index, records, from, to, start) {
       if (type !== EntryType.normal || from === to) return;
       const isEmptied = isRejected?.(index) === true;
       if (!isEmptied && isDataRequest(records[from]!)) return;
       const data = isEmptied ? new Uint8Array(0) : redactRequest(records.subarray(from, to));
       if (data === undefined) return;
-      const record = new Uint8Array(entryOverheadBytes + data.length);
-      const length = writeEntry(record, 0, { type, term, index, data });
-      chunks.push(records.subarray(copiedTo, start), record.subarray(0, length));
+      chunks.push(records.subarray(copiedTo, start), encodeEntryRecord({ type, term, index, data }));
       copiedTo = to;
     },
   });

@@ -4,29 +4,20 @@ import { join, resolve, sep } from "node:path";
 import { checkpointFileName } from "../backup/checkpoint.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
-import { Backlog } from "../backup/writer/backlog.ts";
 import { BackupWriter } from "../backup/writer/backup-writer.ts";
 import { createBackupMetrics, registerProgress } from "../backup/writer/metrics.ts";
 import { RecoveryPointsFile, textFileAt } from "../backup/writer/recovery-points-file.ts";
 import type { Config } from "../config/config.ts";
-import type { DataDir } from "../datadir/open-data.ts";
-import { assert } from "../lib/assert.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { formatId } from "../membership/member.ts";
-import { nodeDisk } from "../runtime/disk.ts";
 import { randomU32 } from "../runtime/random.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
-import { RecentEntries } from "../wal/recent-entries.ts";
 import type { PeerPort } from "./peer-port.ts";
 
 /** Backup state that is created before the server starts. */
 export interface Backups {
-  /** Tracks the WAL data that is retained until it has been backed up. */
-  readonly backlog: Backlog;
-  /** In-memory copies of recent WAL entries. */
-  readonly recent: RecentEntries;
   /** The encoded checkpoint, for peers. Empty until the writer has started. */
   readonly checkpoint: () => string;
   start(running: BackedUp): Promise<BackupWriter>;
@@ -34,7 +25,6 @@ export interface Backups {
 
 interface BackedUp {
   readonly server: EtcdServer;
-  readonly data: Pick<DataDir, "walDir">;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
@@ -43,15 +33,11 @@ interface BackedUp {
 /** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` is invalid. */
 export async function openBackups(config: Config): Promise<Backups> {
   const target = await openTarget(config.backupTo);
-  const backlog = new Backlog(config.backupBacklogBytes);
-  const recent = new RecentEntries();
   let writer: BackupWriter | undefined;
   return {
-    backlog,
-    recent,
     checkpoint: () => writer?.checkpointText ?? "",
     async start(running) {
-      writer = await startWriter(config, target, { backlog, recent }, running);
+      writer = await startWriter(config, target, running);
       return writer;
     },
   };
@@ -73,10 +59,8 @@ async function peerCheckpoints(server: EtcdServer, peerPort: BackedUp["peerPort"
 async function startWriter(
   config: Config,
   target: BackupTarget,
-  { backlog, recent }: Pick<Backups, "backlog" | "recent">,
-  { server, data: { walDir }, logger, metrics, peerPort }: BackedUp,
+  { server, logger, metrics, peerPort }: BackedUp,
 ): Promise<BackupWriter> {
-  assert(walDir !== undefined, "--backup-to requires a WAL");
   if (isInDataDir(config)) {
     logger
       .at("embed/backups.ts")
@@ -109,8 +93,7 @@ async function startWriter(
       openSnapshot: (reader) => server.openSnapshot(reader),
       runSteps: (steps, done, failed, isCancelled) => server.runSteps(steps, done, failed, isCancelled),
     },
-    log: { disk: nodeDisk, clock: systemClock, dir: walDir, recent },
-    backlog,
+    log: server.log,
     points: new RecoveryPointsFile(
       textFileAt(join(resolve(config.dataDir), "member", "backup-moments")),
       `${memberId} in ${clusterId}`,

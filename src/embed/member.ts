@@ -138,7 +138,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   await peerPort?.open(server, dependencies.backups?.checkpoint);
   registerTransportMetrics(metrics, ports.clients);
   const background = startBackground({ ...options, server, tls, metrics });
-  const backupWriter = await dependencies.backups?.start({ server, data, logger, metrics, peerPort });
+  const backupWriter = await dependencies.backups?.start({ server, logger, metrics, peerPort });
   let isStopping = false;
   const start = async () => {
     await server.start();
@@ -246,7 +246,7 @@ async function bootstrapOptions(
       ...settingsOf(config),
       advertiseClientUrls,
       auto: auto?.settings,
-      logHold: backups && (() => backups.backlog),
+      retainedBytesMax: backups && config.backupBacklogBytes,
     },
     identity: auto?.identity,
     validate: auto && peerPort && ((local) => auto.validate(local, peerPort.finder)),
@@ -266,7 +266,6 @@ async function bootstrapOptions(
           onSync: (seconds) => metrics.walFsyncSeconds.observe(seconds),
           onWarning: (message, fields) => logger.at("wal/wal.ts").warn(message, fields as LogFields),
           whenFull: (error) => data.diskMonitor.whenFull(error),
-          recent: backups?.recent,
         },
         from,
       );

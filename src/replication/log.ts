@@ -3,7 +3,8 @@
  * and memory/ for several members in one process. See DESIGN.md.
  */
 
-import type { Entry } from "../codec/raftpb/entry.ts";
+import type { EntryRun } from "../codec/entry-record.ts";
+import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
@@ -61,6 +62,18 @@ export interface ReplicatedLog {
    */
   transferLeadership(target?: MemberId): Promise<void>;
 
+  /**
+   * Opens a reader of the committed entries after `after`. Rejects if this member's log no longer has them. Pass `tail`
+   * for the one reader that follows the end of the log: the log may then buffer new entries in memory for it.
+   */
+  readCommitted(after: RaftIndex, tail?: TailOptions): Promise<LogReader>;
+
+  /**
+   * Keeps the entries after `after` readable when the log is trimmed, up to a size limit that is a setting of the
+   * implementation. Replaces the previous value, which is initially 0. Entries that a snapshot replaces are not kept.
+   */
+  retain(after: RaftIndex): void;
+
   /** Returns the error for a proposal that started at `startMs` and timed out. It names the likely cause. */
   timeoutError(startMs: number): EtcdError;
 
@@ -69,6 +82,25 @@ export interface ReplicatedLog {
 
   /** Releases the log's resources. Call after `stop`. */
   close(): Promise<void>;
+}
+
+/** Reads committed entries in order, as encoded records. It holds no resource that must be closed. */
+export interface LogReader {
+  /** Index of the last entry read. */
+  readonly index: RaftIndex;
+  /**
+   * Passes the next entries to `onRun`, up to `to`, which this member must have applied. May stop early once it has
+   * passed `bytesMax` bytes. A run is valid only during the callback. Calls must not overlap.
+   * Rejects if the entries were trimmed or are unreadable, after which the reader is unusable.
+   */
+  read(to: LogPosition, onRun: (run: EntryRun) => void, bytesMax?: number): Promise<void>;
+  /** Frees the entries that are buffered for this reader. It remains usable. */
+  releaseMemory(): void;
+}
+
+export interface TailOptions {
+  /** Called during an append when several megabytes are buffered, so that a polling reader can read early. */
+  readonly onBacklog: () => void;
 }
 
 /** Receives the events of a `ReplicatedLog`. */

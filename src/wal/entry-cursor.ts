@@ -1,13 +1,11 @@
 /** Reads committed entries from the segments of an open WAL, for a follower that is catching up. */
 
-import type { Entry } from "../codec/raftpb/entry.ts";
+import { decodeEntries, type EntryRun } from "../codec/entry-record.ts";
+import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { EntriesGoneError, type EntryRun, type LogPosition } from "./entry-runs.ts";
+import { EntriesGoneError } from "./entry-runs.ts";
 import { LiveReader, type LiveReaderOptions } from "./live-reader.ts";
-import { readRecords } from "./records.ts";
 import type { EntryCursor } from "./wal.ts";
-
-const ignore = () => {};
 
 export class SegmentCursor implements EntryCursor {
   readonly #options: LiveReaderOptions;
@@ -50,15 +48,7 @@ export class SegmentCursor implements EntryCursor {
   }
 
   #buffer({ records }: EntryRun): void {
-    readRecords(new Uint8Array(records), {
-      entry: (type, term, index, payload, from, to) => {
-        this.#buffered.push({ type, term, index, data: payload.subarray(from, to) });
-      },
-      metadata: ignore,
-      hardState: ignore,
-      snapshot: ignore,
-      position: ignore,
-    });
+    for (const entry of decodeEntries(new Uint8Array(records))) this.#buffered.push(entry);
   }
 
   #reset(): void {

@@ -7,22 +7,10 @@
  * its own entries (Raft paper, section 5.3).
  */
 
-import type { EntryType, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
+import type { EntryRun } from "../codec/entry-record.ts";
+import type { EntryType, HardState, LogPosition, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { type RecordSink, readRecords } from "./records.ts";
-
-/** The position of a committed entry. All earlier entries are also committed. */
-export interface LogPosition {
-  readonly index: RaftIndex;
-  readonly term: Term;
-}
-
-/** Consecutive entries, encoded as WAL records (records.ts). */
-export interface EntryRun {
-  readonly records: Uint8Array;
-  readonly firstIndex: RaftIndex;
-  readonly lastIndex: RaftIndex;
-}
 
 /** The requested entries are no longer in the WAL: they were released or replaced by a leader's snapshot. */
 export class EntriesGoneError extends Error {

@@ -3,6 +3,7 @@
  * incrementally, so that a flush only has to add the header.
  */
 
+import { entryOverheadBytes, writeEntry } from "../codec/entry-record.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import { assert } from "../lib/assert.ts";
 import { crc32cOfView } from "../lib/crc32c.ts";
@@ -15,7 +16,7 @@ import {
   writeFrameHeader,
 } from "./format.ts";
 import { applyMask, chooseMask } from "./mask.ts";
-import { entryOverheadBytes, RecordKind, writeEntry } from "./records.ts";
+import { RecordKind } from "./records.ts";
 
 const initialBytes = 64 * 1024;
 /** The buffer is halved after this many consecutive frames that use less than a quarter of it. */

@@ -10,6 +10,7 @@ import type { RaftIndex } from "../lib/ids.ts";
 import { SegmentCursor } from "./entry-cursor.ts";
 import { frameTargetBytes } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";
+import { LiveReader } from "./live-reader.ts";
 import { type LogState, sameHardState, snapshotReplacesLog } from "./log-state.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 import { hardStateRecord, snapshotRecord } from "./records.ts";
@@ -46,7 +47,7 @@ export class GroupCommit implements Wal {
   /** The log state including all saved batches, durable or not. */
   #state: LogState;
   readonly #terms: TermRuns;
-  readonly #recent: RecentEntries | undefined;
+  #recent: RecentEntries | undefined;
   /**
    * Frames waiting to be written; the last is still being filled. The caller must bound their size (Raft
    * limits the entries in flight).
@@ -62,12 +63,11 @@ export class GroupCommit implements Wal {
   #idleWaiters: (() => void)[] = [];
   #closed: Promise<void> | undefined;
 
-  constructor(writer: SegmentWriter, clock: Clock, state: LogState, terms: TermRuns, recent?: RecentEntries) {
+  constructor(writer: SegmentWriter, clock: Clock, state: LogState, terms: TermRuns) {
     this.#writer = writer;
     this.#clock = clock;
     this.#state = state;
     this.#terms = terms;
-    this.#recent = recent;
   }
 
   get sizeBytes(): number {
@@ -110,6 +110,15 @@ export class GroupCommit implements Wal {
 
   openCursor(): SegmentCursor {
     return new SegmentCursor(this.#writer.files);
+  }
+
+  openReader(after: RaftIndex, recent?: RecentEntries): Promise<LiveReader> {
+    if (recent !== undefined) {
+      // Its entries could be overwritten without its knowledge.
+      this.#recent?.clear();
+      this.#recent = recent;
+    }
+    return LiveReader.open(this.#writer.files, after);
   }
 
   close(): Promise<void> {

@@ -3,10 +3,12 @@
  * write. Callers request only applied entries, which are completely on disk even while later frames are being
  * written.
  */
+import type { EntryRun } from "../codec/entry-record.ts";
+import type { LogPosition } from "../codec/raftpb/entry.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import { EntriesGoneError, type EntryRun, EntryRuns, type LogPosition } from "./entry-runs.ts";
+import { EntriesGoneError, EntryRuns } from "./entry-runs.ts";
 import { FileTruncatedError, FileWindow } from "./file-window.ts";
 import { frameHeaderBytes, segmentHeaderBytes } from "./format.ts";
 import { RecordError } from "./records.ts";

@@ -4,23 +4,22 @@ import type { RaftIndex, Term } from "../lib/ids.ts";
 import { Prng } from "../lib/prng.ts";
 import { FaultDisk } from "../lib/testing/fault-disk.ts";
 import { EntriesGoneError } from "./entry-runs.ts";
-import { LiveReader } from "./live-reader.ts";
-import { type FollowedLog, LogFollower } from "./log-follower.ts";
+import { LogFollower } from "./log-follower.ts";
 import { openWal } from "./open.ts";
-import { RecentEntries } from "./recent-entries.ts";
-import { optionsFor, Recorder, testDir } from "./testing/crash-trial.ts";
+import type { RecentOptions } from "./recent-entries.ts";
+import { optionsFor, Recorder } from "./testing/crash-trial.ts";
 import { EntryCollector } from "./testing/entry-collector.ts";
-import { entries, formatEntries, logDir, SmallLog, snapshotAt } from "./testing/small-log.ts";
+import { entries, formatEntries, SmallLog, snapshotAt } from "./testing/small-log.ts";
 
 const to = (index: number, term = 1) => ({ index: index as RaftIndex, term: term as Term });
+const smallTail = { bytesMax: 2000, chunkBytes: 1000 };
 
 /** Creates a WAL and a follower that has read up to entry 3 from the files. */
-async function createFollower(recent = new RecentEntries()) {
+async function createFollower(tail: RecentOptions = {}) {
   const log = new SmallLog();
-  await log.open(0, { recent });
+  await log.open();
   await log.save({ entries: entries(1, 3) });
-  const { disk, clock } = log;
-  const follower = await LogFollower.open({ disk, clock, dir: logDir, recent }, 0 as RaftIndex);
+  const follower = await LogFollower.open(log.wal, 0 as RaftIndex, tail);
   const got = new EntryCollector();
   await follower.read(to(3), got.onRun);
   return { log, follower, got };
@@ -45,7 +44,7 @@ describe("LogFollower", () => {
   });
 
   it("falls back to the files when the memory limit is exceeded", async () => {
-    const { log, follower, got } = await createFollower(new RecentEntries(2000, 1000));
+    const { log, follower, got } = await createFollower(smallTail);
     for (let index = 4; index <= 30; index++) await log.save({ entries: entries(index, index, 1, 300) });
     await follower.read(to(30), got.onRun);
     await log.save({ entries: entries(31, 31, 1, 5000) });
@@ -55,8 +54,7 @@ describe("LogFollower", () => {
   });
 
   it("respects the memory limit with entries larger than a chunk", async () => {
-    const recent = new RecentEntries(2000, 1000);
-    const { log, follower, got } = await createFollower(recent);
+    const { log, follower, got } = await createFollower(smallTail);
     for (let index = 4; index <= 8; index++) await log.save({ entries: entries(index, index, 1, 1500) });
     corruptFiles(log);
     await assert.rejects(follower.read(to(8), got.onRun));
@@ -76,9 +74,8 @@ describe("LogFollower", () => {
   it("continues after the segments that it has read are removed", async () => {
     // One of these indexes is the last entry of a segment.
     for (let read = 14; read <= 24; read++) {
-      const recent = new RecentEntries(2000, 1000);
       const log = new SmallLog();
-      await log.open(0, { recent, segmentBytes: 4096 });
+      await log.open(0, { segmentBytes: 4096 });
       const saveTo = async (last: number) => {
         for (let index = last - 19; index <= last; index++) {
           await log.save({ entries: entries(index, index, 1, 500) });
@@ -86,8 +83,7 @@ describe("LogFollower", () => {
       };
       await saveTo(20);
       await saveTo(40);
-      const { disk, clock } = log;
-      const follower = await LogFollower.open({ disk, clock, dir: logDir, recent }, 0 as RaftIndex);
+      const follower = await LogFollower.open(log.wal, 0 as RaftIndex, smallTail);
       const got = new EntryCollector();
       await follower.read(to(read), got.onRun);
       follower.releaseMemory();
@@ -96,6 +92,15 @@ describe("LogFollower", () => {
       await follower.read(to(60), got.onRun);
       assert.equal(got.text, formatEntries(entries(1, 60)), `read to ${read}`);
     }
+  });
+
+  it("does not return overwritten entries from memory after another follower has replaced it", async () => {
+    const { log, follower, got } = await createFollower();
+    await log.save({ entries: entries(4, 6, 1) });
+    await LogFollower.open(log.wal, 3 as RaftIndex, {});
+    await log.save({ entries: entries(5, 6, 2) });
+    await follower.read(to(6, 2), got.onRun);
+    assert.equal(got.text, "1@1 2@1 3@1 4@1 5@2 6@2");
   });
 
   it("reads from the files again after releasing its memory", async () => {
@@ -110,13 +115,15 @@ describe("LogFollower", () => {
 describe("readers of a randomly written WAL", () => {
   const seed = Number(process.env["SEED"] ?? Date.now() % 1e9);
   const trials = 25;
-  const kinds = { LiveReader, LogFollower };
 
-  for (const [name, kind] of Object.entries(kinds)) {
-    it(`${name} returns exactly the committed entries (SEED=${seed})`, async () => {
+  for (const [source, isTail] of [
+    ["files", false],
+    ["memory and files", true],
+  ] as const) {
+    it(`return exactly the committed entries from ${source} (SEED=${seed})`, async () => {
       let entriesRead = 0;
       for (let trial = 0; trial < trials; trial++)
-        entriesRead += await readWhileWriting(new Prng(seed, trial), kind);
+        entriesRead += await readWhileWriting(new Prng(seed, trial), isTail);
       assert.ok(entriesRead > trials * 20, `only ${entriesRead} entries were compared`);
     });
   }
@@ -126,17 +133,12 @@ describe("readers of a randomly written WAL", () => {
  * Interleaves reads with random batches and compares the results with the model. Returns the number of
  * entries read.
  */
-async function readWhileWriting(
-  random: Prng,
-  kind: { open(log: FollowedLog, after: RaftIndex): Promise<LiveReader | LogFollower> },
-): Promise<number> {
-  const disk = new FaultDisk();
-  const recent = new RecentEntries(random.pick([2000, 100_000]), 1000);
-  const options = { ...optionsFor(disk, random), recent };
-  const recorder = new Recorder((await openWal(options, 0 as RaftIndex)).wal);
-  const { clock } = options;
+async function readWhileWriting(random: Prng, isTail: boolean): Promise<number> {
+  const tail = { bytesMax: random.pick([2000, 100_000]), chunkBytes: 1000 };
+  const { wal } = await openWal(optionsFor(new FaultDisk(), random), 0 as RaftIndex);
+  const recorder = new Recorder(wal);
   const open = (after: number) =>
-    kind.open({ disk, clock: clock!, dir: testDir, recent }, after as RaftIndex);
+    isTail ? LogFollower.open(wal, after as RaftIndex, tail) : wal.openReader!(after as RaftIndex);
   let reader = await open(0);
   let entriesRead = 0;
   for (let batch = 0; batch < 120; batch++) {

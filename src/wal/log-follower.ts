@@ -1,32 +1,33 @@
 /** Tails the WAL for backups. Recent entries come from memory and older ones from the segment files. */
+import type { EntryRun } from "../codec/entry-record.ts";
+import type { LogPosition } from "../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import { EntriesGoneError, type EntryRun, type LogPosition } from "./entry-runs.ts";
-import { LiveReader, type LiveReaderOptions } from "./live-reader.ts";
-import type { RecentEntries } from "./recent-entries.ts";
-
-export interface FollowedLog extends LiveReaderOptions {
-  /** The same instance as `WalOptions.recent`. */
-  readonly recent: RecentEntries;
-}
+import { EntriesGoneError } from "./entry-runs.ts";
+import { RecentEntries, type RecentOptions } from "./recent-entries.ts";
+import type { Wal, WalReader } from "./wal.ts";
 
 export class LogFollower {
-  readonly #log: FollowedLog;
+  readonly #wal: Wal;
+  readonly #recent: RecentEntries | undefined;
   #index: RaftIndex;
   /** Undefined while entries are served from memory. */
-  #fileReader: LiveReader | undefined;
+  #fileReader: WalReader | undefined;
 
-  private constructor(log: FollowedLog, index: RaftIndex, fileReader: LiveReader) {
-    this.#log = log;
-    this.#index = index;
+  private constructor(wal: Wal, recent: RecentEntries | undefined, fileReader: WalReader) {
+    this.#wal = wal;
+    this.#recent = recent;
+    this.#index = fileReader.index;
     this.#fileReader = fileReader;
   }
 
   /**
-   * Opens a follower for the entries after `after`.
+   * Opens a follower for the entries after `after`. Only the latest follower opened with `tail` reads from memory.
    * @throws EntriesGoneError if the WAL no longer has them.
    */
-  static async open(log: FollowedLog, after: RaftIndex): Promise<LogFollower> {
-    return new LogFollower(log, after, await LiveReader.open(log, after));
+  static async open(wal: Wal, after: RaftIndex, tail?: RecentOptions): Promise<LogFollower> {
+    if (wal.openReader === undefined) throw new EntriesGoneError(after);
+    const recent = tail && new RecentEntries(tail);
+    return new LogFollower(wal, recent, await wal.openReader(after, recent));
   }
 
   /** Index of the last entry returned. */
@@ -47,7 +48,7 @@ export class LogFollower {
       this.#index = run.lastIndex;
     };
     const before = this.#index;
-    this.#log.recent.read(before, to.index, forwardRun, bytesMax);
+    this.#recent?.read(before, to.index, forwardRun, bytesMax);
     if (this.#index > before) this.#fileReader = undefined;
     if (this.#index >= to.index || bytes >= bytesMax) return;
     try {
@@ -58,12 +59,12 @@ export class LogFollower {
       this.#fileReader = undefined;
     }
     if (this.#fileReader !== undefined) return;
-    this.#fileReader = await LiveReader.open(this.#log, this.#index);
+    this.#fileReader = await this.#wal.openReader!(this.#index);
     await this.#fileReader.read(to, forwardRun, bytesMax - bytes);
   }
 
   /** Releases the in-memory entries. Called while the WAL is idle. */
   releaseMemory(): void {
-    this.#log.recent.clear();
+    this.#recent?.clear();
   }
 }

@@ -8,7 +8,6 @@ import { createSegment, type OpenSegment } from "./create-segment.ts";
 import { GroupCommit } from "./group-commit.ts";
 import { emptyLogState } from "./log-state.ts";
 import { type ReadLogResult, readLog, sameBytes } from "./read-log.ts";
-import type { RecentEntries } from "./recent-entries.ts";
 import { repairTail } from "./repair.ts";
 import { listSegments, type SegmentList, segmentsFrom } from "./segment-list.ts";
 import type { SegmentName } from "./segment-name.ts";
@@ -42,7 +41,7 @@ export interface OpenedWal {
  * @throws WalIoError if a file operation fails.
  */
 export async function openWal(options: WalOptions, from: RaftIndex): Promise<OpenedWal> {
-  const { dir, recent } = options;
+  const { dir } = options;
   const settings = resolveOptions(options);
   const { disk, sync, onWarning } = settings;
   if (sync && disk === nodeDisk && !flushesDriveCache) {
@@ -55,8 +54,8 @@ export async function openWal(options: WalOptions, from: RaftIndex): Promise<Ope
   for (const name of list.temporary) {
     await withIoContext("remove", `${dir}/${name}`, disk.remove(`${dir}/${name}`));
   }
-  if (list.segments.length === 0) return createLog(settings, from, recent);
-  return openLog(settings, list, from, recent);
+  if (list.segments.length === 0) return createLog(settings, from);
+  return openLog(settings, list, from);
 }
 
 /** Whether `dir` contains a WAL. */
@@ -84,11 +83,7 @@ function resolveOptions(options: WalOptions): SegmentWriterOptions {
   };
 }
 
-async function createLog(
-  settings: SegmentWriterOptions,
-  from: RaftIndex,
-  recent: RecentEntries | undefined,
-): Promise<OpenedWal> {
+async function createLog(settings: SegmentWriterOptions, from: RaftIndex): Promise<OpenedWal> {
   const state = emptyLogState(from);
   const { metadata, clock } = settings;
   const segment = await createSegment({
@@ -100,7 +95,7 @@ async function createLog(
     previousChain: 0,
   });
   const writer = new SegmentWriter(settings, [], segment);
-  const wal = new GroupCommit(writer, clock, state, new TermRuns(), recent);
+  const wal = new GroupCommit(writer, clock, state, new TermRuns());
   return { wal, contents: { ...state, metadata, entries: [], created: true } };
 }
 
@@ -108,7 +103,6 @@ async function openLog(
   settings: SegmentWriterOptions,
   list: SegmentList,
   from: RaftIndex,
-  recent: RecentEntries | undefined,
 ): Promise<OpenedWal> {
   const { disk, dir, clock } = settings;
   const segments = segmentsFrom(list.segments, from);
@@ -124,7 +118,7 @@ async function openLog(
   const older = await statSegments(disk, dir, list.segments.slice(0, -1));
   const writer = new SegmentWriter({ ...settings, metadata }, older, latest);
   await removeLeftovers(settings, list);
-  const wal = new GroupCommit(writer, clock, state, terms, recent);
+  const wal = new GroupCommit(writer, clock, state, terms);
   return { wal, contents: { ...state, metadata, entries, created: false } };
 }
 

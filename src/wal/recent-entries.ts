@@ -5,13 +5,21 @@
  * Buffering starts with the first `read`. It stops once `bytesMax` bytes are unread, because the reader is
  * then inactive or so far behind that it must use the files.
  */
+import type { EntryRun } from "../codec/entry-record.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import { type EntryRun, recordOffset } from "./entry-runs.ts";
+import { recordOffset } from "./entry-runs.ts";
 
 const defaultBytesMax = 32 * 1024 * 1024;
 const defaultChunkBytes = 1024 * 1024;
 /** `onBacklog` is called whenever the number of buffered chunks reaches a multiple of this. */
 const backlogChunks = 4;
+
+export interface RecentOptions {
+  /** Called when a backlog builds up, so that a polling reader can read early. */
+  readonly onBacklog?: () => void;
+  readonly bytesMax?: number;
+  readonly chunkBytes?: number;
+}
 
 /** The records of entries `first` to `last`, stored in `payload` at [start, end). */
 interface Chunk {
@@ -23,8 +31,7 @@ interface Chunk {
 }
 
 export class RecentEntries {
-  /** Called when a backlog builds up, so that a polling reader can read early. */
-  onBacklog: (() => void) | undefined;
+  readonly #onBacklog: (() => void) | undefined;
   readonly #bytesMax: number;
   readonly #chunkBytes: number;
   #chunks: Chunk[] = [];
@@ -34,7 +41,8 @@ export class RecentEntries {
   /** The index that the next `add` must start at to be contiguous. */
   #next = 0;
 
-  constructor(bytesMax: number = defaultBytesMax, chunkBytes: number = defaultChunkBytes) {
+  constructor({ onBacklog, bytesMax = defaultBytesMax, chunkBytes = defaultChunkBytes }: RecentOptions) {
+    this.#onBacklog = onBacklog;
     this.#bytesMax = bytesMax;
     this.#chunkBytes = chunkBytes;
   }
@@ -62,7 +70,7 @@ export class RecentEntries {
         last: 0,
       };
       this.#chunks.push(chunk);
-      if (this.#chunks.length % backlogChunks === 0) this.onBacklog?.();
+      if (this.#chunks.length % backlogChunks === 0) this.#onBacklog?.();
     }
     chunk.payload.set(records, chunk.end);
     chunk.end += records.length;

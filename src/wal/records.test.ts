@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { entryOverheadBytes, writeEntry } from "../codec/entry-record.ts";
 import {
   type ConfState,
   type Entry,
@@ -16,7 +17,6 @@ import {
 } from "../gen/raftpb/raft_pb.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import {
-  entryOverheadBytes,
   hardStateRecord,
   metadataRecord,
   positionRecord,
@@ -25,7 +25,6 @@ import {
   type RecordSink,
   readRecords,
   snapshotRecord,
-  writeEntry,
 } from "./records.ts";
 
 const numbers = [0, 1, 127, 128, 16384, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 40 + 3, Number.MAX_SAFE_INTEGER];

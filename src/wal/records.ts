@@ -2,6 +2,7 @@
  * The records in a frame. Each consists of a kind byte, a varint length and a body. Bodies are protobuf
  * messages (raftpb's where one exists), so that tools can decode them with etcd's definitions.
  */
+import { type EntrySink, entryRecordKind, readEntryRecord } from "../codec/entry-record.ts";
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
 import { varintSize, writeBytes, writeVarint } from "../codec/protowire-write.ts";
 import {
@@ -10,15 +11,14 @@ import {
   readHardState,
   readSnapshotMetadata,
 } from "../codec/raft-log.ts";
-import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
-import { EntryType } from "../codec/raftpb/entry.ts";
+import type { HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 
 export const RecordKind = {
   /** The bytes of `WalOptions.metadata`. Appears in the first frame of a segment. */
   metadata: 1,
-  /** raftpb.Entry. */
-  entry: 2,
+  /** raftpb.Entry (codec/entry-record.ts). */
+  entry: entryRecordKind,
   /** raftpb.HardState. */
   hardState: 3,
   /** raftpb.SnapshotMetadata. */
@@ -28,33 +28,6 @@ export const RecordKind = {
   /** Not a record: this byte pads the rest of the frame. */
   end: 0xff,
 } as const;
-
-/** Upper bound on the size of an entry record, excluding its data. */
-export const entryOverheadBytes = 48;
-
-/**
- * Writes an entry record at `at` and returns its end offset. `buffer` must have `entryOverheadBytes +
- * entry.data.length` bytes available. The codec's entry encoding is inlined here because this runs for every
- * write (0.13 µs instead of 0.23 µs).
- */
-export function writeEntry(buffer: Uint8Array, at: number, entry: Entry): number {
-  const { type, term, index, data } = entry;
-  const dataBytes = data.length;
-  let bodyBytes = 4 + varintSize(term) + varintSize(index);
-  if (dataBytes > 0) bodyBytes += 1 + varintSize(dataBytes) + dataBytes;
-  buffer[at] = RecordKind.entry;
-  at = writeVarint(buffer, at + 1, bodyBytes);
-  buffer[at] = 0x08;
-  buffer[at + 1] = type;
-  buffer[at + 2] = 0x10;
-  at = writeVarint(buffer, at + 3, term);
-  buffer[at] = 0x18;
-  at = writeVarint(buffer, at + 1, index);
-  if (dataBytes === 0) return at;
-  buffer[at] = 0x22;
-  at = writeVarint(buffer, at + 1, dataBytes);
-  return writeBytes(buffer, at, data);
-}
 
 /** Encodes a metadata record. Its body is opaque to the WAL. */
 export function metadataRecord(metadata: Uint8Array): Uint8Array {
@@ -86,21 +59,8 @@ function record(kind: number, body: Uint8Array): Uint8Array {
 }
 
 /** Receives the decoded records of a frame. */
-export interface RecordSink {
+export interface RecordSink extends EntrySink {
   metadata(metadata: Uint8Array): void;
-  /**
-   * The entry's data is `payload[from, to)` and its complete record is `payload[start, to)`. Passing offsets
-   * avoids allocations for the many entries that are read at startup but not retained.
-   */
-  entry(
-    type: EntryType,
-    term: Term,
-    index: RaftIndex,
-    payload: Uint8Array,
-    from: number,
-    to: number,
-    start: number,
-  ): void;
   hardState(state: HardState): void;
   snapshot(snapshot: SnapshotMetadata): void;
   position(index: RaftIndex, term: Term): void;
@@ -140,7 +100,7 @@ export class RecordError extends Error {
 }
 
 function readRecord(kind: number, reader: Reader, sink: RecordSink, start: number): void {
-  if (kind === RecordKind.entry) readEntry(reader, sink, start);
+  if (kind === RecordKind.entry) readEntryRecord(reader, sink, start);
   else if (kind === RecordKind.hardState) sink.hardState(readHardState(reader));
   else if (kind === RecordKind.snapshot) sink.snapshot(readSnapshotMetadata(reader));
   else if (kind === RecordKind.metadata) sink.metadata(readRest(reader));
@@ -153,34 +113,6 @@ function readRest(reader: Reader): Uint8Array {
   const rest = reader.bytes.slice(reader.at, reader.end);
   reader.at = reader.end;
   return rest;
-}
-
-function readEntry(reader: Reader, sink: RecordSink, start: number): void {
-  let type: EntryType = EntryType.normal;
-  let term = 0;
-  let index = 0;
-  let from = reader.end;
-  let to = reader.end;
-  while (reader.more()) {
-    const tag = reader.tag();
-    if (tag === 0x08) type = entryTypeOf(reader.uint());
-    else if (tag === 0x10) term = reader.safeUint();
-    else if (tag === 0x18) index = reader.safeUint();
-    else if (tag === 0x22) {
-      const outerEnd = reader.enter();
-      from = reader.at;
-      to = reader.end;
-      reader.leave(outerEnd);
-    } else reader.skip(tag);
-  }
-  sink.entry(type, term as Term, index as RaftIndex, reader.bytes, from, to, start);
-}
-
-function entryTypeOf(type: number): EntryType {
-  if (type !== EntryType.normal && type !== EntryType.confChange && type !== EntryType.confChangeV2) {
-    throw new DecodeError("unknown entry type");
-  }
-  return type;
 }
 
 function readPosition(reader: Reader): [RaftIndex, Term] {

@@ -2,11 +2,11 @@
  * The write-ahead log's interface and errors. `open.ts` opens a WAL, and DESIGN.md describes the file format.
  */
 
-import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
+import type { EntryRun } from "../codec/entry-record.ts";
+import type { Entry, HardState, LogPosition, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { LogPosition } from "./entry-runs.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 
 export interface WalOptions {
@@ -33,8 +33,6 @@ export interface WalOptions {
    * default, the write fails.
    */
   readonly whenFull?: (error: WalIoError) => Promise<void>;
-  /** Receives a copy of each new entry, for `LogFollower`. */
-  readonly recent?: RecentEntries | undefined;
   /** Defaults to the real file system. */
   readonly disk?: Disk;
   readonly clock?: Clock;
@@ -118,10 +116,22 @@ export interface Wal {
   release(index: RaftIndex, maxWals: number, ...holds: LogHold[]): void;
   /** Opens a reader of committed entries. Undefined for a log that stores nothing. */
   openCursor?(): EntryCursor;
+  /**
+   * Opens a reader of the entries after `after`. From now on `recent`, if given, receives a copy of each new entry, and
+   * its predecessor does not. Undefined for a log that stores nothing.
+   * @throws EntriesGoneError
+   */
+  openReader?(after: RaftIndex, recent?: RecentEntries): Promise<WalReader>;
   /** Bytes on disk, for metrics. */
   readonly sizeBytes: number;
   /** Waits for pending writes, then closes the files. */
   close(): Promise<void>;
+}
+
+/** Reads committed entries as encoded records. `LiveReader` documents the methods. */
+export interface WalReader {
+  readonly index: RaftIndex;
+  read(to: LogPosition, onRun: (run: EntryRun) => void, bytesMax?: number): Promise<void>;
 }
 
 /** Corruption that is not a torn tail. The message includes the file and the byte offset. */

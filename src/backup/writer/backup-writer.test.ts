@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { RaftIndex } from "../../lib/ids.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { readCatalog } from "../catalog.ts";
 import { readEntriesFile } from "../entries-file.ts";
@@ -311,7 +310,7 @@ describe("BackupWriter", () => {
     for (let minute = 0; minute < 30; minute++) {
       await member.write(2);
       await member.advanceMinute();
-      member.log.wal.release(member.writer.progress!.waitingEntries as RaftIndex, 1, member.backlog);
+      member.log.trim(member.writer.progress!.waitingEntries);
     }
     // The retry backoff grows to one minute, and warnings become less frequent.
     assert.ok(target.failures > 20 && target.failures < 45, `${target.failures} attempts`);
@@ -405,10 +404,10 @@ describe("BackupWriter", () => {
     target.isUnreachable = true;
     for (let written = 0; written < 400; written += 10) {
       await member.write(10, 500);
-      member.log.wal.release((5 + written) as RaftIndex, 1, member.backlog);
+      member.log.trim(5 + written);
       await member.advance(1000);
     }
-    assert.ok(member.log.wal.sizeBytes < member.backlog.bytesMax * 1.2, `${member.log.wal.sizeBytes} bytes`);
+    assert.ok(member.log.sizeBytes < member.log.retainedBytesMax * 1.2, `${member.log.sizeBytes} bytes`);
     target.isUnreachable = false;
     await member.advance(120_000);
     await member.write(5);
@@ -440,7 +439,7 @@ describe("BackupWriter", () => {
       await leader.write(5);
       await leader.writer.stop();
       for (let written = 0; written < 4; written++) await next.write(10, 500);
-      next.log.wal.release(40 as RaftIndex, 1);
+      next.log.trim(40, 0);
       Object.assign(next, { isLeaderReady: true, peers: source.includes("election") ? [leader] : [] });
       await next.advance(2000);
       assert.deepEqual((await next.windows()).flat(), [5, 10, 40, 40]);
@@ -636,7 +635,7 @@ describe("BackupWriter", () => {
     await member.write(5);
     await member.advance(20_000);
     assert.equal(target.files.size, 0);
-    assert.equal(member.backlog.after, 0);
+    assert.equal(member.log.retainedAfter, 0);
     assert.equal(member.writer.progress, undefined);
     assert.ok(Number.isNaN(member.metric("etclite_backup_waiting_entries")));
   });

@@ -1,6 +1,6 @@
 /**
- * Writes the backup while this member is the leader. No client request waits for it: entries are read from the WAL, and a slow target
- * only increases the part of the WAL that is retained (backlog.ts).
+ * Writes the backup while this member is the leader. No client request waits for it: entries are read from the log, and a slow target
+ * only increases the part of the log that is retained.
  */
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
@@ -55,7 +55,6 @@ export class BackupWriter {
     // The checkpoint names the history of the old cluster.
     if (deps.settings.isForcedCluster) await writer.#saveCheckpoint({});
     writer.#schedulePoll();
-    deps.log.recent.onBacklog = () => deps.clock.nextTurn(() => writer.#poll());
     return writer;
   }
 
@@ -103,11 +102,10 @@ export class BackupWriter {
 
   /** Uploads the remaining entries if that takes at most one second, and stops. */
   async stop(): Promise<void> {
-    const { clock, log, logger, target } = this.#deps;
+    const { clock, logger, target } = this.#deps;
     this.#isStopping = true;
     this.#timer?.cancel();
     this.#housekeeper.cancel();
-    log.recent.onBacklog = undefined;
     const { promise: timeout, resolve } = Promise.withResolvers<void>();
     const timer = clock.after(stopTimeoutMs, resolve);
     await Promise.race([this.#flush(), timeout]);
@@ -149,13 +147,14 @@ export class BackupWriter {
 
   /** Never rejects. */
   async #runRound(): Promise<void> {
-    const { server, backlog } = this.#deps;
+    const { server, log } = this.#deps;
     if (!server.isLeaderReady) {
       this.#housekeeper.cancel();
       this.#timeline?.stop();
       this.#timeline = undefined;
       this.#earlierMs = 0;
-      backlog.after = 0 as RaftIndex;
+      // A follower that becomes the leader may have to resume from any point.
+      log.retain(0 as RaftIndex);
       void this.#followLeader();
       return;
     }
@@ -192,7 +191,7 @@ export class BackupWriter {
   }
 
   async #backUp(): Promise<void> {
-    const { settings, backlog } = this.#deps;
+    const { settings, log } = this.#deps;
     this.#timeline ??= await this.#startTimeline();
     const timeline = this.#timeline;
     try {
@@ -202,7 +201,7 @@ export class BackupWriter {
       await this.#endTimeline(timeline, error as Error);
       return;
     } finally {
-      backlog.after = timeline.sentIndex;
+      log.retain(timeline.sentIndex);
     }
     await timeline.snapshotIfDue();
     if (!timeline.lacksSnapshot) this.#failures.succeeded();
@@ -228,6 +227,7 @@ export class BackupWriter {
       restoredFrom: found?.restoredFrom ?? this.#checkpoint.restoredFrom,
       saveCheckpoint: (checkpoint: Checkpoint) => this.#saveCheckpoint(checkpoint),
       onStall: (error: Error) => this.#failures.failed(error),
+      onBacklog: () => deps.clock.nextTurn(() => this.#poll()),
     };
     const timeline = await TimelineWriter.start(context, found);
     this.#mustStartHistory = false;

@@ -1,17 +1,16 @@
 /** The settings of a `BackupWriter`, and the components that it uses. */
 
+import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
+import type { ReplicatedLog } from "../../replication/log.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
-import type { LogPosition } from "../../wal/entry-runs.ts";
-import type { FollowedLog } from "../../wal/log-follower.ts";
 import type { IsRejected } from "../redact-entries.ts";
 import type { BackupTarget } from "../target.ts";
 import type { TimelineInfo } from "../timeline-file.ts";
-import type { Backlog } from "./backlog.ts";
 import type { BackupMetrics } from "./metrics.ts";
 import type { RecoveryPointsFile, TextFile } from "./recovery-points-file.ts";
 import type { RetentionPolicy } from "./retention.ts";
@@ -48,9 +47,7 @@ export interface BackupDependencies {
   readonly settings: BackupSettings;
   readonly target: BackupTarget;
   readonly server: BackedUpServer;
-  /** The member's WAL. */
-  readonly log: FollowedLog;
-  readonly backlog: Backlog;
+  readonly log: Pick<ReplicatedLog, "readCommitted" | "retain">;
   readonly points: RecoveryPointsFile;
   /** The local file of ../checkpoint.ts. */
   readonly checkpoint: Pick<TextFile, "read" | "replace">;

@@ -1,12 +1,7 @@
 /** Finds the history that this member's log continues. Lists only the last few timelines, however large the backup is. */
-import { Reader } from "../../codec/protowire-read.ts";
-import { readEntry } from "../../codec/raft-log.ts";
+import { decodeEntries, type EntryRun, entryOverheadBytes } from "../../codec/entry-record.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { EntryRun } from "../../wal/entry-runs.ts";
-import { LiveReader } from "../../wal/live-reader.ts";
-import { LogFollower } from "../../wal/log-follower.ts";
-import { entryOverheadBytes } from "../../wal/records.ts";
 import type { Checkpoint } from "../checkpoint.ts";
 import { fingerprintOf, isSameEntry } from "../fingerprint.ts";
 import { type History, historyOf, type LineagePart, sourcesAfter } from "../histories.ts";
@@ -20,8 +15,8 @@ export interface FoundParent {
   readonly parent: TimelineLink;
   readonly grandparent: TimelineLink | undefined;
   readonly restoredFrom: TimelineLink | undefined;
-  /** The chain to extend and a reader for the entries after it, or the reason why a snapshot is needed. */
-  readonly resume: { readonly chain: Chain; readonly reader: LogFollower } | string;
+  /** The chain to extend, or the reason why a snapshot is needed. */
+  readonly resume: Chain | string;
 }
 
 type Heads = ReadonlyMap<string, TimelineHead>;
@@ -59,7 +54,7 @@ export async function findParent(
     const resume = badFile?.message ?? unverified ?? (await resumeAfter(deps, history));
     const lastIndex = Math.max(endIndex, tip.parent?.index ?? 0) as RaftIndex;
     return {
-      parent: { timeline: tip.id, index: typeof resume === "string" ? lastIndex : resume.chain.to.index },
+      parent: { timeline: tip.id, index: typeof resume === "string" ? lastIndex : resume.to.index },
       grandparent: tip.parent ?? (tip.id === own?.id ? checkpoint.parent : undefined),
       restoredFrom: tip.info?.restoredFrom,
       resume,
@@ -95,16 +90,15 @@ async function resumeAfter({ log }: BackupDependencies, history: History): Promi
     through: Math.min(source.through, lastIndex),
   }));
   try {
-    return {
-      chain: { snapshot, sources, to: window.to },
-      reader: await LogFollower.open(log, window.to.index),
-    };
+    // Rejects if the log was trimmed past the end of the chain.
+    await log.readCommitted(window.to.index);
+    return { snapshot, sources, to: window.to };
   } catch (error) {
     return (error as Error).message;
   }
 }
 
-/** Whether the WAL holds `entries`. Undefined if there are none, or if the WAL does not reach back to them. */
+/** Whether the log holds `entries`. Undefined if there are none, or if the log does not reach back to them. */
 async function logHolds(
   { log, server }: BackupDependencies,
   entries: readonly Entry[],
@@ -114,16 +108,16 @@ async function logHolds(
   let next = 0;
   const compare = (run: EntryRun) => {
     // Earlier versions uploaded entries without redacting them.
-    const redacted = entriesOf(redactEntries(run, server.isRejected));
-    for (const entry of entriesOf(run)) {
+    const redacted = decodeEntries(redactEntries(run, server.isRejected).records);
+    for (const [at, entry] of decodeEntries(run.records).entries()) {
       const expected = entries[next];
       if (expected === undefined) return;
-      isSame &&= isSameEntry(redacted.next().value!, expected) || isSameEntry(entry, expected);
+      isSame &&= isSameEntry(redacted[at]!, expected) || isSameEntry(entry, expected);
       next++;
     }
   };
   try {
-    const reader = await LiveReader.open(log, (entries[0]!.index - 1) as RaftIndex);
+    const reader = await log.readCommitted((entries[0]!.index - 1) as RaftIndex);
     const bytes = entries.reduce((sum, { data }) => sum + data.length + entryOverheadBytes, 0);
     await reader.read(server.applied, compare, bytes);
   } catch {
@@ -144,15 +138,4 @@ function followsCheckpoint(
     if (timeline.info?.memberId === memberId) return false;
   }
   return false;
-}
-
-/** The entries' data is valid only as long as the run. */
-function* entriesOf({ records }: EntryRun): Generator<Entry, void, undefined> {
-  const reader = new Reader(records);
-  while (reader.more()) {
-    reader.at++;
-    const outerEnd = reader.enter();
-    yield readEntry(reader);
-    reader.leave(outerEnd);
-  }
 }

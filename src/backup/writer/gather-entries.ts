@@ -1,6 +1,6 @@
-/** Builds entries files from the WAL, one at a time. */
+/** Builds entries files from the replicated log, one at a time. */
 
-import type { LogFollower } from "../../wal/log-follower.ts";
+import type { LogReader } from "../../replication/log.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
 import type { RecoveryPoint } from "../names.ts";
 import type { IsRejected } from "../redact-entries.ts";
@@ -12,7 +12,7 @@ const idlePollsMax = 10;
 const fileBytesMax = 16 * 1024 * 1024;
 
 export class EntriesGatherer {
-  readonly #reader: LogFollower;
+  readonly #reader: LogReader;
   readonly #points: RecoveryPointIndex;
   readonly #isRejected: IsRejected | undefined;
   #writer = new EntriesWriter();
@@ -26,7 +26,7 @@ export class EntriesGatherer {
   #failure: unknown;
 
   /** `reader` must be positioned immediately after `last`. */
-  constructor(reader: LogFollower, last: RecoveryPoint, points: RecoveryPointIndex, isRejected?: IsRejected) {
+  constructor(reader: LogReader, last: RecoveryPoint, points: RecoveryPointIndex, isRejected?: IsRejected) {
     this.#isRejected = isRejected;
     this.#reader = reader;
     this.#last = last;
@@ -45,7 +45,7 @@ export class EntriesGatherer {
 
   /**
    * Collects entries up to the latest recovery point, or until the file is full. Invalidates the file last
-   * returned by `take`. A WAL read error is thrown only after the entries collected before it have been
+   * returned by `take`. A read error is thrown only after the entries collected before it have been
    * taken.
    */
   async gather(): Promise<void> {
@@ -60,8 +60,13 @@ export class EntriesGatherer {
     else if (this.#failure !== undefined) throw this.#failure;
     else if (++this.#idlePolls === idlePollsMax) {
       this.#writer = new EntriesWriter();
-      this.#reader.releaseMemory();
+      this.releaseMemory();
     }
+  }
+
+  /** Frees the entries that the log buffers for this gatherer. */
+  releaseMemory(): void {
+    this.#reader.releaseMemory();
   }
 
   /** Returns false if there is no further recovery point. */

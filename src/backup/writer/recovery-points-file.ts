@@ -3,11 +3,11 @@
  * restart. Writes are best-effort: a lost line only reduces the precision of point-in-time recovery.
  */
 import { appendFile, readFile, rename, writeFile } from "node:fs/promises";
+import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
-import type { LogPosition } from "../../wal/entry-runs.ts";
 import type { RecoveryPoint } from "../names.ts";
 
-/** A recovery point with its entry's term, which the WAL reader uses to verify the entry. */
+/** A recovery point with its entry's term, which the log reader uses to verify the entry. */
 export type AppliedPoint = RecoveryPoint & LogPosition;
 
 /** Number of obsolete lines after which the file is rewritten. */

@@ -1,7 +1,5 @@
 /** Writes timelines while this member is the leader: entries as they are applied, and periodic snapshots in the background. */
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
-import { LiveReader } from "../../wal/live-reader.ts";
-import { LogFollower } from "../../wal/log-follower.ts";
 import type { Checkpoint } from "../checkpoint.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
 import { formatName, type RecoveryPoint, timelineId } from "../names.ts";
@@ -29,6 +27,8 @@ export interface WriterContext {
   /** Never rejects. */
   readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>;
   readonly onStall: (error: Error) => void;
+  /** Many entries are waiting to be read from the log. */
+  readonly onBacklog: () => void;
 }
 
 interface OpenTimeline extends Pick<TimelineInfo, "beginMs" | "parent" | "grandparent" | "followsGap"> {
@@ -76,16 +76,10 @@ export class TimelineWriter {
     const writer = new TimelineWriter(context, found);
     if (typeof found?.resume === "object") {
       const { clock, settings } = context.deps;
-      const { chain, reader } = found.resume;
+      const chain = found.resume;
       writer.#sent = chain.to;
       writer.#base = chain.snapshot;
       writer.#sources = chain.sources;
-      writer.#gatherer = new EntriesGatherer(
-        reader,
-        chain.to,
-        context.points,
-        context.deps.server.isRejected,
-      );
       // A label in the future gives no usable age. Members' clocks may differ slightly.
       const ageMs = clock.wallMs() - chain.snapshot.atMs;
       if (ageMs > -60_000)
@@ -118,18 +112,18 @@ export class TimelineWriter {
 
   /** Uploads the last entries that the snapshot contains, so that the next leader can recognize the history of an idle cluster. */
   async #sendFingerprint(from: AppliedPoint): Promise<void> {
-    // The WAL of a restored cluster starts shortly before its first snapshot.
-    for (let count = fingerprintEntries; count >= 1; count--) {
+    // The log of a restored cluster starts shortly before its first snapshot.
+    for (let count = Math.min(fingerprintEntries, from.index); count >= 1; count--) {
       const writer = new EntriesWriter();
       try {
-        const after = Math.max(0, from.index - count) as RaftIndex;
-        const reader = await LiveReader.open(this.#context.deps.log, after);
+        const after = (from.index - count) as RaftIndex;
+        const reader = await this.#context.deps.log.readCommitted(after);
         await reader.read(from, (run) => writer.addRun(run, this.#context.deps.server.isRejected));
         writer.addRecoveryPoint(from);
         // After a failure the next entries serve the same purpose.
         return await this.#sendFile(writer.finish()).catch(() => {});
       } catch {
-        // The WAL does not reach back that far.
+        // The log does not reach back that far.
       }
     }
   }
@@ -158,7 +152,7 @@ export class TimelineWriter {
     return this.chain?.to ?? this.#salvaged;
   }
 
-  /** The WAL cannot be read further, or an uploaded file is gone: this writer uploads no more entries. */
+  /** The log cannot be read further, or an uploaded file is gone: this writer uploads no more entries. */
   get isEnded(): boolean {
     return this.#isEnded;
   }
@@ -187,7 +181,7 @@ export class TimelineWriter {
 
   /**
    * Uploads full files at once, and other entries when the oldest has waited for `waitMs`.
-   * @throws the target's error, after which the call may be repeated, or the WAL's, after which `isEnded` is true.
+   * @throws the target's error, after which the call may be repeated, or the log's, after which `isEnded` is true.
    */
   async sendEntries(waitMs: number): Promise<void> {
     const { deps, points } = this.#context;
@@ -233,10 +227,10 @@ export class TimelineWriter {
   }
 
   async #nextFile(waitMs: number): Promise<EntriesFile | undefined> {
-    const { deps, points } = this.#context;
+    const { deps, points, onBacklog } = this.#context;
     try {
       this.#gatherer ??= new EntriesGatherer(
-        await LogFollower.open(deps.log, this.#sent.index),
+        await deps.log.readCommitted(this.#sent.index, { onBacklog }),
         this.#sent,
         points,
         deps.server.isRejected,
@@ -359,6 +353,6 @@ export class TimelineWriter {
   /** Aborts uploads and checks. */
   stop(): void {
     this.#stop.abort(new Error("this member no longer writes the backup"));
-    this.#context.deps.log.recent.clear();
+    this.#gatherer?.releaseMemory();
   }
 }

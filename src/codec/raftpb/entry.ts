@@ -24,6 +24,12 @@ export interface Entry {
   decoded?: unknown;
 }
 
+/** The position of a committed entry. All earlier entries are also committed. */
+export interface LogPosition {
+  readonly index: RaftIndex;
+  readonly term: Term;
+}
+
 /**
  * State that a member must persist before it responds to any message (Raft paper, figure 2, "persistent
  * state").

@@ -2,7 +2,9 @@
  * `ReplicatedLog` without consensus: the members of one process share an array of entries. An entry is committed
  * when it is appended, and nothing is durable. The log is never trimmed, so it suits tests, not long-running servers.
  */
+
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import { encodeEntryRecord } from "../../codec/entry-record.ts";
 import { type ConfState, type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
@@ -11,7 +13,7 @@ import { type ClusterId, type MemberId, noMember, type RaftIndex, type Term } fr
 import { computeClusterId, type Member } from "../../membership/member.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
 import { bootstrapEntries, firstTerm, sha1 } from "../initial-members.ts";
-import type { LogFactory, LogListener, ReplicatedLog } from "../log.ts";
+import type { LogFactory, LogListener, LogReader, ReplicatedLog } from "../log.ts";
 
 /** Delay before proposals that the state machine did not admit are offered again. */
 const paceMs = 5;
@@ -169,6 +171,26 @@ export class MemoryLogMember implements ReplicatedLog, EntrySource {
     if (!log.running.has(target)) throw errors.timeoutLeaderTransfer();
     if (target !== log.leader) log.elect(target);
   }
+
+  async readCommitted(after: RaftIndex): Promise<LogReader> {
+    const { entries } = this.#log;
+    const reader: LogReader & { index: RaftIndex } = {
+      index: after,
+      async read(to, onRun, bytesMax = Number.POSITIVE_INFINITY) {
+        for (let bytes = 0; reader.index < to.index && bytes < bytesMax; ) {
+          const entry = entries[reader.index]!;
+          const records = encodeEntryRecord(entry);
+          onRun({ records, firstIndex: entry.index, lastIndex: entry.index });
+          bytes += records.length;
+          reader.index = entry.index;
+        }
+      },
+      releaseMemory() {},
+    };
+    return reader;
+  }
+
+  retain(): void {}
 
   timeoutError(): EtcdError {
     return errors.timeout();

@@ -17,6 +17,8 @@ export interface LogTrimmerOptions {
   readonly logger: Logger;
   readonly node: Pick<RawNode, "confState" | "oldestNeededIndex" | "createSnapshot">;
   readonly settings: RaftSettings;
+  /** The argument of the latest `ReplicatedLog.retain`. */
+  readonly retainedAfter: () => RaftIndex;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -101,8 +103,8 @@ export class LogTrimmer {
   }
 
   async #trim({ isDiskFull }: { readonly isDiskFull: boolean }): Promise<void> {
-    const { backend, wal, node, settings, onFatal, logger } = this.#options;
-    const { maxWals, logHold } = settings;
+    const { backend, wal, node, settings, onFatal, logger, retainedAfter } = this.#options;
+    const { maxWals, retainedBytesMax = 0 } = settings;
     try {
       const { appliedIndex, appliedTerm } = backend.position;
       // The configuration may be newer than that index. That is harmless, because replay applies the changes
@@ -114,7 +116,7 @@ export class LogTrimmer {
         wal.save({ entries: [], snapshot, mustSync: true }, (error) => (error ? reject(error) : resolve()));
       });
       node.createSnapshot(appliedIndex, confState);
-      const holds = logHold ? [logHold()] : [];
+      const holds = [{ after: retainedAfter(), bytesMax: retainedBytesMax }];
       const needed = isDiskFull ? undefined : node.oldestNeededIndex;
       if (needed !== undefined) holds.push({ after: (needed - 1) as RaftIndex, bytesMax: catchUpBytesMax });
       wal.release(appliedIndex, isDiskFull ? 1 : maxWals, ...holds);

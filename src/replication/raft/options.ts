@@ -8,7 +8,6 @@ import type { Pause } from "../../lib/steps.ts";
 import type { Member } from "../../membership/member.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
-import type { LogHold } from "../../wal/wal.ts";
 import type { Timing } from "../log.ts";
 import type {
   AutoSettings,
@@ -26,8 +25,8 @@ export interface RaftSettings extends Timing {
   readonly logBytesMax: number;
   /** `--max-wals`: number of WAL segments to retain even if they are not needed; 0 retains all. */
   readonly maxWals: number;
-  /** Returns the part of the WAL that must be retained for backups. Called whenever the WAL is trimmed. */
-  readonly logHold?: (() => LogHold) | undefined;
+  /** `--backup-backlog-bytes`: the maximum size of the WAL that `ReplicatedLog.retain` keeps. Default: 0. */
+  readonly retainedBytesMax?: number | undefined;
   /** `--strict-reconfig-check`. */
   readonly strictReconfigCheck: boolean;
   /** `--initial-election-tick-advance`: shortens the first election timeout once a peer is connected. */

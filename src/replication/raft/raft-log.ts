@@ -13,7 +13,14 @@ import type { SoftState } from "../../raft/ready.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { LeaderCalls } from "../leader-calls.ts";
-import { electionTimeoutMs, type LogListener, type ReplicatedLog, requestTimeoutMs } from "../log.ts";
+import {
+  electionTimeoutMs,
+  type LogListener,
+  type LogReader,
+  type ReplicatedLog,
+  requestTimeoutMs,
+  type TailOptions,
+} from "../log.ts";
 import { Admission, MembershipReconciler } from "./auto/membership.ts";
 import { type Joined, statusHeader } from "./auto/protocol.ts";
 import { Departure } from "./departure.ts";
@@ -58,6 +65,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   readonly #reconciler: MembershipReconciler | undefined;
   /** Replaced together with the store when a snapshot is installed. */
   #trimmer: LogTrimmer;
+  #retainedAfter = 0 as RaftIndex;
   #isStopped = false;
   #isRemoved = false;
 
@@ -142,6 +150,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       settings,
       backend: this.#machine.storage.backend,
       logger: logger.at("replication/raft/log-trimmer.ts"),
+      retainedAfter: () => this.#retainedAfter,
       onFatal: (error) => {
         // Shutdown aborts the writes that wait for disk space.
         if (!(this.#isStopped && diskSpace.isFull)) this.#listener.failed(error);
@@ -227,6 +236,15 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     return target === undefined
       ? this.#transfer.beforeStop(electionTimeoutMs(settings))
       : this.#transfer.moveTo(target, requestTimeoutMs(settings));
+  }
+
+  async readCommitted(after: RaftIndex, tail?: TailOptions): Promise<LogReader> {
+    const { LogFollower } = await import("../../wal/log-follower.ts");
+    return LogFollower.open(this.#options.wal, after, tail);
+  }
+
+  retain(after: RaftIndex): void {
+    this.#retainedAfter = after;
   }
 
   timeoutError(startMs: number): EtcdError {

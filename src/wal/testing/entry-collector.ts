@@ -1,9 +1,9 @@
 /** Collects the entries returned by a WAL reader. */
 import assert from "node:assert/strict";
+import type { EntryRun } from "../../codec/entry-record.ts";
 import { Reader } from "../../codec/protowire-read.ts";
 import { readEntry } from "../../codec/raft-log.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
-import type { EntryRun } from "../entry-runs.ts";
 import { formatEntries } from "./small-log.ts";
 
 export class EntryCollector {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { FakeClock } from "../../../src/lib/testing/fake-clock.ts";
+import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { initialMembers } from "../../../src/replication/initial-members.ts";
 import { MemoryLog } from "../../../src/replication/memory/memory-log.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
@@ -11,6 +12,7 @@ import {
   type RaftServer,
   type RaftServerOptions,
 } from "../../../src/server/raft-server.ts";
+import { openWal } from "../../../src/wal/open.ts";
 import {
   createMemoryServer,
   driveServer,
@@ -29,6 +31,9 @@ export interface TestCluster {
 
 const urlsByName = new Map(["a", "b", "c"].map((name) => [name, [`http://${name}:2380`]]));
 const members = initialMembers(urlsByName, "token");
+
+/** The limit of `ReplicatedLog.retain`. Logs are trimmed every 20 kB. */
+export const retainedBytesMax = 300_000;
 
 type CreateServer = (options: RaftServerOptions, id: MemberId) => Promise<EtcdServer>;
 
@@ -64,11 +69,18 @@ async function startCluster(
   for (const [at, { id, name }] of members.entries()) {
     const options: RaftServerOptions = {
       ...testServerOptions(clock, fatal),
-      settings: { ...testSettings, name, snapshotCount: 10_000 },
+      settings: {
+        ...testSettings,
+        name,
+        snapshotCount: 10_000,
+        logBytesMax: 20_000,
+        maxWals: 1,
+        retainedBytesMax,
+      },
       initialCluster: async () => urlsByName,
       connect: () => peers,
       // Distinct election timeouts avoid split votes.
-      raft: { randomBelow: () => 3 * at },
+      raft: { randomBelow: () => 3 * at, keepEntries: 0 },
     };
     servers.set(id, await until(create(options, id)));
   }
@@ -89,7 +101,9 @@ export const clusters: Readonly<Record<string, () => Promise<TestCluster>>> = {
       }
     };
     const create: CreateServer = async (options, id) => {
-      servers.set(id, await createRaftServer(options));
+      const files = { dir: "/wal", disk: new FaultDisk(), clock, segmentBytes: 16_384 };
+      const open: RaftServerOptions["openWal"] = (metadata, from) => openWal({ ...files, metadata }, from);
+      servers.set(id, await createRaftServer({ ...options, openWal: open }));
       return servers.get(id)!;
     };
     return startCluster(clock, create, { send });

@@ -1,13 +1,15 @@
 /** The contract of `ReplicatedLog` (src/replication/log.ts). Every implementation must pass it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Entry } from "../../../src/codec/raftpb/entry.ts";
+import { decodeEntries } from "../../../src/codec/entry-record.ts";
+import type { Entry, LogPosition } from "../../../src/codec/raftpb/entry.ts";
 import { errors } from "../../../src/errors/table.ts";
-import type { LeaseId, MemberId } from "../../../src/lib/ids.ts";
+import type { LeaseId, MemberId, RaftIndex } from "../../../src/lib/ids.ts";
 import { finish } from "../../../src/lib/steps.ts";
+import type { LogReader } from "../../../src/replication/log.ts";
 import { requestKinds } from "../../../src/requests/all-kinds.ts";
 import type { TestServer } from "../../support/test-server.ts";
-import { clusters } from "./clusters.ts";
+import { clusters, retainedBytesMax, type TestCluster } from "./clusters.ts";
 
 const idOf = ({ server }: TestServer): MemberId => server.cluster.localId;
 
@@ -28,6 +30,47 @@ function pendingPut({ server }: TestServer, key: string): { entry: Entry; applie
   );
   return { entry, applied: promise };
 }
+
+function lastApplied({ server }: TestServer): LogPosition {
+  const { appliedIndex: index, appliedTerm: term } = server.store.position;
+  return { index, term };
+}
+
+/** Reads once, and checks that the runs and the reader report the indexes of the entries. */
+async function readEntries(reader: LogReader, to: LogPosition, bytesMax?: number): Promise<Entry[]> {
+  const entries: Entry[] = [];
+  const first = reader.index + 1;
+  await reader.read(
+    to,
+    ({ records, firstIndex, lastIndex }) => {
+      const run = decodeEntries(records.slice());
+      assert.deepEqual([run[0]!.index, run.at(-1)!.index], [firstIndex, lastIndex]);
+      entries.push(...run);
+    },
+    bytesMax,
+  );
+  assert.deepEqual(
+    entries.map(({ index }) => index),
+    Array.from({ length: reader.index + 1 - first }, (_, i) => first + i),
+  );
+  return entries;
+}
+
+/** The values that `putValues` wrote in `entries`. */
+const valuesIn = (entries: readonly Entry[]): string[] =>
+  entries.flatMap(({ data }) => /<(\w+)>/.exec(Buffer.from(data).toString("latin1"))?.[1] ?? []);
+
+/** Puts each value in turn through the first member, and waits until all members have applied them. */
+async function putValues(
+  { members, until }: TestCluster,
+  values: readonly string[],
+  bytes = 0,
+): Promise<void> {
+  for (const value of values) await until(members[0].put("k", `<${value}>`.padEnd(bytes)));
+  await until(Promise.all(members.map((member) => read(member, "k"))));
+}
+
+const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
 
 for (const [name, start] of Object.entries(clusters)) {
   describe(`ReplicatedLog on ${name}`, () => {
@@ -163,6 +206,86 @@ for (const [name, start] of Object.entries(clusters)) {
       assert.deepEqual(await values(), ["v", "v", "v"]);
       await leader.pass(4000);
       assert.deepEqual(await values(), [undefined, undefined, undefined]);
+    });
+  });
+
+  describe(`committed entries on ${name}`, () => {
+    it("are the same on all members, from the first entry and across a leader change", async () => {
+      const cluster = await start();
+      const { members, until } = cluster;
+      await putValues(cluster, ["a"]);
+      await until(members[0].server.log.transferLeadership(idOf(members[1])));
+      await putValues(cluster, ["b"]);
+      const to = lastApplied(members[0]);
+      const logs: Entry[][] = [];
+      for (const { server } of members) {
+        logs.push(await until(readEntries(await server.log.readCommitted(0 as RaftIndex), to)));
+      }
+      const entries = logs[0]!;
+      assert.deepEqual(valuesIn(entries), ["a", "b"]);
+      assert.deepEqual([entries.length, entries.at(-1)!.term], [to.index, to.term]);
+      assert.deepEqual(logs, [entries, entries, entries]);
+    });
+
+    it("are read up to the requested position, or in steps of a size limit", async () => {
+      const cluster = await start();
+      const { members, until } = cluster;
+      const [, follower] = members;
+      const reader = await follower.server.log.readCommitted(lastApplied(follower).index);
+      await putValues(cluster, ["a", "b"]);
+      const middle = lastApplied(follower);
+      await putValues(cluster, numbers(10), 1000);
+      const end = lastApplied(follower);
+      assert.deepEqual(valuesIn(await until(readEntries(reader, middle))), ["a", "b"]);
+      assert.deepEqual(await until(readEntries(reader, middle)), []);
+      const step = await until(readEntries(reader, end, 2500));
+      assert.ok(step.length > 0 && reader.index < end.index, `read ${step.length} entries`);
+      assert.deepEqual(valuesIn([...step, ...(await until(readEntries(reader, end)))]), numbers(10));
+    });
+
+    it("reach a tail reader exactly once, despite other readers and after it releases its memory", async () => {
+      const cluster = await start();
+      const { members, until } = cluster;
+      const [leader] = members;
+      const { log } = leader.server;
+      const tail = await log.readCommitted(lastApplied(leader).index, { onBacklog() {} });
+      for (const value of numbers(4)) {
+        await putValues(cluster, [value]);
+        if (value === "1") await until(readEntries(await log.readCommitted(tail.index), lastApplied(leader)));
+        if (value === "2") tail.releaseMemory();
+        assert.deepEqual(valuesIn(await until(readEntries(tail, lastApplied(leader)))), [value]);
+      }
+    });
+
+    it("are retained from the start, and afterwards from the index passed to retain", async () => {
+      const cluster = await start();
+      const { members, until } = cluster;
+      const [leader] = members;
+      const { log } = leader.server;
+      const valuesAfter = async (after: RaftIndex) =>
+        valuesIn(await until(readEntries(await log.readCommitted(after), lastApplied(leader))));
+      const bytes = retainedBytesMax / 30;
+      await putValues(cluster, numbers(20), bytes);
+      assert.deepEqual(await valuesAfter(0 as RaftIndex), numbers(20));
+      const fullBytes = log.sizeBytes;
+      const { index } = lastApplied(leader);
+      log.retain(index);
+      await putValues(cluster, numbers(10), bytes);
+      assert.deepEqual(await valuesAfter(index), numbers(10));
+      assert.ok(log.sizeBytes <= fullBytes, `the log grew from ${fullBytes} to ${log.sizeBytes} bytes`);
+    });
+
+    it("are retained only up to the size limit, and are never skipped silently", async () => {
+      const cluster = await start();
+      const { members, until } = cluster;
+      const [leader] = members;
+      const { log } = leader.server;
+      const reader = await log.readCommitted(lastApplied(leader).index);
+      await putValues(cluster, numbers(30), retainedBytesMax / 10);
+      assert.ok(log.sizeBytes < 1.5 * retainedBytesMax, `${log.sizeBytes} bytes`);
+      const entries = await until(readEntries(reader, lastApplied(leader))).catch((error: Error) => error);
+      if (entries instanceof Error) assert.match(entries.message, /no longer available/);
+      else assert.deepEqual(valuesIn(entries), numbers(30));
     });
   });
 }

@@ -3,17 +3,15 @@
  * a position.
  */
 
+import { BackedUpLog } from "../../../../test/support/backed-up-log.ts";
 import { type Entry, EntryType, emptyConfState } from "../../../codec/raftpb/entry.ts";
 import type { Revision, Term } from "../../../lib/ids.ts";
 import { Metrics } from "../../../lib/metrics.ts";
 import { finish } from "../../../lib/steps.ts";
 import { FakeClock, settle } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
-import { RecentEntries } from "../../../wal/recent-entries.ts";
-import { hardState, logDir, SmallLog } from "../../../wal/testing/small-log.ts";
 import { readCatalog } from "../../catalog.ts";
 import type { BackupTarget } from "../../target.ts";
-import { Backlog } from "../backlog.ts";
 import { BackupWriter } from "../backup-writer.ts";
 import type { BackedUpServer, BackupSettings } from "../dependencies.ts";
 import { createBackupMetrics, registerProgress } from "../metrics.ts";
@@ -32,13 +30,10 @@ const settings: BackupSettings = {
 const snapshotBytes = 100;
 
 export class TestMember {
-  readonly log = new SmallLog();
-  /** Small, so that the writer soon has to read the WAL when the target is unreachable. */
-  readonly recent = new RecentEntries(16_384, 4096);
+  readonly log = new BackedUpLog();
   readonly clock: FakeClock;
   readonly logger = recordingLogger();
   readonly metrics = new Metrics();
-  readonly backlog = new Backlog(100_000);
   /** The host name. */
   host = "here";
   memberId = "1";
@@ -67,7 +62,7 @@ export class TestMember {
     { salt = "a", clock = new FakeClock() }: { salt?: string; clock?: FakeClock } = {},
   ): Promise<TestMember> {
     const member = new TestMember(target, salt, clock);
-    await member.log.open(0, { segmentBytes: 4096, recent: member.recent });
+    await member.log.open();
     return member;
   }
 
@@ -81,8 +76,7 @@ export class TestMember {
       settings: { ...settings, ...changes },
       target: this.target,
       server: this.#server(),
-      log: { disk: this.log.disk, clock: this.log.clock, dir: logDir, recent: this.recent },
-      backlog: this.backlog,
+      log: this.log,
       points: new RecoveryPointsFile(
         {
           read: async () => this.pointsText,
@@ -118,7 +112,7 @@ export class TestMember {
       const data = new TextEncoder().encode(`${this.#salt}${index}`.padEnd(dataBytes, "."));
       return { type: EntryType.normal, term: this.#term as Term, index: index as never, data };
     });
-    await this.log.save({ entries, hardState: hardState(this.#term, 1n, this.#index + count) });
+    await this.log.commit(entries);
     this.#index += count;
   }
 
@@ -132,7 +126,7 @@ export class TestMember {
       index: this.#index as never,
       data: new Uint8Array(0),
     };
-    await this.log.save({ entries: [entry], hardState: hardState(this.#term, 1n, this.#index) });
+    await this.log.commit([entry]);
   }
 
   /** Advances the clock in steps of 500 ms, letting pending I/O and promises settle after each. */
