@@ -5,10 +5,11 @@
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { Timer } from "../lib/clock.ts";
+import { deferCall } from "../transport/backpressure.ts";
 import type { GrpcCall, GrpcHandler, SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import type { ClientRequests, Kind } from "./client-requests.ts";
 import type { LearnerServes } from "./method.ts";
-import { startWhenBudgetAllows } from "./response-gate.ts";
+import { statusOf } from "./status-of.ts";
 
 export interface GuardedServer {
   /**
@@ -67,11 +68,15 @@ export class RouteGuard {
       else if (!server.hasLeader && requiresLeader(call)) call.fail(errors.noLeader());
       else handler.onRequest(call, message);
     };
+    const dispatchLater = (call: GrpcCall, message: Uint8Array) => {
+      const failed = (cause: unknown) => call.fail(statusOf(cause));
+      deferCall(call, message.length, () => dispatch(call, message), failed);
+    };
     return {
       kind: "single",
       onRequest: (call, message) => {
         this.#requests.count(call, kind);
-        if (call.peer.sendBudget?.isSaturated === true) startWhenBudgetAllows(call, message, dispatch);
+        if (call.peer.sendBudget?.callMustWait === true) dispatchLater(call, message);
         else dispatch(call, message);
       },
     };

@@ -140,7 +140,7 @@ describe("CooperativeScheduler", () => {
     const resume: (() => void)[] = [];
     let isOpen = false;
     let cancelled = false;
-    const gate = { isOpen: () => isOpen, wait: (callback: () => void) => void resume.push(callback) };
+    const gate = { canProceed: () => isOpen, wait: (callback: () => void) => void resume.push(callback) };
     scheduler.run(count(3, [], ""), () => finished.push("a"), unexpected, never, gate);
     scheduler.run(
       count(3, [], ""),

@@ -29,7 +29,7 @@ const shortSlices = 8;
 
 /** Pauses a job, for example while there is no send budget for its results. */
 export interface Gate {
-  isOpen(): boolean;
+  canProceed(): boolean;
   /** Calls `resume` once, when the gate opens or the job is cancelled. */
   wait(resume: () => void): void;
 }
@@ -168,7 +168,7 @@ export class CooperativeScheduler {
     job.slices++;
     do {
       if (job.isCancelled()) return true;
-      if (gate !== undefined && !gate.isOpen()) {
+      if (gate !== undefined && !gate.canProceed()) {
         gate.wait(this.#pause(job));
         return true;
       }

@@ -7,10 +7,9 @@
  * event-loop iteration are sent in one write per connection.
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
-import { errors } from "../errors/table.ts";
 import type { Histogram } from "../lib/metrics.ts";
-import type { ConnectionSendBudget } from "./connection-send-budget.ts";
 import type { RequestAccount } from "./request-budget.ts";
+import type { ConnectionSendBudget } from "./send-budget.ts";
 
 /**
  * Allowance for encoding overhead on top of the maximum request size. etcd fragments watch responses at the
@@ -113,28 +112,6 @@ export interface GrpcCall {
    */
   pause(): void;
   resume(): void;
-}
-
-/**
- * Runs `start` once the call's connection has capacity for another response, unless the call is cancelled first. Its
- * request counts against the request budget meanwhile, so a client that keeps sending is slowed down by flow control.
- */
-export function deferCall(call: GrpcCall, requestBytes: number, start: () => void): void {
-  const { sendBudget, requests } = call.peer;
-  // Only pipelined HTTP/1.1 requests, which have no flow control, can get this far.
-  if (requests !== undefined && requests.reservedBytes > requests.budget.maxBytes * 0.75) {
-    call.fail(errors.tooManyRequests());
-    return;
-  }
-  const release = requests?.retain(requestBytes);
-  const cancelWait = sendBudget!.waitFor(() => {
-    release?.();
-    start();
-  });
-  call.onCancel(() => {
-    release?.();
-    cancelWait();
-  });
 }
 
 /**

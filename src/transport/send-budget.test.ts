@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
-import type { ConnectionSendBudget, ReadReservation } from "./connection-send-budget.ts";
-import { ServerSendBudget } from "./send-budget.ts";
+import { type ConnectionSendBudget, ReadReservation, ServerSendBudget } from "./send-budget.ts";
 
 const limits = { connectionBytes: 100, serverBytes: 1000, largeBytes: 20, stallTimeoutMs: 1000 };
 
@@ -13,6 +12,12 @@ function setUp(more: Partial<typeof limits> = {}) {
     while (clock.pendingTurns > 0) clock.turn();
   };
   return { clock, memory: server, turns };
+}
+
+function reserve(budget: ConnectionSendBudget, requestBytes: number): ReadReservation {
+  const reservation = new ReadReservation(budget, requestBytes);
+  reservation.charge();
+  return reservation;
 }
 
 /** Logs `name` as soon as the read may proceed. */
@@ -40,17 +45,17 @@ describe("ConnectionSendBudget", () => {
     const { memory: server, turns } = setUp();
     const budget = server.open();
     budget.changePending(101);
-    assert.ok(budget.isSaturated);
+    assert.ok(budget.callMustWait);
     const log: string[] = [];
-    budget.waitFor(() => log.push("a"));
-    const cancel = budget.waitFor(() => log.push("b"));
-    budget.waitFor(() => budget.changePending(101));
-    budget.waitFor(() => log.push("c"));
+    budget.waitFor("call", () => log.push("a"));
+    const cancel = budget.waitFor("call", () => log.push("b"));
+    budget.waitFor("call", () => budget.changePending(101));
+    budget.waitFor("call", () => log.push("c"));
     turns();
     assert.deepEqual(log, []);
     cancel();
     budget.changePending(-50);
-    assert.ok(budget.isSaturated, "a new call queues after waiting calls");
+    assert.ok(budget.callMustWait, "a new call queues after waiting calls");
     turns();
     assert.deepEqual(log, ["a"], "the third call exhausted the budget again");
     budget.changePending(-101);
@@ -63,18 +68,18 @@ describe("ConnectionSendBudget", () => {
     const { memory: server, turns } = setUp({ serverBytes: 10_000 });
     const budget = server.open();
     const log: string[] = [];
-    const [first, second] = [budget.reserve(0), budget.reserve(0)];
+    const [first, second] = [reserve(budget, 0), reserve(budget, 0)];
     first.add(5000);
     second.add(60);
     proceed(first, log, "first");
     proceed(second, log, "second");
     assert.deepEqual(log, ["first"]);
-    assert.ok(!budget.isSaturated, "small calls are admitted");
+    assert.ok(!budget.callMustWait, "small calls are admitted");
     const sent = large(budget, 5000);
     first.end();
     turns();
     assert.deepEqual(log, ["first"]);
-    assert.ok(!budget.isSaturated);
+    assert.ok(!budget.callMustWait);
     sent.send(5000);
     turns();
     assert.deepEqual(log, ["first", "second"]);
@@ -84,7 +89,7 @@ describe("ConnectionSendBudget", () => {
 
   it("reserves capacity for calls and streams", () => {
     const budget = setUp().memory.open();
-    const saturation = () => [budget.isSaturatedForReads, budget.isSaturated, budget.isFull];
+    const saturation = () => [budget.readMustWait, budget.callMustWait, budget.streamMustWait];
     budget.changePending(50);
     assert.deepEqual(saturation(), [false, false, false]);
     budget.changePending(25);
@@ -100,9 +105,9 @@ describe("ConnectionSendBudget", () => {
     const budget = server.open();
     budget.changePending(101);
     const log: string[] = [];
-    budget.waitFor(() => log.push("call"));
-    budget.waitForStream(() => log.push("stream"));
-    const cancel = budget.waitForStream(() => log.push("gone"));
+    budget.waitFor("call", () => log.push("call"));
+    budget.waitFor("stream", () => log.push("stream"));
+    const cancel = budget.waitFor("stream", () => log.push("gone"));
     cancel();
     budget.changePending(-2);
     turns();
@@ -117,7 +122,7 @@ describe("ConnectionSendBudget", () => {
     const budget = server.open();
     const log: string[] = [];
     budget.changePending(101);
-    for (const name of ["first", "second", "third"]) proceed(budget.reserve(1), log, name);
+    for (const name of ["first", "second", "third"]) proceed(reserve(budget, 1), log, name);
     budget.changePending(-1);
     turns();
     assert.deepEqual(log, ["first"], "the oldest read gets the large-response exemption");
@@ -132,7 +137,7 @@ describe("ConnectionSendBudget", () => {
     const budget = setUp().memory.open();
     budget.changePending(200);
     const log: string[] = [];
-    const reservation = budget.reserve(0);
+    const reservation = reserve(budget, 0);
     proceed(reservation, log, "read");
     reservation.end();
     reservation.end();
@@ -148,9 +153,9 @@ describe("ServerSendBudget", () => {
     for (const budget of idle) large(budget, 600);
     const [a, b] = [server.open(), server.open()];
     a.changePending(10);
-    assert.ok(!a.isSaturated);
+    assert.ok(!a.callMustWait);
     const log: string[] = [];
-    const reservations = [a.reserve(0), b.reserve(0)];
+    const reservations = [reserve(a, 0), reserve(b, 0)];
     for (const reservation of reservations) reservation.add(400);
     proceed(reservations[0]!, log, "a");
     proceed(reservations[1]!, log, "b");
@@ -167,16 +172,16 @@ describe("ServerSendBudget", () => {
     const { memory: server, turns } = setUp();
     const budget = server.open();
     const log: string[] = [];
-    const reservation = budget.reserve(0);
+    const reservation = reserve(budget, 0);
     reservation.add(5000);
     proceed(reservation, log, "large");
     turns();
     assert.deepEqual(log, ["large"]);
-    assert.ok(!budget.isSaturated);
+    assert.ok(!budget.callMustWait);
     large(budget, 5000);
     reservation.end();
-    assert.ok(!budget.isSaturated);
-    const other = budget.reserve(0);
+    assert.ok(!budget.callMustWait);
+    const other = reserve(budget, 0);
     other.add(50);
     assert.ok(!other.canProceed());
   });
@@ -205,7 +210,7 @@ describe("ServerSendBudget", () => {
     await clock.advance(5000);
     assert.deepEqual(shed, [], "no call is waiting");
     const log: string[] = [];
-    const [first, second] = [server.open().reserve(0), server.open().reserve(0)];
+    const [first, second] = [reserve(server.open(), 0), reserve(server.open(), 0)];
     for (const reservation of [first, second]) {
       reservation.add(600);
       proceed(reservation, log, "read");

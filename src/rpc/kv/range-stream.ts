@@ -12,12 +12,13 @@ import type { RangeRequest } from "../../codec/kv.ts";
 import { decodeRangeRequest, encodeRangeStreamEnd, encodeRangeStreamRows } from "../../codec/range.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { checkRangeStream } from "../../mvcc/check/check-request.ts";
+import { runRead } from "../../transport/backpressure.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
+import { ReadReservation } from "../../transport/send-budget.ts";
 import { withCaller } from "../caller.ts";
 import { serverStreaming, statusOf } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
-import { ResponseGate, runRead } from "../response-gate.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
 /** Return value of an aborted read. */
@@ -53,8 +54,14 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
 
 function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
   const readMs = server.readTimes.now();
-  const gate = new ResponseGate(call, request.key.length + request.rangeEnd.length);
-  const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes), true);
+  const reservation = new ReadReservation(call.peer.sendBudget, request.key.length + request.rangeEnd.length);
+  const batches = server.store.encodedRange(
+    request,
+    batchRows,
+    batchBytes,
+    (bytes) => reservation.add(bytes),
+    true,
+  );
   /** Rows that are held back because they may belong to the final chunk. */
   let waiting: Uint8Array = noRows;
   /** Reads and sends until the stream applies backpressure. Returns true when the range is complete. */
@@ -83,7 +90,7 @@ function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, re
     running = true;
     runRead(server, {
       call,
-      gate,
+      reservation,
       steps: pump(),
       done: (ended) => {
         running = false;

@@ -8,11 +8,12 @@ import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { checkRange } from "../../mvcc/check/check-request.ts";
 import type { RangeSize } from "../../server/metrics/read-times.ts";
+import { runUnaryRead } from "../../transport/backpressure.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
+import type { ReadReservation } from "../../transport/send-budget.ts";
 import { checkNotStale, withCaller } from "../caller.ts";
 import { statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import { type ResponseGate, runUnaryRead } from "../response-gate.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
 /** Return value of an aborted read. */
@@ -113,9 +114,9 @@ class RangeCall {
     runUnaryRead(this.#server, {
       call: this.#call,
       requestBytes: this.#request.key.length + this.#request.rangeEnd.length,
-      steps: (gate) => {
+      steps: (reservation) => {
         parts = [];
-        return encodeRows(this.#server, this.#request, caller, { parts, gate });
+        return encodeRows(this.#server, this.#request, caller, { parts, reservation });
       },
       done: (rows) => {
         this.#recordRead({ rows, bytes: parts.reduce((sum, part) => sum + part.length, 0) });
@@ -151,10 +152,12 @@ function* encodeRows(
   server: RpcServer,
   request: RangeRequest,
   caller: Caller | undefined,
-  { parts, gate }: { readonly parts: Uint8Array[]; readonly gate: ResponseGate },
+  { parts, reservation }: { readonly parts: Uint8Array[]; readonly reservation: ReadReservation },
 ): Generator<undefined, number, undefined> {
   let rows = 0;
-  const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes));
+  const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) =>
+    reservation.add(bytes),
+  );
   try {
     for (;;) {
       const batch = batches.next();
@@ -167,7 +170,7 @@ function* encodeRows(
       }
       if (batch.value) {
         rows += batch.value.rows;
-        gate.add(batch.value.bytes.length);
+        reservation.add(batch.value.bytes.length);
         parts.push(batch.value.bytes);
       }
       yield undefined;

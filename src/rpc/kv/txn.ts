@@ -9,11 +9,12 @@ import type { Steps } from "../../lib/steps.ts";
 import { checkTxnInSteps } from "../../mvcc/check/check-txn.ts";
 import { mayExceedResponseLimit } from "../../mvcc/read/txn-reads.ts";
 import { everyOp, txn } from "../../requests/kv/txn.ts";
+import { runRead, runUnaryRead } from "../../transport/backpressure.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
+import type { ReadReservation } from "../../transport/send-budget.ts";
 import { checkNotStale, proposeFor, withCaller } from "../caller.ts";
 import { respondInSteps, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import { type ResponseGate, runRead, runUnaryRead } from "../response-gate.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
 export const txnMethod: RpcMethod = {
@@ -60,7 +61,8 @@ function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, mess
     else server.linearizable(read, failed);
     return;
   }
-  const propose = (gate?: ResponseGate) => proposeTxn(server, call, { request, bytes: message, gate });
+  const propose = (reservation?: ReadReservation) =>
+    proposeTxn(server, call, { request, bytes: message, reservation });
   if (mayExceedResponseLimit(request, server.maxRequestBytes)) {
     checkResponseSize(server, call, { request, bytes: message }, propose);
   } else propose();
@@ -70,21 +72,21 @@ interface TxnWrite {
   readonly request: TxnRequest;
   readonly bytes: Uint8Array;
   /** Holds the send budget that the size check reserved, until the response is queued. */
-  readonly gate?: ResponseGate | undefined;
+  readonly reservation?: ReadReservation | undefined;
 }
 
-function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, gate }: TxnWrite): void {
+function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, reservation }: TxnWrite): void {
   proposeFor(server, call, { kind: txn, request, bytes, waiter: call }, (error, response) => {
     if (error || isSmallTxnResponse(response!)) {
-      gate?.end();
+      reservation?.end();
       if (error) call.fail(error);
       else call.respond(encodeTxnResponse(server.header(), response!));
       return;
     }
     const steps = encodeTxnResponseChunks(server.header(), response!);
     const done = (parts: Uint8Array[]) => call.respondParts(parts);
-    if (gate === undefined) respondInSteps(server, call, steps);
-    else runRead(server, { call, gate, steps, done, failed: (failure) => call.fail(failure) });
+    if (reservation === undefined) respondInSteps(server, call, steps);
+    else runRead(server, { call, reservation, steps, done, failed: (failure) => call.fail(failure) });
   });
 }
 
@@ -96,7 +98,7 @@ function checkResponseSize(
   server: RpcServer,
   call: GrpcCall,
   { request, bytes }: TxnWrite,
-  propose: (gate?: ResponseGate) => void,
+  propose: (reservation?: ReadReservation) => void,
 ): void {
   const check = (caller: Caller | undefined) => {
     try {
@@ -108,9 +110,9 @@ function checkResponseSize(
     runUnaryRead(server, {
       call,
       requestBytes: bytes.length,
-      steps: (gate) => server.store.checkTxnResponseSize(request, (size) => gate.add(size)),
-      done: (_, gate) => {
-        propose(gate);
+      steps: (reservation) => server.store.checkTxnResponseSize(request, (size) => reservation.add(size)),
+      done: (_, reservation) => {
+        propose(reservation);
         return true;
       },
       failed: (error) => (error.code === GrpcCode.resourceExhausted ? call.fail(error) : propose()),
@@ -137,13 +139,13 @@ function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
   runUnaryRead(server, {
     call,
     requestBytes: read.requestBytes,
-    steps: (gate) => readAllowed(server, request, caller, gate),
-    done: (response, gate) => {
+    steps: (reservation) => readAllowed(server, request, caller, reservation),
+    done: (response, reservation) => {
       server.readTimes.txn(request, startMs, response);
       // The rows and their encoding briefly coexist in memory; only the rows count against the send budget.
       const steps = encodeTxnResponseChunks(server.headerAt(response.revision), response);
       const done = (parts: Uint8Array[]) => call.respondParts(parts);
-      runRead(server, { call, gate, steps, done, failed: (error) => call.fail(error) });
+      runRead(server, { call, reservation, steps, done, failed: (error) => call.fail(error) });
       return true;
     },
     failed,
@@ -154,9 +156,9 @@ function* readAllowed(
   server: RpcServer,
   request: TxnRequest,
   caller: Caller | undefined,
-  gate: ResponseGate,
+  reservation: ReadReservation,
 ): Steps<TxnResponse> {
-  const response = yield* server.store.readTxn(request, (bytes) => gate.add(bytes));
+  const response = yield* server.store.readTxn(request, (bytes) => reservation.add(bytes));
   checkNotStale(server, caller);
   return response;
 }

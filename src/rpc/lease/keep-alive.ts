@@ -6,12 +6,12 @@ import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
+import { StreamBudget } from "../../transport/backpressure.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
 import { pinStreamStart } from "../caller.ts";
 import { statusOf, statusOfStream } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcStreamMethod } from "../method.ts";
-import { StreamBudget } from "../response-gate.ts";
 import type { LeaseSource } from "../rpc-server.ts";
 import { checkLeases, checkWritable } from "./check-keys.ts";
 

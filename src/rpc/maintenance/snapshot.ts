@@ -12,12 +12,13 @@ import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
 import type { DatabaseSnapshot } from "../../state/snapshot/database-snapshot.ts";
+import { runRead } from "../../transport/backpressure.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
+import { ReadReservation } from "../../transport/send-budget.ts";
 import { withCaller } from "../caller.ts";
 import { parse, serverStreaming, statusOf } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
-import { ResponseGate, runRead } from "../response-gate.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 
 export const snapshotMethod: RpcMethod<MaintenanceSource> = {
@@ -53,7 +54,7 @@ class SnapshotCall {
   readonly #version: Uint8Array;
   readonly #hash = createHash("sha256");
   readonly #startMs: number;
-  readonly #gate: ResponseGate;
+  readonly #reservation: ReadReservation;
   readonly #release: () => void;
   #sentBytes = 0;
   #running = false;
@@ -63,7 +64,7 @@ class SnapshotCall {
     this.#release = release;
     this.#server = server;
     this.#call = call;
-    this.#gate = new ResponseGate(call, 0);
+    this.#reservation = new ReadReservation(call.peer.sendBudget, 0);
     this.#snapshot = snapshot;
     this.#version = encodeUtf8(server.versions.storage);
     this.#startMs = server.monotonicMs();
@@ -81,7 +82,7 @@ class SnapshotCall {
     this.#running = true;
     runRead(this.#server, {
       call: this.#call,
-      gate: this.#gate,
+      reservation: this.#reservation,
       steps: this.#pump(),
       done: () => {
         this.#running = false;

@@ -9,8 +9,8 @@ import type { ResponseEvents } from "../../codec/watch-events.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { EventBatch } from "../../mvcc/watch/event-batch.ts";
 import { noWatchId, type WatcherInfo, type WatchSink } from "../../mvcc/watch/types.ts";
+import { StreamBudget } from "../../transport/backpressure.ts";
 import { type GrpcCall, grpcOverheadBytes } from "../../transport/grpc.ts";
-import { StreamBudget } from "../response-gate.ts";
 import type { WatchService } from "../rpc-server.ts";
 
 /** The responses of one watcher to one batch. They are shared with other watchers and only get a header when written. */

@@ -61,7 +61,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
     }
     const start = () => void runHandler(handler, request, this.connection.peer as Peer, this, onError);
     if (!this.connection.isOverloaded) start();
-    else this.#controller.signal.addEventListener("abort", this.connection.sendBudget.waitFor(start));
+    else this.#controller.signal.addEventListener("abort", this.connection.sendBudget.waitFor("call", start));
   }
 
   #toRequest(): Request {

@@ -1,18 +1,13 @@
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import {
-  type CallTimes,
-  deferCall,
-  type GrpcCall,
-  type Metadata,
-  type Peer,
-  type SingleRequestHandler,
-} from "../grpc.ts";
+import { deferCall } from "../backpressure.ts";
+import type { CallTimes, GrpcCall, Metadata, Peer, SingleRequestHandler } from "../grpc.ts";
 import type { Http2Connection } from "../http2/connection.ts";
 import { putUint32 } from "../http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../http2/protocol.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import { Http2Stream } from "../http2/stream.ts";
 import { type ReservationHolder, stalledRequestError } from "../request-budget.ts";
+import { largeResponseBytes } from "../send-budget.ts";
 import type { TimerTarget } from "../timers/coarse-timers.ts";
 import { CallListeners } from "./call-listeners.ts";
 import { messagePrefixBytes } from "./deframer.ts";
@@ -27,9 +22,6 @@ import { Deadline } from "./timeout.ts";
 export const callHighWaterBytes = 256 * 1024;
 /** A streaming call whose producer ignores backpressure is terminated at this many pending bytes. */
 export const callPendingMaxBytes = 128 * 1024 * 1024;
-
-/** Responses up to this size are never exempt from the connection's send budget. */
-const largeResponseBytes = 1024 * 1024;
 
 const noParts: readonly Uint8Array[] = [];
 
@@ -177,13 +169,8 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
   }
 
   #dispatchLater(handler: SingleRequestHandler, message: Uint8Array): void {
-    deferCall(this, message.length, () => {
-      try {
-        handler.onRequest(this, message);
-      } catch (cause) {
-        this.#onHandlerError(cause);
-      }
-    });
+    const start = () => handler.onRequest(this, message);
+    deferCall(this, message.length, start, (cause) => this.#onHandlerError(cause));
   }
 
   /** Handles the client's half-close, after all its messages have been delivered. */

@@ -1,8 +1,8 @@
 import type { Socket } from "node:net";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
-import type { ConnectionSendBudget } from "../connection-send-budget.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import type { RequestAccount } from "../request-budget.ts";
+import type { ConnectionSendBudget } from "../send-budget.ts";
 import { BlockCache } from "./block-cache.ts";
 import { Drain } from "./drain.ts";
 import type { Http2Environment } from "./environment.ts";

@@ -4,17 +4,15 @@
  */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { goQuote } from "../../lib/go-quote.ts";
-import type { PendingResponse } from "../connection-send-budget.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer } from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
+import { largeResponseBytes, type PendingResponse } from "../send-budget.ts";
 
 /** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
 export const localHighWaterBytes = 256 * 1024;
 /** A call whose handler ignores backpressure fails at this many pending bytes. */
 export const localPendingMaxBytes = 128 * 1024 * 1024;
 
-/** Responses up to this size are never exempt from the connection's send budget. */
-const largeResponseBytes = 1024 * 1024;
 /** Timeouts up to this value are treated as already expired. */
 const minTimeoutMs = 0.001;
 /** Maximum delay that `setTimeout` supports. */

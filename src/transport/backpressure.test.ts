@@ -1,18 +1,17 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
-import type { GrpcCall } from "../transport/grpc.ts";
-import { ServerSendBudget } from "../transport/send-budget.ts";
-import { runRead, runUnaryRead } from "./response-gate.ts";
-import type { RpcServer } from "./rpc-server.ts";
+import { runRead, runUnaryRead, type StepRunner } from "./backpressure.ts";
+import type { GrpcCall } from "./grpc.ts";
+import { ServerSendBudget } from "./send-budget.ts";
 
 /** A server that defers all steps to a later event-loop iteration, as a busy one does. */
 function busyServer() {
   const jobs: (() => void)[] = [];
-  const server: Pick<RpcServer, "runSteps"> = {
-    runSteps: (steps, done, _failed, _isCancelled, gate) => {
+  const server: StepRunner = {
+    runSteps: (steps, done, _failed, _isCancelled, reservation) => {
       jobs.push(function run() {
-        if (gate?.isOpen() === false) return gate.wait(() => jobs.push(run));
+        if (reservation?.canProceed() === false) return reservation.wait(() => jobs.push(run));
         let step = steps.next();
         while (!step.done) step = steps.next();
         done(step.value);
@@ -34,7 +33,7 @@ it("completes a small read while larger ones wait, even across event-loop iterat
   const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100, serverBytes: 1000 }).open();
   budget.addLarge({ pendingBytes: 200 });
   budget.changePending(260);
-  assert.deepEqual([budget.isSaturatedForReads, budget.isSaturated], [true, false]);
+  assert.deepEqual([budget.readMustWait, budget.callMustWait], [true, false]);
   const call = { peer: { sendBudget: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
   const { server, runAll } = busyServer();
   const failed = assert.fail;
@@ -43,9 +42,15 @@ it("completes a small read while larger ones wait, even across event-loop iterat
     call,
     requestBytes: 1,
     steps: oneStep,
-    done: (_value, gate) => {
+    done: (_value, reservation) => {
       // A transaction does the same: it is encoded after it is read.
-      runRead(server, { call, gate, steps: oneStep(), done: (value) => void responses.push(value), failed });
+      runRead(server, {
+        call,
+        reservation,
+        steps: oneStep(),
+        done: (value) => void responses.push(value),
+        failed,
+      });
       return true;
     },
     failed,
