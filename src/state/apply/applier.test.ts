@@ -28,7 +28,7 @@ function createApplier() {
     store,
     proposals,
     alarms: new Alarms(),
-    auth: { enabled: false },
+    auth: { state: { enabled: false } },
     hasSpaceFor: () => true,
     onApplied: () => {},
   };
