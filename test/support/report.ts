@@ -14,8 +14,6 @@ export interface ReportOptions {
   readonly prefix?: string;
   /** Only checks whose prefixed name matches are run. */
   readonly filter?: RegExp | undefined;
-  /** Known failures, which count as skipped. Maps the prefixed name to the reason. */
-  readonly mayFail?: ReadonlyMap<string, string>;
 }
 
 export class Report {
@@ -24,12 +22,10 @@ export class Report {
   readonly failures: string[] = [];
   readonly #prefix: string;
   readonly #filter: RegExp | undefined;
-  readonly #mayFail: ReadonlyMap<string, string>;
 
   constructor(options: ReportOptions = {}) {
     this.#prefix = options.prefix ? `${options.prefix} ` : "";
     this.#filter = options.filter;
-    this.#mayFail = options.mayFail ?? new Map();
   }
 
   pass(name: string, note = ""): void {
@@ -38,11 +34,6 @@ export class Report {
   }
 
   fail(name: string, detail: string): void {
-    const knownFailure = this.#mayFail.get(this.#prefix + name);
-    if (knownFailure !== undefined) {
-      this.skipped(name, `fails: ${knownFailure}`);
-      return;
-    }
     this.failures.push(`${this.#prefix}${name}`);
     console.log(`FAIL ${this.#prefix}${name}\n${indent(detail)}`);
   }

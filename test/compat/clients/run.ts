@@ -22,7 +22,6 @@ import { txnChecks } from "./etcdctl/txn.ts";
 import { watchChecks } from "./etcdctl/watch.ts";
 import { type ClientCommand, goClient, javaClient, pythonClient } from "./external-clients.ts";
 import { httpChecks } from "./http.ts";
-import { knownFailures } from "./known-failures.ts";
 import { migrationChecks } from "./migration.ts";
 import { mixedClusterChecks } from "./mixed-cluster.ts";
 import { patroniChecks } from "./patroni.ts";
@@ -133,7 +132,7 @@ total.addAll(reports);
 total.finish();
 
 function newReport(prefix: string): Report {
-  const report = new Report({ prefix, filter, mayFail: knownFailures });
+  const report = new Report({ prefix, filter });
   reports.push(report);
   return report;
 }

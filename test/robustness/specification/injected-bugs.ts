@@ -19,6 +19,7 @@ export const detectableBugs: ReadonlyMap<string, DetectableBug> = new Map([
 export const undetectableBugs: readonly string[] = [
   "skip read index",
   "read own state",
+  "stale compares",
   "apply twice",
   "lose an entry",
   "lease early",

@@ -103,8 +103,8 @@ async function endpointChecks({ ctl, report }: CtlContext): Promise<void> {
     assert.equal(now?.hash_revision, revision);
     assert.ok((now?.hash ?? 0) > 0);
     await ctl.put("hash/a", "2");
-    const knownFailures = await hash();
-    assert.notEqual(knownFailures?.hash, now?.hash);
+    const later = await hash();
+    assert.notEqual(later?.hash, now?.hash);
     assert.equal(
       (await hash(`--rev=${revision}`))?.hash,
       now?.hash,
