@@ -4,6 +4,8 @@
  * Errors use the texts of Go's protojson, with line and column. `ValueSplitter` has already validated the
  * JSON syntax.
  */
+
+import { FieldWriter } from "../../codec/field-writer.ts";
 import { layoutOf, type MessageTable, type TableField } from "../../codec/message-table.ts";
 import { encodeUtf8 } from "../../codec/protowire-write.ts";
 import type { ScalarName } from "../../codec/scalars.ts";
@@ -11,7 +13,6 @@ import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { ValueSplitter } from "./value-splitter.ts";
-import { WireWriter } from "./wire-writer.ts";
 
 /** Decodes the JSON string of a `bytes` field (base64 or plain text). Returns undefined if it is invalid. */
 export type BytesOf = (text: string, field: TableField) => Uint8Array | undefined;
@@ -53,7 +54,7 @@ export function* parseMessage(
   } catch {
     throw invalidArgument("proto: syntax error: invalid UTF-8 in string");
   }
-  const writer = new WireWriter();
+  const writer = new FieldWriter();
   try {
     yield* new MessageParser(text, bytesOf).message(desc, writer);
   } catch (error) {
@@ -103,7 +104,7 @@ class MessageParser {
     this.#bytesOf = bytesOf;
   }
 
-  *message(desc: MessageTable, writer: WireWriter): Steps<void> {
+  *message(desc: MessageTable, writer: FieldWriter): Steps<void> {
     this.#skipSpace();
     if (this.#text[this.#at] !== "{") throw this.#unexpectedToken();
     this.#at++;
@@ -141,7 +142,7 @@ class MessageParser {
     }
   }
 
-  *#list(field: TableField, writer: WireWriter): Steps<void> {
+  *#list(field: TableField, writer: FieldWriter): Steps<void> {
     if (this.#text[this.#at] !== "[") throw this.#unexpectedToken();
     this.#at++;
     for (;;) {
@@ -154,7 +155,7 @@ class MessageParser {
     }
   }
 
-  *#element(field: TableField, writer: WireWriter): Steps<void> {
+  *#element(field: TableField, writer: FieldWriter): Steps<void> {
     if (field.message) {
       writer.begin(field.number);
       yield* this.message(field.message, writer);
@@ -163,7 +164,7 @@ class MessageParser {
     else this.#scalar(field, writer);
   }
 
-  #enum(field: TableField, writer: WireWriter): void {
+  #enum(field: TableField, writer: FieldWriter): void {
     const at = this.#at;
     if (this.#text[at] === '"') {
       const name = this.#string();
@@ -178,7 +179,7 @@ class MessageParser {
     writer.varint(field.number, value);
   }
 
-  #scalar(field: TableField, writer: WireWriter): void {
+  #scalar(field: TableField, writer: FieldWriter): void {
     const type = field.scalar!;
     const at = this.#at;
     const isString = this.#text[at] === '"';

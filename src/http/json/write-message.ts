@@ -5,8 +5,9 @@
  * event loop.
  */
 import { type EnumTable, layoutOf, type MessageTable, type TableField } from "../../codec/message-table.ts";
+import { noBytes, Reader } from "../../codec/protowire-read.ts";
 import { assert } from "../../lib/assert.ts";
-import { WireReader } from "./wire-reader.ts";
+import { concatBytes } from "../../lib/bytes.ts";
 
 /** Approximate size of an output chunk, in characters. */
 export const chunkCharacters = 32 * 1024;
@@ -29,7 +30,7 @@ export function* writeMessage(
   options: WriteOptions = {},
 ): Generator<string, void, undefined> {
   const writer = new MessageWriter(options);
-  yield* writer.message(desc, new WireReader(parts));
+  yield* writer.message(desc, parts);
   yield writer.take();
 }
 
@@ -51,54 +52,64 @@ class MessageWriter {
     return text;
   }
 
-  *message(desc: MessageTable, reader: WireReader): Generator<string, void, undefined> {
+  *message(desc: MessageTable, parts: readonly Uint8Array[]): Generator<string, void, undefined> {
     const { byNumber, maps } = layoutOf(desc);
+    const input = new SplitMessage(parts);
     const written: TableField[] = [];
     this.#text += "{";
-    while (reader.next()) {
-      const field = byNumber.get(reader.fieldNumber) ?? maps.get(reader.fieldNumber);
-      if (field === undefined || !this.#begin(field, reader, written)) continue;
-      if (field.message === undefined) this.#value(field, reader);
-      else if (field.isMap) yield* this.#mapEntry(field.message, new WireReader(reader.parts));
-      else if (layoutOf(field.message).isFlat) this.#flat(field.message, new WireReader(reader.parts));
-      else yield* this.message(field.message, new WireReader(reader.parts));
+    while (input.more()) {
+      const tag = input.reader.tag();
+      const field = byNumber.get(tag >>> 3) ?? maps.get(tag >>> 3);
+      if (isVarint(tag)) this.#integer(field, input.reader, written);
+      else {
+        const body = input.body();
+        if (field?.message === undefined) this.#bytes(field, concatBytes(body), written);
+        else {
+          this.#begin(field, false, written);
+          if (field.isMap) yield* this.#mapEntry(field.message, new Reader(concatBytes(body)));
+          else if (layoutOf(field.message).isFlat) this.#flat(field.message, new Reader(concatBytes(body)));
+          else yield* this.message(field.message, body);
+        }
+      }
       if (this.#text.length >= chunkCharacters) yield this.take();
     }
     this.#text += `${closerOf(written.at(-1))}}`;
   }
 
   /** Writes a message without nested messages, such as a key-value pair, without the cost of a generator. */
-  #flat(desc: MessageTable, reader: WireReader): void {
+  #flat(desc: MessageTable, reader: Reader): void {
     const { byNumber } = layoutOf(desc);
     const written: TableField[] = [];
     this.#text += "{";
-    while (reader.next()) {
-      const field = byNumber.get(reader.fieldNumber);
-      if (field !== undefined && this.#begin(field, reader, written)) this.#value(field, reader);
+    while (reader.more()) {
+      const tag = reader.tag();
+      const field = byNumber.get(tag >>> 3);
+      if (isVarint(tag)) this.#integer(field, reader, written);
+      else this.#bytes(field, reader.bytesField(), written);
     }
     this.#text += `${closerOf(written.at(-1))}}`;
   }
 
   /** An entry of a map is encoded as a message with the key in field 1 and the value in field 2. */
-  *#mapEntry(valueDesc: MessageTable, entry: WireReader): Generator<string, void, undefined> {
+  *#mapEntry(valueDesc: MessageTable, entry: Reader): Generator<string, void, undefined> {
     let key = "";
-    let value: readonly Uint8Array[] = [];
-    while (entry.next()) {
-      if (entry.fieldNumber === 1) key = decoder.decode(entry.bytes);
-      else value = entry.parts;
+    let value = noBytes;
+    while (entry.more()) {
+      if (entry.tag() >>> 3 === 1) key = entry.string();
+      else value = entry.bytesField();
     }
     this.#text += `${this.#quoted(key)}:`;
-    yield* this.message(valueDesc, new WireReader(value));
+    yield* this.message(valueDesc, [value]);
   }
 
   /** Writes what precedes a value: a comma or the field's name. Returns false for a default value, which is omitted. */
-  #begin(field: TableField, reader: WireReader, written: TableField[]): boolean {
+  #begin(field: TableField, isZero: boolean, written: TableField[]): boolean {
     const previous = written.at(-1);
     if (previous === field && field.isRepeated) {
       this.#text += ",";
       return true;
     }
-    if (!field.isRepeated && !field.message && !field.oneof && reader.isZero) return false;
+    if (!field.isRepeated && !field.oneof && isZero) return false;
     assert(!written.includes(field), "a field occurs twice in a response");
     if (previous !== undefined) this.#text += `${closerOf(previous)},`;
     this.#text += `"${this.#camelCase ? field.localName : field.name}":`;
@@ -107,34 +118,26 @@ class MessageWriter {
     return true;
   }
 
-  #value(field: TableField, reader: WireReader): void {
-    if (field.enum) {
-      const number = Number(BigInt.asIntN(32, reader.varint));
-      const name = nameOf(field.enum, number);
-      this.#text += name === undefined ? String(number) : `"${name}"`;
-      return;
+  /** Reads and writes a varint field. `field` is undefined for an unknown field, which is skipped. */
+  #integer(field: TableField | undefined, reader: Reader, written: TableField[]): void {
+    const start = reader.at;
+    let value: number | bigint = field?.scalar === "uint64" ? reader.uint() : reader.int();
+    if (field === undefined || !this.#begin(field, value === 0, written)) return;
+    // Creating a bigint is slow, so only a value that was rounded is read again.
+    if (!Number.isSafeInteger(value)) {
+      reader.at = start;
+      value = field.scalar === "uint64" ? reader.bigUint() : reader.bigInt();
     }
-    switch (field.scalar) {
-      case "bytes":
-        this.#text += this.#textOf
-          ? this.#quoted(this.#textOf(reader.bytes, field))
-          : `"${toBase64(reader.bytes)}"`;
-        break;
-      case "string":
-        this.#text += this.#quoted(decoder.decode(reader.bytes));
-        break;
-      case "bool":
-        this.#text += reader.isZero ? "false" : "true";
-        break;
-      case "int64":
-        this.#text += `"${reader.signedText}"`;
-        break;
-      case "uint64":
-        this.#text += `"${reader.varint}"`;
-        break;
-      default:
-        this.#text += String(reader.varint);
-    }
+    if (field.enum) this.#text += enumText(field.enum, Number(value));
+    else if (field.scalar === "bool") this.#text += value === 0 ? "false" : "true";
+    else this.#text += field.scalar === "uint32" ? value : `"${value}"`;
+  }
+
+  /** Writes a `bytes` or `string` field, unless it is unknown. */
+  #bytes(field: TableField | undefined, bytes: Uint8Array, written: TableField[]): void {
+    if (field === undefined || !this.#begin(field, bytes.length === 0, written)) return;
+    if (field.scalar === "string") this.#text += this.#quoted(decoder.decode(bytes));
+    else this.#text += this.#textOf ? this.#quoted(this.#textOf(bytes, field)) : `"${toBase64(bytes)}"`;
   }
 
   #quoted(text: string): string {
@@ -143,14 +146,60 @@ class MessageWriter {
   }
 }
 
+/** etcd's messages have only varint and length-delimited fields. */
+function isVarint(tag: number): boolean {
+  assert((tag & 5) === 0, "expected a varint or length-delimited field");
+  return (tag & 7) === 0;
+}
+
+/** Maximum size of a tag and the varint that follows it. */
+const fieldHeadBytes = 15;
+
+/** Reads a message that is split over several arrays at arbitrary offsets, without joining them. */
+class SplitMessage {
+  reader = new Reader(noBytes);
+  /** The parts after `reader`, in reverse order. */
+  readonly #unread: Uint8Array[];
+
+  constructor(parts: readonly Uint8Array[]) {
+    this.#unread = parts.toReversed();
+  }
+
+  /** Whether another field follows. If so, `reader` holds its tag and its varint value or length. */
+  more(): boolean {
+    while (this.#unread.length > 0 && this.reader.end - this.reader.at < fieldHeadBytes) {
+      const part = this.#unread.pop()!;
+      if (!this.reader.more()) this.reader = new Reader(part);
+      else {
+        this.reader = new Reader(concatBytes([this.reader.rest(), part.subarray(0, fieldHeadBytes)]));
+        if (part.length > fieldHeadBytes) this.#unread.push(part.subarray(fieldHeadBytes));
+      }
+    }
+    return this.reader.more();
+  }
+
+  /** Reads the value of a length-delimited field, as views into the parts. */
+  body(): Uint8Array[] {
+    const views: Uint8Array[] = [];
+    for (let left = this.reader.uint(); ; this.reader = new Reader(this.#unread.pop()!)) {
+      const view = this.reader.bytes.subarray(this.reader.at, this.reader.at + left);
+      views.push(view);
+      this.reader.at += view.length;
+      left -= view.length;
+      if (left === 0) return views;
+      assert(this.#unread.length > 0, "a response is truncated");
+    }
+  }
+}
+
 function closerOf(field: TableField | undefined): string {
   if (field?.isRepeated !== true) return "";
   return field.isMap ? "}" : "]";
 }
 
-function nameOf({ numbers }: EnumTable, number: number): string | undefined {
-  for (const name in numbers) if (numbers[name] === number) return name;
-  return undefined;
+function enumText({ numbers }: EnumTable, number: number): string {
+  for (const name in numbers) if (numbers[name] === number) return `"${name}"`;
+  return String(number);
 }
 
 const decoder = new TextDecoder();

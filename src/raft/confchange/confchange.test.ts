@@ -13,6 +13,7 @@ import {
   encodeConfChange,
   encodeConfChangeV2,
 } from "../../codec/conf-change-wire.ts";
+import { DecodeError } from "../../codec/protowire-read.ts";
 import { type ConfState, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { ConfChangeSchema, ConfChangeV2Schema } from "../../gen/raftpb/raft_pb.ts";
 import type { MemberId } from "../../lib/ids.ts";
@@ -217,10 +218,10 @@ describe("conf change encoding", () => {
       context: Uint8Array.of(1, 2),
     });
     for (const cut of [2, bytes.length - 1]) {
-      assert.throws(() => decodeConfChange(bytes.subarray(0, cut)), RangeError);
+      assert.throws(() => decodeConfChange(bytes.subarray(0, cut)), DecodeError);
     }
-    assert.throws(() => decodeConfChange(Uint8Array.of(0x0b)), /wire type/);
-    assert.throws(() => decodeConfChange(Uint8Array.of(8, ...Array<number>(11).fill(255))), /overlong/);
+    assert.throws(() => decodeConfChange(Uint8Array.of(0x0b)), DecodeError);
+    assert.throws(() => decodeConfChange(Uint8Array.of(8, ...Array<number>(11).fill(255))), DecodeError);
   });
 
   it("skips unknown fields", () => {

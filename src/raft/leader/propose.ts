@@ -81,7 +81,7 @@ export function checkConfChange(raft: Raft, entry: Entry): string | undefined {
     change = confChangeOf(entry);
   } catch (error) {
     // If appended, a malformed change would crash every member that applies it.
-    return (error as RangeError).message;
+    return `malformed conf change: ${(error as Error).message}`;
   }
   if (change === undefined) return undefined;
   const unknown = change.changes.find(({ type }) => !knownTypes.includes(type));

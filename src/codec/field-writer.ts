@@ -1,13 +1,16 @@
 /**
- * Writes a protobuf message field by field. The length of a nested message precedes it but is known only at its end, so
+ * Writes a protobuf message field by field, including zero values.
+ *
+ * The length of a nested message precedes it but is known only at its end, so
  * fields go into one buffer and `finish` inserts the prefixes: the cost is linear at any nesting depth.
  */
-import { bigVarintSize, varintSize, writeBigVarint, writeVarint } from "../../codec/protowire-write.ts";
-import type { Steps } from "../../lib/steps.ts";
+
+import type { Steps } from "../lib/steps.ts";
+import { bigVarintSize, varintSize, writeBigVarint, writeVarint } from "./protowire-write.ts";
 
 const prefixesPerStep = 4096;
 
-export class WireWriter {
+export class FieldWriter {
   #buffer = new Uint8Array(64);
   #length = 0;
   /** For each nested message, in order of its start: offset in the buffer, tag and encoded length. */
