@@ -1,6 +1,6 @@
 /**
- * Generates src/gen/tables, which describes the protobuf messages as tables (src/codec/message-table.ts), and
- * src/gen/plain, which types them as plain objects with their .proto field names. This is the second step of
+ * Generates src/gen/tables, which describes the protobuf messages as tables (src/codec/message-table.ts) and
+ * types them as plain objects with their .proto field names. This is the second step of
  * `npm run gen`; a test fails when the output is out of date.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -65,18 +65,10 @@ const shapeName = (desc: Named): string =>
   desc.typeName.slice(desc.file.proto.package.length + 1).replaceAll(".", "_");
 const tableName = (desc: Named): string => `${shapeName(desc)}Schema`;
 
-/** Returns the contents of all generated table and type files, by path. */
+/** Returns the contents of all generated files, by path. */
 export function tableFiles(): Map<string, string> {
-  return new Map(
-    files.flatMap((file) => [
-      [`src/gen/tables/${nameOf(file)}.ts`, textOf(file)],
-      [`src/gen/plain/${nameOf(file)}.ts`, plainTextOf(file)],
-    ]),
-  );
+  return new Map(files.map((file) => [`src/gen/tables/${nameOf(file)}.ts`, textOf(file)]));
 }
-
-const headOf = (file: DescFile): string =>
-  `// Written by scripts/message-tables.ts from ${nameOf(file)}.proto: \`npm run gen\`.\n`;
 
 function textOf(file: DescFile): string {
   const messages = file.messages.flatMap(withNested);
@@ -88,17 +80,14 @@ function textOf(file: DescFile): string {
   ];
   if (file.services.length > 0) types.push("ServiceTable");
   return [
-    headOf(file),
+    `// Written by scripts/message-tables.ts from ${nameOf(file)}.proto: \`npm run gen\`.\n`,
     `import type { ${types.toSorted().join(", ")} } from "${up}../codec/message-table.ts";`,
     `import type * as pb from "${up}${nameOf(file)}_pb.ts";`,
-    `import type * as plain from "${up}plain/${nameOf(file)}.ts";`,
-    ...importsOf(file, messages, tableName).map((text) => `import ${text}`),
-    "",
-    ...messages.map((message) => `export type ${shapeName(message)} = pb.${shapeName(message)};`),
+    ...importsOf(file, messages),
     "",
     ...enums.map(enumText),
-    ...messages.map(messageText),
-    ...file.services.map(serviceText),
+    ...messages.flatMap((message) => [plainMessageText(message), messageText(message)]),
+    ...file.services.flatMap((service) => [plainServiceText(service), serviceText(service)]),
   ].join("\n");
 }
 
@@ -110,12 +99,8 @@ const withNested = (message: DescMessage): DescMessage[] => [
   ...message.nestedMessages.flatMap(withNested),
 ];
 
-/** Returns the import clauses for the types that `file` uses from other files. */
-function importsOf(
-  file: DescFile,
-  messages: readonly DescMessage[],
-  importName: (desc: Named) => string,
-): string[] {
+/** Returns the imports of the tables and types that `file` uses from other files. */
+function importsOf(file: DescFile, messages: readonly DescMessage[]): string[] {
   const used = [
     ...messages.flatMap(({ fields }) => fields.filter(hasRow).map((field) => field.message ?? field.enum)),
     ...file.services.flatMap(({ methods }) => methods.flatMap(({ input, output }) => [input, output])),
@@ -123,8 +108,10 @@ function importsOf(
   const byFile = Map.groupBy(new Set(used), (desc) => nameOf(desc.file));
   const up = "../".repeat(nameOf(file).split("/").length - 1) || "./";
   return [...byFile].map(([name, descs]) => {
-    const names = descs.map(importName).toSorted();
-    return `{ ${names.join(", ")} } from "${up}${name}.ts";`;
+    const names = descs.flatMap((desc) =>
+      desc.kind === "enum" ? [tableName(desc)] : [`type ${shapeName(desc)}`, tableName(desc)],
+    );
+    return `import { ${names.join(", ")} } from "${up}${name}.ts";`;
   });
 }
 
@@ -144,7 +131,7 @@ function messageText(desc: DescMessage): string {
     .toSorted((a, b) => a.number - b.number)
     .map((field) => `    ${rowText(field)},\n`)
     .join("");
-  const types = `typeof pb.${tableName(desc)}, plain.${shapeName(desc)}`;
+  const types = `typeof pb.${tableName(desc)}, ${shapeName(desc)}`;
   return `export const ${tableName(desc)}: MessageTable<${types}> = {
   kind: "message",
   typeName: "${desc.typeName}",
@@ -168,22 +155,11 @@ function serviceText(desc: DescService): string {
     ({ name, input, output, methodKind }) =>
       `    ["${name}", ${tableName(input)}, ${tableName(output)}, "${methodKind}"],\n`,
   );
-  return `export const ${desc.name}: ServiceTable<plain.${desc.name}> = {
+  return `export const ${desc.name}: ServiceTable<${desc.name}> = {
   typeName: "${desc.typeName}",
   rows: () => [\n${rows.join("")}  ],
 };
 `;
-}
-
-function plainTextOf(file: DescFile): string {
-  const messages = file.messages.flatMap(withNested);
-  return [
-    headOf(file),
-    ...importsOf(file, messages, shapeName).map((text) => `import type ${text}`),
-    "",
-    ...messages.map(plainMessageText),
-    ...file.services.map(plainServiceText),
-  ].join("\n");
 }
 
 function plainMessageText(desc: DescMessage): string {

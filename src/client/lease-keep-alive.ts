@@ -1,7 +1,7 @@
 /** Keeps a lease alive by renewing it every third of its TTL. The stream is reopened when it breaks. */
 import { setTimeout as delay } from "node:timers/promises";
 import { errors } from "../errors/table.ts";
-import type { LeaseKeepAliveResponse } from "../gen/plain/etcdserverpb/rpc.ts";
+import type { LeaseKeepAliveResponse } from "../gen/tables/etcdserverpb/rpc.ts";
 import type { Client } from "./client.ts";
 import { ClientError } from "./client-error.ts";
 import { leaseKeepAlive } from "./methods/lease.ts";

@@ -11,8 +11,8 @@ import type {
   WatchCreateRequest,
   WatchRequest,
   WatchResponse,
-} from "../gen/plain/etcdserverpb/rpc.ts";
-import type { Event } from "../gen/plain/mvccpb/kv.ts";
+} from "../gen/tables/etcdserverpb/rpc.ts";
+import type { Event } from "../gen/tables/mvccpb/kv.ts";
 import type { Client } from "./client.ts";
 import { ClientError } from "./client-error.ts";
 import type { MessageStream } from "./message-stream.ts";

@@ -28,8 +28,7 @@ export interface MessageTable<Desc = unknown, Plain = unknown> {
   /** Whether messages use the field names of the .proto file. See `plainTable`. */
   readonly isPlain?: boolean;
   /**
-   * For type inference only. `desc` is the generated descriptor type and `plain` is the plain-object type
-   * (src/gen/plain).
+   * For type inference only. `desc` is the generated descriptor type and `plain` is the plain-object type.
    */
   readonly desc?: Desc;
   readonly plain?: Plain;
@@ -43,8 +42,7 @@ export interface ServiceTable<Plain = unknown> {
   readonly typeName: string;
   readonly rows: () => readonly MethodRow[];
   /**
-   * For type inference only: the kind and the plain request and response types of each method
-   * (src/gen/plain).
+   * For type inference only: the kind and the plain request and response types of each method.
    */
   readonly plain?: Plain;
 }

@@ -11,7 +11,7 @@ import type { LogMetadata } from "../codec/log-metadata.ts";
 import { decodeRaftRequest } from "../codec/raft-internal.ts";
 import { type ConfState, type Entry, EntryType, emptyConfState } from "../codec/raftpb/entry.ts";
 import type { Snapshot } from "../codec/raftpb/message.ts";
-import type { ClusterMemberAttrSetRequest } from "../gen/tables/membershippb/membership.ts";
+import type { ClusterMemberAttrSetRequest } from "../gen/membershippb/membership_pb.ts";
 import { noMember } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Cluster } from "../membership/cluster.ts";

@@ -3,8 +3,8 @@ import type { Client, RequestOptions } from "../client/client.ts";
 import * as methods from "../client/methods/kv.ts";
 import { prefixEnd } from "../client/prefix-end.ts";
 import type { PlainInit } from "../codec/message-table.ts";
-import type * as wire from "../gen/plain/etcdserverpb/rpc.ts";
-import type { KeyValue as KeyValueFields } from "../gen/plain/mvccpb/kv.ts";
+import type * as wire from "../gen/tables/etcdserverpb/rpc.ts";
+import type { KeyValue as KeyValueFields } from "../gen/tables/mvccpb/kv.ts";
 import { type Bytes, toBytes, toText } from "./text.ts";
 
 /** A key and its value at some revision. */

@@ -5,7 +5,7 @@ import type { MessageStream } from "../client/message-stream.ts";
 import { watch } from "../client/methods/watch.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import type * as wire from "../gen/plain/etcdserverpb/rpc.ts";
+import type * as wire from "../gen/tables/etcdserverpb/rpc.ts";
 import { type KeyRange, KeyValue, keysOf } from "./kv.ts";
 import type { Bytes } from "./text.ts";
 

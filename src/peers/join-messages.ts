@@ -1,6 +1,6 @@
 /** Encodes the peer messages of `--initial-cluster-state auto`. See proto/etclitepb/join.proto. */
 import { create, fromBinary, toBinary } from "../codec/messages.ts";
-import type { Member as MemberMessage } from "../gen/tables/etcdserverpb/rpc.ts";
+import type { Member as MemberMessage } from "../gen/etcdserverpb/rpc_pb.ts";
 import {
   BootstrapStatusSchema,
   JoinRequestSchema,

@@ -1,6 +1,6 @@
 /** Registry of the replicated request kinds, keyed by the field names of etcd's InternalRaftRequest. */
 import { errors } from "../errors/table.ts";
-import type { InternalRaftRequest } from "../gen/tables/etcdserverpb/raft_internal.ts";
+import type { InternalRaftRequest } from "../gen/etcdserverpb/raft_internal_pb.ts";
 import { alarm } from "./alarm/alarm.ts";
 import { authenticate } from "./auth/authenticate.ts";
 import { authDisable } from "./auth/disable.ts";

@@ -11,14 +11,9 @@ import { create, toBinary } from "../codec/messages.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import {
-  type AlarmMember,
-  AlarmMemberSchema,
-  AlarmType,
-  CompactionRequestSchema,
-} from "../gen/tables/etcdserverpb/rpc.ts";
-import type { Lessor } from "../lease/lessor.ts";
-import { leaseBucket } from "../lease/lessor.ts";
+import type { AlarmMember } from "../gen/etcdserverpb/rpc_pb.ts";
+import { AlarmMemberSchema, AlarmType, CompactionRequestSchema } from "../gen/tables/etcdserverpb/rpc.ts";
+import { type Lessor, leaseBucket } from "../lease/lessor.ts";
 import type { Timer } from "../lib/clock.ts";
 import {
   type LeaseId,
@@ -33,8 +28,7 @@ import type { Logger } from "../lib/logger.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import { TurnClock } from "../lib/turn-clock.ts";
 import { etcdVersion, type MemberVersions, storageVersionIn } from "../lib/versions.ts";
-import type { Cluster } from "../membership/cluster.ts";
-import { membershipBuckets } from "../membership/cluster.ts";
+import { type Cluster, membershipBuckets } from "../membership/cluster.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";

@@ -1,5 +1,5 @@
 /** Leader election: the earliest candidate is the leader and publishes a value. */
-import type { RangeResponse } from "../../gen/plain/etcdserverpb/rpc.ts";
+import type { RangeResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Client } from "../client.ts";
 import { range } from "../methods/kv.ts";
 import { prefixEnd } from "../prefix-end.ts";

@@ -1,6 +1,6 @@
 /** A queue made of the keys under a prefix, ordered by create revision. */
-import type { TxnResponse } from "../../gen/plain/etcdserverpb/rpc.ts";
-import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
+import type { TxnResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
 import type { Client, RequestOptions } from "../client.ts";
 import { deleteRange, range, txn } from "../methods/kv.ts";
 import { Watcher } from "../watcher.ts";

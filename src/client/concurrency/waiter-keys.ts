@@ -3,10 +3,11 @@
  * The key with the lowest create revision under a name is the lock holder or leader.
  */
 import type { PlainInit } from "../../codec/message-table.ts";
-import type { Compare, RangeRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
 import {
+  type Compare,
   Compare_CompareResult,
   Compare_CompareTarget,
+  type RangeRequest,
   RangeRequest_SortOrder,
   RangeRequest_SortTarget,
 } from "../../gen/tables/etcdserverpb/rpc.ts";

@@ -6,7 +6,7 @@ import { prefixEnd } from "../../client/prefix-end.ts";
 import { type WatchEvent, Watcher } from "../../client/watcher.ts";
 import type { PlainInit } from "../../codec/message-table.ts";
 import { errors } from "../../errors/table.ts";
-import type { RequestOp } from "../../gen/plain/etcdserverpb/rpc.ts";
+import type { RequestOp } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { CtlCall } from "../call.ts";
 import { limitsFromFlags, tlsFrom, userFrom } from "../connect.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";

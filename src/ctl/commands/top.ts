@@ -4,7 +4,7 @@ import { Client, type ClientOptions } from "../../client/client.ts";
 import type { Endpoint } from "../../client/endpoint.ts";
 import { memberList } from "../../client/methods/cluster.ts";
 import { status } from "../../client/methods/maintenance.ts";
-import type { Member, StatusResponse } from "../../gen/plain/etcdserverpb/rpc.ts";
+import type { Member, StatusResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { CtlCall } from "../call.ts";
 import { diagnose } from "../diagnose.ts";
 import { orExit } from "../exit.ts";

@@ -3,7 +3,7 @@
  */
 import { txn as method } from "../../client/methods/kv.ts";
 import type { PlainInit } from "../../codec/message-table.ts";
-import type { Compare, RequestOp } from "../../gen/plain/etcdserverpb/rpc.ts";
+import type { Compare, RequestOp } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { type Command, runCommand } from "../../lib/command-line/command.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { CtlCall } from "../call.ts";

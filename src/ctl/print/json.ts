@@ -1,6 +1,5 @@
 /** `-w json`: responses as Go's encoding/json marshals them. */
 import type { PlainTable } from "../../codec/message-table.ts";
-import type * as wire from "../../gen/plain/etcdserverpb/rpc.ts";
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
 import { EventSchema } from "../../gen/tables/mvccpb/kv.ts";
 import { authResponses } from "./auth-responses.ts";
@@ -20,7 +19,7 @@ const wrapped =
   ({ response }: { readonly response: T }): string =>
     line(messageJson(type, response));
 
-type Header = wire.ResponseHeader | undefined;
+type Header = tables.ResponseHeader | undefined;
 
 /** clientv3 embeds the header in lease responses, so its fields appear at the top level. */
 function withHeader(header: Header, members: { readonly [name: string]: Json }): string {
@@ -38,14 +37,14 @@ function hexHeader(header: Header): Json {
   };
 }
 
-function hexMember(member: wire.Member): Json {
+function hexMember(member: tables.Member): Json {
   return { ...(messageJson(tables.MemberSchema, member) as object), ID: member.ID.toString(16) };
 }
 
 interface Members {
   readonly header: Header;
-  readonly member?: wire.Member | undefined;
-  readonly members: readonly wire.Member[];
+  readonly member?: tables.Member | undefined;
+  readonly members: readonly tables.Member[];
 }
 
 /** Member responses are the only ones whose IDs --hex affects. */
@@ -58,7 +57,7 @@ function members<T extends Members>(type: PlainTable<T>, value: T, { isHex }: St
   });
 }
 
-function transaction(response: wire.TxnResponse): Json {
+function transaction(response: tables.TxnResponse): Json {
   return {
     header: response.header && messageJson(tables.ResponseHeaderSchema, response.header),
     succeeded: response.succeeded || undefined,

@@ -1,7 +1,6 @@
 /** `-w protobuf`: responses in their wire encoding. */
 import type { PlainInit, PlainTable } from "../../codec/message-table.ts";
 import { encode } from "../../codec/messages.ts";
-import type * as wire from "../../gen/plain/etcdserverpb/rpc.ts";
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authResponses } from "./auth-responses.ts";
 import type { Output, Printer } from "./results.ts";
@@ -15,7 +14,7 @@ const wrapped =
   ({ response }: { readonly response: T }): Output => [encode(type, response as PlainInit<T>)];
 
 /** etcdctl prints only the header of these lease responses, and scripts rely on that. */
-const header = (of: wire.ResponseHeader | undefined): Output => [
+const header = (of: tables.ResponseHeader | undefined): Output => [
   encode(tables.ResponseHeaderSchema, of ?? {}),
 ];
 

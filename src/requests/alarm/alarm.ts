@@ -1,7 +1,8 @@
 /** Lists, raises and disarms alarms. */
+
+import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
 import {
   AlarmRequest_AlarmAction as Action,
-  type AlarmMember,
   AlarmRequestSchema,
   AlarmType,
 } from "../../gen/tables/etcdserverpb/rpc.ts";

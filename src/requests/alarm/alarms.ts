@@ -2,7 +2,8 @@
 
 import type { MetaChange } from "../../backend/backend.ts";
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
-import { type AlarmMember, AlarmMemberSchema, AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
+import { AlarmMemberSchema, AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { MemberId } from "../../lib/ids.ts";
 

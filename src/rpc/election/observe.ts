@@ -2,8 +2,8 @@
 import { oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
 import { decode, encode } from "../../codec/messages.ts";
-import type { ResponseHeader } from "../../gen/plain/etcdserverpb/rpc.ts";
-import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
+import type { ResponseHeader } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
 import { LeaderRequestSchema, LeaderResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { StoreEvent } from "../../mvcc/types.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";

@@ -1,8 +1,8 @@
 /** Maintenance.Status and Maintenance.Alarm. */
 
 import { fromBinary } from "../../codec/messages.ts";
+import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
 import {
-  type AlarmMember,
   AlarmRequest_AlarmAction,
   AlarmRequestSchema,
   AlarmResponseSchema,

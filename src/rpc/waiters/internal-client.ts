@@ -8,7 +8,7 @@ import type { Method } from "../../client/methods/method.ts";
 import type { MethodKind, PlainInit } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
-import type { TxnRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
+import type { TxnRequest } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcCall, GrpcRoutes } from "../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 

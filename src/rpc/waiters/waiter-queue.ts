@@ -10,7 +10,7 @@ import type { PlainInit, PlainTable } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import type { ResponseHeader } from "../../gen/plain/etcdserverpb/rpc.ts";
+import type { ResponseHeader } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";

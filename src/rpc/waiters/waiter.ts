@@ -4,9 +4,14 @@
  */
 import { createdAt, keyOf, oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
 import type { PlainInit } from "../../codec/message-table.ts";
-import type { RequestOp, ResponseHeader, ResponseOp } from "../../gen/plain/etcdserverpb/rpc.ts";
-import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
-import { Compare_CompareResult, Compare_CompareTarget } from "../../gen/tables/etcdserverpb/rpc.ts";
+import {
+  Compare_CompareResult,
+  Compare_CompareTarget,
+  type RequestOp,
+  type ResponseHeader,
+  type ResponseOp,
+} from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
 import type { InternalClient } from "./internal-client.ts";
 
 export interface Waiter {

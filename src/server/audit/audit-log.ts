@@ -16,9 +16,9 @@ import type {
 } from "../../codec/kv.ts";
 import { layoutOf, type MessageTable, methodsOf } from "../../codec/message-table.ts";
 import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import type { AlarmRequest } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { InternalRaftRequestSchema } from "../../gen/tables/etcdserverpb/raft_internal.ts";
 import {
-  type AlarmRequest,
   AlarmRequest_AlarmAction,
   Auth,
   Cluster,

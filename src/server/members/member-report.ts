@@ -3,7 +3,8 @@
  */
 import type { MessageInit } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
-import { type AlarmMember, AlarmType, type StatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
+import { AlarmType, type StatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { MemberVersions } from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";

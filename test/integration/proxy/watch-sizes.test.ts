@@ -4,7 +4,7 @@ import type { Client } from "../../../src/client/client.ts";
 import { deleteRange, put } from "../../../src/client/methods/kv.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
 import type { PlainInit } from "../../../src/codec/message-table.ts";
-import type { WatchCreateRequest, WatchResponse } from "../../../src/gen/plain/etcdserverpb/rpc.ts";
+import type { WatchCreateRequest, WatchResponse } from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import { withProxy } from "./with-proxy.ts";
 
 const range = { key: Buffer.from("k"), range_end: Buffer.from("l") };

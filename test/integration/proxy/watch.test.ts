@@ -9,7 +9,7 @@ import type {
   WatchCreateRequest,
   WatchRequest,
   WatchResponse,
-} from "../../../src/gen/plain/etcdserverpb/rpc.ts";
+} from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { metricIn, type ProxyFixture, withProxy } from "./with-proxy.ts";
 

@@ -2,18 +2,16 @@
 
 import type { EnumTable, MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../authpb/auth_pb.ts";
-import type * as plain from "../../plain/authpb/auth.ts";
-
-export type UserAddOptions = pb.UserAddOptions;
-export type User = pb.User;
-export type Permission = pb.Permission;
-export type Role = pb.Role;
 
 export const Permission_Type: typeof pb.Permission_Type = { READ: 0, WRITE: 1, READWRITE: 2 };
 export type Permission_Type = pb.Permission_Type;
 export const Permission_TypeSchema: EnumTable = { kind: "enum", numbers: { READ: 0, WRITE: 1, READWRITE: 2 } };
 
-export const UserAddOptionsSchema: MessageTable<typeof pb.UserAddOptionsSchema, plain.UserAddOptions> = {
+export interface UserAddOptions {
+  no_password: boolean;
+}
+
+export const UserAddOptionsSchema: MessageTable<typeof pb.UserAddOptionsSchema, UserAddOptions> = {
   kind: "message",
   typeName: "authpb.UserAddOptions",
   rows: () => [
@@ -21,7 +19,14 @@ export const UserAddOptionsSchema: MessageTable<typeof pb.UserAddOptionsSchema, 
   ],
 };
 
-export const UserSchema: MessageTable<typeof pb.UserSchema, plain.User> = {
+export interface User {
+  name: Uint8Array;
+  password: Uint8Array;
+  roles: string[];
+  options: UserAddOptions | undefined;
+}
+
+export const UserSchema: MessageTable<typeof pb.UserSchema, User> = {
   kind: "message",
   typeName: "authpb.User",
   rows: () => [
@@ -32,7 +37,13 @@ export const UserSchema: MessageTable<typeof pb.UserSchema, plain.User> = {
   ],
 };
 
-export const PermissionSchema: MessageTable<typeof pb.PermissionSchema, plain.Permission> = {
+export interface Permission {
+  permType: number;
+  key: Uint8Array;
+  range_end: Uint8Array;
+}
+
+export const PermissionSchema: MessageTable<typeof pb.PermissionSchema, Permission> = {
   kind: "message",
   typeName: "authpb.Permission",
   rows: () => [
@@ -42,7 +53,12 @@ export const PermissionSchema: MessageTable<typeof pb.PermissionSchema, plain.Pe
   ],
 };
 
-export const RoleSchema: MessageTable<typeof pb.RoleSchema, plain.Role> = {
+export interface Role {
+  name: Uint8Array;
+  keyPermission: Permission[];
+}
+
+export const RoleSchema: MessageTable<typeof pb.RoleSchema, Role> = {
   kind: "message",
   typeName: "authpb.Role",
   rows: () => [

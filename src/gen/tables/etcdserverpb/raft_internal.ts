@@ -2,16 +2,16 @@
 
 import type { MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../etcdserverpb/raft_internal_pb.ts";
-import type * as plain from "../../plain/etcdserverpb/raft_internal.ts";
-import { AlarmRequestSchema, AuthDisableRequestSchema, AuthEnableRequestSchema, AuthRoleAddRequestSchema, AuthRoleDeleteRequestSchema, AuthRoleGetRequestSchema, AuthRoleGrantPermissionRequestSchema, AuthRoleListRequestSchema, AuthRoleRevokePermissionRequestSchema, AuthStatusRequestSchema, AuthUserAddRequestSchema, AuthUserChangePasswordRequestSchema, AuthUserDeleteRequestSchema, AuthUserGetRequestSchema, AuthUserGrantRoleRequestSchema, AuthUserListRequestSchema, AuthUserRevokeRoleRequestSchema, CompactionRequestSchema, DeleteRangeRequestSchema, DowngradeVersionTestRequestSchema, LeaseCheckpointRequestSchema, LeaseGrantRequestSchema, LeaseRevokeRequestSchema, PutRequestSchema, RangeRequestSchema, TxnRequestSchema } from "../etcdserverpb/rpc.ts";
-import { ClusterMemberAttrSetRequestSchema, ClusterVersionSetRequestSchema, DowngradeInfoSetRequestSchema } from "../membershippb/membership.ts";
+import { type RangeRequest, RangeRequestSchema, type PutRequest, PutRequestSchema, type DeleteRangeRequest, DeleteRangeRequestSchema, type TxnRequest, TxnRequestSchema, type CompactionRequest, CompactionRequestSchema, type LeaseGrantRequest, LeaseGrantRequestSchema, type LeaseRevokeRequest, LeaseRevokeRequestSchema, type AlarmRequest, AlarmRequestSchema, type LeaseCheckpointRequest, LeaseCheckpointRequestSchema, type AuthEnableRequest, AuthEnableRequestSchema, type AuthDisableRequest, AuthDisableRequestSchema, type AuthStatusRequest, AuthStatusRequestSchema, type AuthUserAddRequest, AuthUserAddRequestSchema, type AuthUserDeleteRequest, AuthUserDeleteRequestSchema, type AuthUserGetRequest, AuthUserGetRequestSchema, type AuthUserChangePasswordRequest, AuthUserChangePasswordRequestSchema, type AuthUserGrantRoleRequest, AuthUserGrantRoleRequestSchema, type AuthUserRevokeRoleRequest, AuthUserRevokeRoleRequestSchema, type AuthUserListRequest, AuthUserListRequestSchema, type AuthRoleListRequest, AuthRoleListRequestSchema, type AuthRoleAddRequest, AuthRoleAddRequestSchema, type AuthRoleDeleteRequest, AuthRoleDeleteRequestSchema, type AuthRoleGetRequest, AuthRoleGetRequestSchema, type AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionRequestSchema, type AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionRequestSchema, type DowngradeVersionTestRequest, DowngradeVersionTestRequestSchema } from "../etcdserverpb/rpc.ts";
+import { type ClusterVersionSetRequest, ClusterVersionSetRequestSchema, type ClusterMemberAttrSetRequest, ClusterMemberAttrSetRequestSchema, type DowngradeInfoSetRequest, DowngradeInfoSetRequestSchema } from "../membershippb/membership.ts";
 
-export type RequestHeader = pb.RequestHeader;
-export type InternalRaftRequest = pb.InternalRaftRequest;
-export type EmptyResponse = pb.EmptyResponse;
-export type InternalAuthenticateRequest = pb.InternalAuthenticateRequest;
+export interface RequestHeader {
+  ID: bigint;
+  username: string;
+  auth_revision: bigint;
+}
 
-export const RequestHeaderSchema: MessageTable<typeof pb.RequestHeaderSchema, plain.RequestHeader> = {
+export const RequestHeaderSchema: MessageTable<typeof pb.RequestHeaderSchema, RequestHeader> = {
   kind: "message",
   typeName: "etcdserverpb.RequestHeader",
   rows: () => [
@@ -21,7 +21,42 @@ export const RequestHeaderSchema: MessageTable<typeof pb.RequestHeaderSchema, pl
   ],
 };
 
-export const InternalRaftRequestSchema: MessageTable<typeof pb.InternalRaftRequestSchema, plain.InternalRaftRequest> = {
+export interface InternalRaftRequest {
+  header: RequestHeader | undefined;
+  ID: bigint;
+  range: RangeRequest | undefined;
+  put: PutRequest | undefined;
+  delete_range: DeleteRangeRequest | undefined;
+  txn: TxnRequest | undefined;
+  compaction: CompactionRequest | undefined;
+  lease_grant: LeaseGrantRequest | undefined;
+  lease_revoke: LeaseRevokeRequest | undefined;
+  alarm: AlarmRequest | undefined;
+  lease_checkpoint: LeaseCheckpointRequest | undefined;
+  auth_enable: AuthEnableRequest | undefined;
+  auth_disable: AuthDisableRequest | undefined;
+  auth_status: AuthStatusRequest | undefined;
+  authenticate: InternalAuthenticateRequest | undefined;
+  auth_user_add: AuthUserAddRequest | undefined;
+  auth_user_delete: AuthUserDeleteRequest | undefined;
+  auth_user_get: AuthUserGetRequest | undefined;
+  auth_user_change_password: AuthUserChangePasswordRequest | undefined;
+  auth_user_grant_role: AuthUserGrantRoleRequest | undefined;
+  auth_user_revoke_role: AuthUserRevokeRoleRequest | undefined;
+  auth_user_list: AuthUserListRequest | undefined;
+  auth_role_list: AuthRoleListRequest | undefined;
+  auth_role_add: AuthRoleAddRequest | undefined;
+  auth_role_delete: AuthRoleDeleteRequest | undefined;
+  auth_role_get: AuthRoleGetRequest | undefined;
+  auth_role_grant_permission: AuthRoleGrantPermissionRequest | undefined;
+  auth_role_revoke_permission: AuthRoleRevokePermissionRequest | undefined;
+  cluster_version_set: ClusterVersionSetRequest | undefined;
+  cluster_member_attr_set: ClusterMemberAttrSetRequest | undefined;
+  downgrade_info_set: DowngradeInfoSetRequest | undefined;
+  downgrade_version_test: DowngradeVersionTestRequest | undefined;
+}
+
+export const InternalRaftRequestSchema: MessageTable<typeof pb.InternalRaftRequestSchema, InternalRaftRequest> = {
   kind: "message",
   typeName: "etcdserverpb.InternalRaftRequest",
   rows: () => [
@@ -60,13 +95,22 @@ export const InternalRaftRequestSchema: MessageTable<typeof pb.InternalRaftReque
   ],
 };
 
-export const EmptyResponseSchema: MessageTable<typeof pb.EmptyResponseSchema, plain.EmptyResponse> = {
+export interface EmptyResponse {
+}
+
+export const EmptyResponseSchema: MessageTable<typeof pb.EmptyResponseSchema, EmptyResponse> = {
   kind: "message",
   typeName: "etcdserverpb.EmptyResponse",
   rows: () => [],
 };
 
-export const InternalAuthenticateRequestSchema: MessageTable<typeof pb.InternalAuthenticateRequestSchema, plain.InternalAuthenticateRequest> = {
+export interface InternalAuthenticateRequest {
+  name: string;
+  password: string;
+  simple_token: string;
+}
+
+export const InternalAuthenticateRequestSchema: MessageTable<typeof pb.InternalAuthenticateRequestSchema, InternalAuthenticateRequest> = {
   kind: "message",
   typeName: "etcdserverpb.InternalAuthenticateRequest",
   rows: () => [

@@ -2,108 +2,8 @@
 
 import type { EnumTable, MessageTable, ServiceTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../etcdserverpb/rpc_pb.ts";
-import type * as plain from "../../plain/etcdserverpb/rpc.ts";
-import { EventSchema, KeyValueSchema } from "../mvccpb/kv.ts";
-import { PermissionSchema, UserAddOptionsSchema } from "../authpb/auth.ts";
-
-export type ResponseHeader = pb.ResponseHeader;
-export type RangeRequest = pb.RangeRequest;
-export type RangeResponse = pb.RangeResponse;
-export type PutRequest = pb.PutRequest;
-export type PutResponse = pb.PutResponse;
-export type DeleteRangeRequest = pb.DeleteRangeRequest;
-export type DeleteRangeResponse = pb.DeleteRangeResponse;
-export type RequestOp = pb.RequestOp;
-export type ResponseOp = pb.ResponseOp;
-export type Compare = pb.Compare;
-export type TxnRequest = pb.TxnRequest;
-export type TxnResponse = pb.TxnResponse;
-export type CompactionRequest = pb.CompactionRequest;
-export type CompactionResponse = pb.CompactionResponse;
-export type HashRequest = pb.HashRequest;
-export type HashKVRequest = pb.HashKVRequest;
-export type HashKVResponse = pb.HashKVResponse;
-export type HashResponse = pb.HashResponse;
-export type SnapshotRequest = pb.SnapshotRequest;
-export type SnapshotResponse = pb.SnapshotResponse;
-export type WatchRequest = pb.WatchRequest;
-export type WatchCreateRequest = pb.WatchCreateRequest;
-export type WatchCancelRequest = pb.WatchCancelRequest;
-export type WatchProgressRequest = pb.WatchProgressRequest;
-export type WatchResponse = pb.WatchResponse;
-export type LeaseGrantRequest = pb.LeaseGrantRequest;
-export type LeaseGrantResponse = pb.LeaseGrantResponse;
-export type LeaseRevokeRequest = pb.LeaseRevokeRequest;
-export type LeaseRevokeResponse = pb.LeaseRevokeResponse;
-export type LeaseCheckpoint = pb.LeaseCheckpoint;
-export type LeaseCheckpointRequest = pb.LeaseCheckpointRequest;
-export type LeaseCheckpointResponse = pb.LeaseCheckpointResponse;
-export type LeaseKeepAliveRequest = pb.LeaseKeepAliveRequest;
-export type LeaseKeepAliveResponse = pb.LeaseKeepAliveResponse;
-export type LeaseTimeToLiveRequest = pb.LeaseTimeToLiveRequest;
-export type LeaseTimeToLiveResponse = pb.LeaseTimeToLiveResponse;
-export type LeaseLeasesRequest = pb.LeaseLeasesRequest;
-export type LeaseStatus = pb.LeaseStatus;
-export type LeaseLeasesResponse = pb.LeaseLeasesResponse;
-export type Member = pb.Member;
-export type MemberAddRequest = pb.MemberAddRequest;
-export type MemberAddResponse = pb.MemberAddResponse;
-export type MemberRemoveRequest = pb.MemberRemoveRequest;
-export type MemberRemoveResponse = pb.MemberRemoveResponse;
-export type MemberUpdateRequest = pb.MemberUpdateRequest;
-export type MemberUpdateResponse = pb.MemberUpdateResponse;
-export type MemberListRequest = pb.MemberListRequest;
-export type MemberListResponse = pb.MemberListResponse;
-export type MemberPromoteRequest = pb.MemberPromoteRequest;
-export type MemberPromoteResponse = pb.MemberPromoteResponse;
-export type DefragmentRequest = pb.DefragmentRequest;
-export type DefragmentResponse = pb.DefragmentResponse;
-export type MoveLeaderRequest = pb.MoveLeaderRequest;
-export type MoveLeaderResponse = pb.MoveLeaderResponse;
-export type AlarmRequest = pb.AlarmRequest;
-export type AlarmMember = pb.AlarmMember;
-export type AlarmResponse = pb.AlarmResponse;
-export type DowngradeRequest = pb.DowngradeRequest;
-export type DowngradeResponse = pb.DowngradeResponse;
-export type DowngradeVersionTestRequest = pb.DowngradeVersionTestRequest;
-export type StatusRequest = pb.StatusRequest;
-export type StatusResponse = pb.StatusResponse;
-export type DowngradeInfo = pb.DowngradeInfo;
-export type AuthEnableRequest = pb.AuthEnableRequest;
-export type AuthDisableRequest = pb.AuthDisableRequest;
-export type AuthStatusRequest = pb.AuthStatusRequest;
-export type AuthenticateRequest = pb.AuthenticateRequest;
-export type AuthUserAddRequest = pb.AuthUserAddRequest;
-export type AuthUserGetRequest = pb.AuthUserGetRequest;
-export type AuthUserDeleteRequest = pb.AuthUserDeleteRequest;
-export type AuthUserChangePasswordRequest = pb.AuthUserChangePasswordRequest;
-export type AuthUserGrantRoleRequest = pb.AuthUserGrantRoleRequest;
-export type AuthUserRevokeRoleRequest = pb.AuthUserRevokeRoleRequest;
-export type AuthRoleAddRequest = pb.AuthRoleAddRequest;
-export type AuthRoleGetRequest = pb.AuthRoleGetRequest;
-export type AuthUserListRequest = pb.AuthUserListRequest;
-export type AuthRoleListRequest = pb.AuthRoleListRequest;
-export type AuthRoleDeleteRequest = pb.AuthRoleDeleteRequest;
-export type AuthRoleGrantPermissionRequest = pb.AuthRoleGrantPermissionRequest;
-export type AuthRoleRevokePermissionRequest = pb.AuthRoleRevokePermissionRequest;
-export type AuthEnableResponse = pb.AuthEnableResponse;
-export type AuthDisableResponse = pb.AuthDisableResponse;
-export type AuthStatusResponse = pb.AuthStatusResponse;
-export type AuthenticateResponse = pb.AuthenticateResponse;
-export type AuthUserAddResponse = pb.AuthUserAddResponse;
-export type AuthUserGetResponse = pb.AuthUserGetResponse;
-export type AuthUserDeleteResponse = pb.AuthUserDeleteResponse;
-export type AuthUserChangePasswordResponse = pb.AuthUserChangePasswordResponse;
-export type AuthUserGrantRoleResponse = pb.AuthUserGrantRoleResponse;
-export type AuthUserRevokeRoleResponse = pb.AuthUserRevokeRoleResponse;
-export type AuthRoleAddResponse = pb.AuthRoleAddResponse;
-export type AuthRoleGetResponse = pb.AuthRoleGetResponse;
-export type AuthRoleListResponse = pb.AuthRoleListResponse;
-export type AuthUserListResponse = pb.AuthUserListResponse;
-export type AuthRoleDeleteResponse = pb.AuthRoleDeleteResponse;
-export type AuthRoleGrantPermissionResponse = pb.AuthRoleGrantPermissionResponse;
-export type AuthRoleRevokePermissionResponse = pb.AuthRoleRevokePermissionResponse;
-export type RangeStreamResponse = pb.RangeStreamResponse;
+import { type KeyValue, KeyValueSchema, type Event, EventSchema } from "../mvccpb/kv.ts";
+import { type UserAddOptions, UserAddOptionsSchema, type Permission, PermissionSchema } from "../authpb/auth.ts";
 
 export const AlarmType: typeof pb.AlarmType = { NONE: 0, NOSPACE: 1, CORRUPT: 2 };
 export type AlarmType = pb.AlarmType;
@@ -137,7 +37,14 @@ export const DowngradeRequest_DowngradeAction: typeof pb.DowngradeRequest_Downgr
 export type DowngradeRequest_DowngradeAction = pb.DowngradeRequest_DowngradeAction;
 export const DowngradeRequest_DowngradeActionSchema: EnumTable = { kind: "enum", numbers: { VALIDATE: 0, ENABLE: 1, CANCEL: 2 } };
 
-export const ResponseHeaderSchema: MessageTable<typeof pb.ResponseHeaderSchema, plain.ResponseHeader> = {
+export interface ResponseHeader {
+  cluster_id: bigint;
+  member_id: bigint;
+  revision: bigint;
+  raft_term: bigint;
+}
+
+export const ResponseHeaderSchema: MessageTable<typeof pb.ResponseHeaderSchema, ResponseHeader> = {
   kind: "message",
   typeName: "etcdserverpb.ResponseHeader",
   rows: () => [
@@ -148,7 +55,23 @@ export const ResponseHeaderSchema: MessageTable<typeof pb.ResponseHeaderSchema, 
   ],
 };
 
-export const RangeRequestSchema: MessageTable<typeof pb.RangeRequestSchema, plain.RangeRequest> = {
+export interface RangeRequest {
+  key: Uint8Array;
+  range_end: Uint8Array;
+  limit: bigint;
+  revision: bigint;
+  sort_order: number;
+  sort_target: number;
+  serializable: boolean;
+  keys_only: boolean;
+  count_only: boolean;
+  min_mod_revision: bigint;
+  max_mod_revision: bigint;
+  min_create_revision: bigint;
+  max_create_revision: bigint;
+}
+
+export const RangeRequestSchema: MessageTable<typeof pb.RangeRequestSchema, RangeRequest> = {
   kind: "message",
   typeName: "etcdserverpb.RangeRequest",
   rows: () => [
@@ -168,7 +91,14 @@ export const RangeRequestSchema: MessageTable<typeof pb.RangeRequestSchema, plai
   ],
 };
 
-export const RangeResponseSchema: MessageTable<typeof pb.RangeResponseSchema, plain.RangeResponse> = {
+export interface RangeResponse {
+  header: ResponseHeader | undefined;
+  kvs: KeyValue[];
+  more: boolean;
+  count: bigint;
+}
+
+export const RangeResponseSchema: MessageTable<typeof pb.RangeResponseSchema, RangeResponse> = {
   kind: "message",
   typeName: "etcdserverpb.RangeResponse",
   rows: () => [
@@ -179,7 +109,16 @@ export const RangeResponseSchema: MessageTable<typeof pb.RangeResponseSchema, pl
   ],
 };
 
-export const PutRequestSchema: MessageTable<typeof pb.PutRequestSchema, plain.PutRequest> = {
+export interface PutRequest {
+  key: Uint8Array;
+  value: Uint8Array;
+  lease: bigint;
+  prev_kv: boolean;
+  ignore_value: boolean;
+  ignore_lease: boolean;
+}
+
+export const PutRequestSchema: MessageTable<typeof pb.PutRequestSchema, PutRequest> = {
   kind: "message",
   typeName: "etcdserverpb.PutRequest",
   rows: () => [
@@ -192,7 +131,12 @@ export const PutRequestSchema: MessageTable<typeof pb.PutRequestSchema, plain.Pu
   ],
 };
 
-export const PutResponseSchema: MessageTable<typeof pb.PutResponseSchema, plain.PutResponse> = {
+export interface PutResponse {
+  header: ResponseHeader | undefined;
+  prev_kv: KeyValue | undefined;
+}
+
+export const PutResponseSchema: MessageTable<typeof pb.PutResponseSchema, PutResponse> = {
   kind: "message",
   typeName: "etcdserverpb.PutResponse",
   rows: () => [
@@ -201,7 +145,13 @@ export const PutResponseSchema: MessageTable<typeof pb.PutResponseSchema, plain.
   ],
 };
 
-export const DeleteRangeRequestSchema: MessageTable<typeof pb.DeleteRangeRequestSchema, plain.DeleteRangeRequest> = {
+export interface DeleteRangeRequest {
+  key: Uint8Array;
+  range_end: Uint8Array;
+  prev_kv: boolean;
+}
+
+export const DeleteRangeRequestSchema: MessageTable<typeof pb.DeleteRangeRequestSchema, DeleteRangeRequest> = {
   kind: "message",
   typeName: "etcdserverpb.DeleteRangeRequest",
   rows: () => [
@@ -211,7 +161,13 @@ export const DeleteRangeRequestSchema: MessageTable<typeof pb.DeleteRangeRequest
   ],
 };
 
-export const DeleteRangeResponseSchema: MessageTable<typeof pb.DeleteRangeResponseSchema, plain.DeleteRangeResponse> = {
+export interface DeleteRangeResponse {
+  header: ResponseHeader | undefined;
+  deleted: bigint;
+  prev_kvs: KeyValue[];
+}
+
+export const DeleteRangeResponseSchema: MessageTable<typeof pb.DeleteRangeResponseSchema, DeleteRangeResponse> = {
   kind: "message",
   typeName: "etcdserverpb.DeleteRangeResponse",
   rows: () => [
@@ -221,7 +177,14 @@ export const DeleteRangeResponseSchema: MessageTable<typeof pb.DeleteRangeRespon
   ],
 };
 
-export const RequestOpSchema: MessageTable<typeof pb.RequestOpSchema, plain.RequestOp> = {
+export interface RequestOp {
+  request_range: RangeRequest | undefined;
+  request_put: PutRequest | undefined;
+  request_delete_range: DeleteRangeRequest | undefined;
+  request_txn: TxnRequest | undefined;
+}
+
+export const RequestOpSchema: MessageTable<typeof pb.RequestOpSchema, RequestOp> = {
   kind: "message",
   typeName: "etcdserverpb.RequestOp",
   rows: () => [
@@ -232,7 +195,14 @@ export const RequestOpSchema: MessageTable<typeof pb.RequestOpSchema, plain.Requ
   ],
 };
 
-export const ResponseOpSchema: MessageTable<typeof pb.ResponseOpSchema, plain.ResponseOp> = {
+export interface ResponseOp {
+  response_range: RangeResponse | undefined;
+  response_put: PutResponse | undefined;
+  response_delete_range: DeleteRangeResponse | undefined;
+  response_txn: TxnResponse | undefined;
+}
+
+export const ResponseOpSchema: MessageTable<typeof pb.ResponseOpSchema, ResponseOp> = {
   kind: "message",
   typeName: "etcdserverpb.ResponseOp",
   rows: () => [
@@ -243,7 +213,19 @@ export const ResponseOpSchema: MessageTable<typeof pb.ResponseOpSchema, plain.Re
   ],
 };
 
-export const CompareSchema: MessageTable<typeof pb.CompareSchema, plain.Compare> = {
+export interface Compare {
+  result: number;
+  target: number;
+  key: Uint8Array;
+  version: bigint | undefined;
+  create_revision: bigint | undefined;
+  mod_revision: bigint | undefined;
+  value: Uint8Array | undefined;
+  lease: bigint | undefined;
+  range_end: Uint8Array;
+}
+
+export const CompareSchema: MessageTable<typeof pb.CompareSchema, Compare> = {
   kind: "message",
   typeName: "etcdserverpb.Compare",
   rows: () => [
@@ -259,7 +241,13 @@ export const CompareSchema: MessageTable<typeof pb.CompareSchema, plain.Compare>
   ],
 };
 
-export const TxnRequestSchema: MessageTable<typeof pb.TxnRequestSchema, plain.TxnRequest> = {
+export interface TxnRequest {
+  compare: Compare[];
+  success: RequestOp[];
+  failure: RequestOp[];
+}
+
+export const TxnRequestSchema: MessageTable<typeof pb.TxnRequestSchema, TxnRequest> = {
   kind: "message",
   typeName: "etcdserverpb.TxnRequest",
   rows: () => [
@@ -269,7 +257,13 @@ export const TxnRequestSchema: MessageTable<typeof pb.TxnRequestSchema, plain.Tx
   ],
 };
 
-export const TxnResponseSchema: MessageTable<typeof pb.TxnResponseSchema, plain.TxnResponse> = {
+export interface TxnResponse {
+  header: ResponseHeader | undefined;
+  succeeded: boolean;
+  responses: ResponseOp[];
+}
+
+export const TxnResponseSchema: MessageTable<typeof pb.TxnResponseSchema, TxnResponse> = {
   kind: "message",
   typeName: "etcdserverpb.TxnResponse",
   rows: () => [
@@ -279,7 +273,12 @@ export const TxnResponseSchema: MessageTable<typeof pb.TxnResponseSchema, plain.
   ],
 };
 
-export const CompactionRequestSchema: MessageTable<typeof pb.CompactionRequestSchema, plain.CompactionRequest> = {
+export interface CompactionRequest {
+  revision: bigint;
+  physical: boolean;
+}
+
+export const CompactionRequestSchema: MessageTable<typeof pb.CompactionRequestSchema, CompactionRequest> = {
   kind: "message",
   typeName: "etcdserverpb.CompactionRequest",
   rows: () => [
@@ -288,7 +287,11 @@ export const CompactionRequestSchema: MessageTable<typeof pb.CompactionRequestSc
   ],
 };
 
-export const CompactionResponseSchema: MessageTable<typeof pb.CompactionResponseSchema, plain.CompactionResponse> = {
+export interface CompactionResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const CompactionResponseSchema: MessageTable<typeof pb.CompactionResponseSchema, CompactionResponse> = {
   kind: "message",
   typeName: "etcdserverpb.CompactionResponse",
   rows: () => [
@@ -296,13 +299,20 @@ export const CompactionResponseSchema: MessageTable<typeof pb.CompactionResponse
   ],
 };
 
-export const HashRequestSchema: MessageTable<typeof pb.HashRequestSchema, plain.HashRequest> = {
+export interface HashRequest {
+}
+
+export const HashRequestSchema: MessageTable<typeof pb.HashRequestSchema, HashRequest> = {
   kind: "message",
   typeName: "etcdserverpb.HashRequest",
   rows: () => [],
 };
 
-export const HashKVRequestSchema: MessageTable<typeof pb.HashKVRequestSchema, plain.HashKVRequest> = {
+export interface HashKVRequest {
+  revision: bigint;
+}
+
+export const HashKVRequestSchema: MessageTable<typeof pb.HashKVRequestSchema, HashKVRequest> = {
   kind: "message",
   typeName: "etcdserverpb.HashKVRequest",
   rows: () => [
@@ -310,7 +320,14 @@ export const HashKVRequestSchema: MessageTable<typeof pb.HashKVRequestSchema, pl
   ],
 };
 
-export const HashKVResponseSchema: MessageTable<typeof pb.HashKVResponseSchema, plain.HashKVResponse> = {
+export interface HashKVResponse {
+  header: ResponseHeader | undefined;
+  hash: number;
+  compact_revision: bigint;
+  hash_revision: bigint;
+}
+
+export const HashKVResponseSchema: MessageTable<typeof pb.HashKVResponseSchema, HashKVResponse> = {
   kind: "message",
   typeName: "etcdserverpb.HashKVResponse",
   rows: () => [
@@ -321,7 +338,12 @@ export const HashKVResponseSchema: MessageTable<typeof pb.HashKVResponseSchema, 
   ],
 };
 
-export const HashResponseSchema: MessageTable<typeof pb.HashResponseSchema, plain.HashResponse> = {
+export interface HashResponse {
+  header: ResponseHeader | undefined;
+  hash: number;
+}
+
+export const HashResponseSchema: MessageTable<typeof pb.HashResponseSchema, HashResponse> = {
   kind: "message",
   typeName: "etcdserverpb.HashResponse",
   rows: () => [
@@ -330,13 +352,23 @@ export const HashResponseSchema: MessageTable<typeof pb.HashResponseSchema, plai
   ],
 };
 
-export const SnapshotRequestSchema: MessageTable<typeof pb.SnapshotRequestSchema, plain.SnapshotRequest> = {
+export interface SnapshotRequest {
+}
+
+export const SnapshotRequestSchema: MessageTable<typeof pb.SnapshotRequestSchema, SnapshotRequest> = {
   kind: "message",
   typeName: "etcdserverpb.SnapshotRequest",
   rows: () => [],
 };
 
-export const SnapshotResponseSchema: MessageTable<typeof pb.SnapshotResponseSchema, plain.SnapshotResponse> = {
+export interface SnapshotResponse {
+  header: ResponseHeader | undefined;
+  remaining_bytes: bigint;
+  blob: Uint8Array;
+  version: string;
+}
+
+export const SnapshotResponseSchema: MessageTable<typeof pb.SnapshotResponseSchema, SnapshotResponse> = {
   kind: "message",
   typeName: "etcdserverpb.SnapshotResponse",
   rows: () => [
@@ -347,7 +379,13 @@ export const SnapshotResponseSchema: MessageTable<typeof pb.SnapshotResponseSche
   ],
 };
 
-export const WatchRequestSchema: MessageTable<typeof pb.WatchRequestSchema, plain.WatchRequest> = {
+export interface WatchRequest {
+  create_request: WatchCreateRequest | undefined;
+  cancel_request: WatchCancelRequest | undefined;
+  progress_request: WatchProgressRequest | undefined;
+}
+
+export const WatchRequestSchema: MessageTable<typeof pb.WatchRequestSchema, WatchRequest> = {
   kind: "message",
   typeName: "etcdserverpb.WatchRequest",
   rows: () => [
@@ -357,7 +395,18 @@ export const WatchRequestSchema: MessageTable<typeof pb.WatchRequestSchema, plai
   ],
 };
 
-export const WatchCreateRequestSchema: MessageTable<typeof pb.WatchCreateRequestSchema, plain.WatchCreateRequest> = {
+export interface WatchCreateRequest {
+  key: Uint8Array;
+  range_end: Uint8Array;
+  start_revision: bigint;
+  progress_notify: boolean;
+  filters: number[];
+  prev_kv: boolean;
+  watch_id: bigint;
+  fragment: boolean;
+}
+
+export const WatchCreateRequestSchema: MessageTable<typeof pb.WatchCreateRequestSchema, WatchCreateRequest> = {
   kind: "message",
   typeName: "etcdserverpb.WatchCreateRequest",
   rows: () => [
@@ -372,7 +421,11 @@ export const WatchCreateRequestSchema: MessageTable<typeof pb.WatchCreateRequest
   ],
 };
 
-export const WatchCancelRequestSchema: MessageTable<typeof pb.WatchCancelRequestSchema, plain.WatchCancelRequest> = {
+export interface WatchCancelRequest {
+  watch_id: bigint;
+}
+
+export const WatchCancelRequestSchema: MessageTable<typeof pb.WatchCancelRequestSchema, WatchCancelRequest> = {
   kind: "message",
   typeName: "etcdserverpb.WatchCancelRequest",
   rows: () => [
@@ -380,13 +433,27 @@ export const WatchCancelRequestSchema: MessageTable<typeof pb.WatchCancelRequest
   ],
 };
 
-export const WatchProgressRequestSchema: MessageTable<typeof pb.WatchProgressRequestSchema, plain.WatchProgressRequest> = {
+export interface WatchProgressRequest {
+}
+
+export const WatchProgressRequestSchema: MessageTable<typeof pb.WatchProgressRequestSchema, WatchProgressRequest> = {
   kind: "message",
   typeName: "etcdserverpb.WatchProgressRequest",
   rows: () => [],
 };
 
-export const WatchResponseSchema: MessageTable<typeof pb.WatchResponseSchema, plain.WatchResponse> = {
+export interface WatchResponse {
+  header: ResponseHeader | undefined;
+  watch_id: bigint;
+  created: boolean;
+  canceled: boolean;
+  compact_revision: bigint;
+  cancel_reason: string;
+  fragment: boolean;
+  events: Event[];
+}
+
+export const WatchResponseSchema: MessageTable<typeof pb.WatchResponseSchema, WatchResponse> = {
   kind: "message",
   typeName: "etcdserverpb.WatchResponse",
   rows: () => [
@@ -401,7 +468,12 @@ export const WatchResponseSchema: MessageTable<typeof pb.WatchResponseSchema, pl
   ],
 };
 
-export const LeaseGrantRequestSchema: MessageTable<typeof pb.LeaseGrantRequestSchema, plain.LeaseGrantRequest> = {
+export interface LeaseGrantRequest {
+  TTL: bigint;
+  ID: bigint;
+}
+
+export const LeaseGrantRequestSchema: MessageTable<typeof pb.LeaseGrantRequestSchema, LeaseGrantRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseGrantRequest",
   rows: () => [
@@ -410,7 +482,14 @@ export const LeaseGrantRequestSchema: MessageTable<typeof pb.LeaseGrantRequestSc
   ],
 };
 
-export const LeaseGrantResponseSchema: MessageTable<typeof pb.LeaseGrantResponseSchema, plain.LeaseGrantResponse> = {
+export interface LeaseGrantResponse {
+  header: ResponseHeader | undefined;
+  ID: bigint;
+  TTL: bigint;
+  error: string;
+}
+
+export const LeaseGrantResponseSchema: MessageTable<typeof pb.LeaseGrantResponseSchema, LeaseGrantResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseGrantResponse",
   rows: () => [
@@ -421,7 +500,11 @@ export const LeaseGrantResponseSchema: MessageTable<typeof pb.LeaseGrantResponse
   ],
 };
 
-export const LeaseRevokeRequestSchema: MessageTable<typeof pb.LeaseRevokeRequestSchema, plain.LeaseRevokeRequest> = {
+export interface LeaseRevokeRequest {
+  ID: bigint;
+}
+
+export const LeaseRevokeRequestSchema: MessageTable<typeof pb.LeaseRevokeRequestSchema, LeaseRevokeRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseRevokeRequest",
   rows: () => [
@@ -429,7 +512,11 @@ export const LeaseRevokeRequestSchema: MessageTable<typeof pb.LeaseRevokeRequest
   ],
 };
 
-export const LeaseRevokeResponseSchema: MessageTable<typeof pb.LeaseRevokeResponseSchema, plain.LeaseRevokeResponse> = {
+export interface LeaseRevokeResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const LeaseRevokeResponseSchema: MessageTable<typeof pb.LeaseRevokeResponseSchema, LeaseRevokeResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseRevokeResponse",
   rows: () => [
@@ -437,7 +524,12 @@ export const LeaseRevokeResponseSchema: MessageTable<typeof pb.LeaseRevokeRespon
   ],
 };
 
-export const LeaseCheckpointSchema: MessageTable<typeof pb.LeaseCheckpointSchema, plain.LeaseCheckpoint> = {
+export interface LeaseCheckpoint {
+  ID: bigint;
+  remaining_TTL: bigint;
+}
+
+export const LeaseCheckpointSchema: MessageTable<typeof pb.LeaseCheckpointSchema, LeaseCheckpoint> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseCheckpoint",
   rows: () => [
@@ -446,7 +538,11 @@ export const LeaseCheckpointSchema: MessageTable<typeof pb.LeaseCheckpointSchema
   ],
 };
 
-export const LeaseCheckpointRequestSchema: MessageTable<typeof pb.LeaseCheckpointRequestSchema, plain.LeaseCheckpointRequest> = {
+export interface LeaseCheckpointRequest {
+  checkpoints: LeaseCheckpoint[];
+}
+
+export const LeaseCheckpointRequestSchema: MessageTable<typeof pb.LeaseCheckpointRequestSchema, LeaseCheckpointRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseCheckpointRequest",
   rows: () => [
@@ -454,7 +550,11 @@ export const LeaseCheckpointRequestSchema: MessageTable<typeof pb.LeaseCheckpoin
   ],
 };
 
-export const LeaseCheckpointResponseSchema: MessageTable<typeof pb.LeaseCheckpointResponseSchema, plain.LeaseCheckpointResponse> = {
+export interface LeaseCheckpointResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const LeaseCheckpointResponseSchema: MessageTable<typeof pb.LeaseCheckpointResponseSchema, LeaseCheckpointResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseCheckpointResponse",
   rows: () => [
@@ -462,7 +562,11 @@ export const LeaseCheckpointResponseSchema: MessageTable<typeof pb.LeaseCheckpoi
   ],
 };
 
-export const LeaseKeepAliveRequestSchema: MessageTable<typeof pb.LeaseKeepAliveRequestSchema, plain.LeaseKeepAliveRequest> = {
+export interface LeaseKeepAliveRequest {
+  ID: bigint;
+}
+
+export const LeaseKeepAliveRequestSchema: MessageTable<typeof pb.LeaseKeepAliveRequestSchema, LeaseKeepAliveRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseKeepAliveRequest",
   rows: () => [
@@ -470,7 +574,13 @@ export const LeaseKeepAliveRequestSchema: MessageTable<typeof pb.LeaseKeepAliveR
   ],
 };
 
-export const LeaseKeepAliveResponseSchema: MessageTable<typeof pb.LeaseKeepAliveResponseSchema, plain.LeaseKeepAliveResponse> = {
+export interface LeaseKeepAliveResponse {
+  header: ResponseHeader | undefined;
+  ID: bigint;
+  TTL: bigint;
+}
+
+export const LeaseKeepAliveResponseSchema: MessageTable<typeof pb.LeaseKeepAliveResponseSchema, LeaseKeepAliveResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseKeepAliveResponse",
   rows: () => [
@@ -480,7 +590,12 @@ export const LeaseKeepAliveResponseSchema: MessageTable<typeof pb.LeaseKeepAlive
   ],
 };
 
-export const LeaseTimeToLiveRequestSchema: MessageTable<typeof pb.LeaseTimeToLiveRequestSchema, plain.LeaseTimeToLiveRequest> = {
+export interface LeaseTimeToLiveRequest {
+  ID: bigint;
+  keys: boolean;
+}
+
+export const LeaseTimeToLiveRequestSchema: MessageTable<typeof pb.LeaseTimeToLiveRequestSchema, LeaseTimeToLiveRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseTimeToLiveRequest",
   rows: () => [
@@ -489,7 +604,15 @@ export const LeaseTimeToLiveRequestSchema: MessageTable<typeof pb.LeaseTimeToLiv
   ],
 };
 
-export const LeaseTimeToLiveResponseSchema: MessageTable<typeof pb.LeaseTimeToLiveResponseSchema, plain.LeaseTimeToLiveResponse> = {
+export interface LeaseTimeToLiveResponse {
+  header: ResponseHeader | undefined;
+  ID: bigint;
+  TTL: bigint;
+  grantedTTL: bigint;
+  keys: Uint8Array[];
+}
+
+export const LeaseTimeToLiveResponseSchema: MessageTable<typeof pb.LeaseTimeToLiveResponseSchema, LeaseTimeToLiveResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseTimeToLiveResponse",
   rows: () => [
@@ -501,13 +624,20 @@ export const LeaseTimeToLiveResponseSchema: MessageTable<typeof pb.LeaseTimeToLi
   ],
 };
 
-export const LeaseLeasesRequestSchema: MessageTable<typeof pb.LeaseLeasesRequestSchema, plain.LeaseLeasesRequest> = {
+export interface LeaseLeasesRequest {
+}
+
+export const LeaseLeasesRequestSchema: MessageTable<typeof pb.LeaseLeasesRequestSchema, LeaseLeasesRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseLeasesRequest",
   rows: () => [],
 };
 
-export const LeaseStatusSchema: MessageTable<typeof pb.LeaseStatusSchema, plain.LeaseStatus> = {
+export interface LeaseStatus {
+  ID: bigint;
+}
+
+export const LeaseStatusSchema: MessageTable<typeof pb.LeaseStatusSchema, LeaseStatus> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseStatus",
   rows: () => [
@@ -515,7 +645,12 @@ export const LeaseStatusSchema: MessageTable<typeof pb.LeaseStatusSchema, plain.
   ],
 };
 
-export const LeaseLeasesResponseSchema: MessageTable<typeof pb.LeaseLeasesResponseSchema, plain.LeaseLeasesResponse> = {
+export interface LeaseLeasesResponse {
+  header: ResponseHeader | undefined;
+  leases: LeaseStatus[];
+}
+
+export const LeaseLeasesResponseSchema: MessageTable<typeof pb.LeaseLeasesResponseSchema, LeaseLeasesResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseLeasesResponse",
   rows: () => [
@@ -524,7 +659,15 @@ export const LeaseLeasesResponseSchema: MessageTable<typeof pb.LeaseLeasesRespon
   ],
 };
 
-export const MemberSchema: MessageTable<typeof pb.MemberSchema, plain.Member> = {
+export interface Member {
+  ID: bigint;
+  name: string;
+  peerURLs: string[];
+  clientURLs: string[];
+  isLearner: boolean;
+}
+
+export const MemberSchema: MessageTable<typeof pb.MemberSchema, Member> = {
   kind: "message",
   typeName: "etcdserverpb.Member",
   rows: () => [
@@ -536,7 +679,12 @@ export const MemberSchema: MessageTable<typeof pb.MemberSchema, plain.Member> = 
   ],
 };
 
-export const MemberAddRequestSchema: MessageTable<typeof pb.MemberAddRequestSchema, plain.MemberAddRequest> = {
+export interface MemberAddRequest {
+  peerURLs: string[];
+  isLearner: boolean;
+}
+
+export const MemberAddRequestSchema: MessageTable<typeof pb.MemberAddRequestSchema, MemberAddRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberAddRequest",
   rows: () => [
@@ -545,7 +693,13 @@ export const MemberAddRequestSchema: MessageTable<typeof pb.MemberAddRequestSche
   ],
 };
 
-export const MemberAddResponseSchema: MessageTable<typeof pb.MemberAddResponseSchema, plain.MemberAddResponse> = {
+export interface MemberAddResponse {
+  header: ResponseHeader | undefined;
+  member: Member | undefined;
+  members: Member[];
+}
+
+export const MemberAddResponseSchema: MessageTable<typeof pb.MemberAddResponseSchema, MemberAddResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberAddResponse",
   rows: () => [
@@ -555,7 +709,11 @@ export const MemberAddResponseSchema: MessageTable<typeof pb.MemberAddResponseSc
   ],
 };
 
-export const MemberRemoveRequestSchema: MessageTable<typeof pb.MemberRemoveRequestSchema, plain.MemberRemoveRequest> = {
+export interface MemberRemoveRequest {
+  ID: bigint;
+}
+
+export const MemberRemoveRequestSchema: MessageTable<typeof pb.MemberRemoveRequestSchema, MemberRemoveRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberRemoveRequest",
   rows: () => [
@@ -563,7 +721,12 @@ export const MemberRemoveRequestSchema: MessageTable<typeof pb.MemberRemoveReque
   ],
 };
 
-export const MemberRemoveResponseSchema: MessageTable<typeof pb.MemberRemoveResponseSchema, plain.MemberRemoveResponse> = {
+export interface MemberRemoveResponse {
+  header: ResponseHeader | undefined;
+  members: Member[];
+}
+
+export const MemberRemoveResponseSchema: MessageTable<typeof pb.MemberRemoveResponseSchema, MemberRemoveResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberRemoveResponse",
   rows: () => [
@@ -572,7 +735,12 @@ export const MemberRemoveResponseSchema: MessageTable<typeof pb.MemberRemoveResp
   ],
 };
 
-export const MemberUpdateRequestSchema: MessageTable<typeof pb.MemberUpdateRequestSchema, plain.MemberUpdateRequest> = {
+export interface MemberUpdateRequest {
+  ID: bigint;
+  peerURLs: string[];
+}
+
+export const MemberUpdateRequestSchema: MessageTable<typeof pb.MemberUpdateRequestSchema, MemberUpdateRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberUpdateRequest",
   rows: () => [
@@ -581,7 +749,12 @@ export const MemberUpdateRequestSchema: MessageTable<typeof pb.MemberUpdateReque
   ],
 };
 
-export const MemberUpdateResponseSchema: MessageTable<typeof pb.MemberUpdateResponseSchema, plain.MemberUpdateResponse> = {
+export interface MemberUpdateResponse {
+  header: ResponseHeader | undefined;
+  members: Member[];
+}
+
+export const MemberUpdateResponseSchema: MessageTable<typeof pb.MemberUpdateResponseSchema, MemberUpdateResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberUpdateResponse",
   rows: () => [
@@ -590,7 +763,11 @@ export const MemberUpdateResponseSchema: MessageTable<typeof pb.MemberUpdateResp
   ],
 };
 
-export const MemberListRequestSchema: MessageTable<typeof pb.MemberListRequestSchema, plain.MemberListRequest> = {
+export interface MemberListRequest {
+  linearizable: boolean;
+}
+
+export const MemberListRequestSchema: MessageTable<typeof pb.MemberListRequestSchema, MemberListRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberListRequest",
   rows: () => [
@@ -598,7 +775,12 @@ export const MemberListRequestSchema: MessageTable<typeof pb.MemberListRequestSc
   ],
 };
 
-export const MemberListResponseSchema: MessageTable<typeof pb.MemberListResponseSchema, plain.MemberListResponse> = {
+export interface MemberListResponse {
+  header: ResponseHeader | undefined;
+  members: Member[];
+}
+
+export const MemberListResponseSchema: MessageTable<typeof pb.MemberListResponseSchema, MemberListResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberListResponse",
   rows: () => [
@@ -607,7 +789,11 @@ export const MemberListResponseSchema: MessageTable<typeof pb.MemberListResponse
   ],
 };
 
-export const MemberPromoteRequestSchema: MessageTable<typeof pb.MemberPromoteRequestSchema, plain.MemberPromoteRequest> = {
+export interface MemberPromoteRequest {
+  ID: bigint;
+}
+
+export const MemberPromoteRequestSchema: MessageTable<typeof pb.MemberPromoteRequestSchema, MemberPromoteRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberPromoteRequest",
   rows: () => [
@@ -615,7 +801,12 @@ export const MemberPromoteRequestSchema: MessageTable<typeof pb.MemberPromoteReq
   ],
 };
 
-export const MemberPromoteResponseSchema: MessageTable<typeof pb.MemberPromoteResponseSchema, plain.MemberPromoteResponse> = {
+export interface MemberPromoteResponse {
+  header: ResponseHeader | undefined;
+  members: Member[];
+}
+
+export const MemberPromoteResponseSchema: MessageTable<typeof pb.MemberPromoteResponseSchema, MemberPromoteResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberPromoteResponse",
   rows: () => [
@@ -624,13 +815,20 @@ export const MemberPromoteResponseSchema: MessageTable<typeof pb.MemberPromoteRe
   ],
 };
 
-export const DefragmentRequestSchema: MessageTable<typeof pb.DefragmentRequestSchema, plain.DefragmentRequest> = {
+export interface DefragmentRequest {
+}
+
+export const DefragmentRequestSchema: MessageTable<typeof pb.DefragmentRequestSchema, DefragmentRequest> = {
   kind: "message",
   typeName: "etcdserverpb.DefragmentRequest",
   rows: () => [],
 };
 
-export const DefragmentResponseSchema: MessageTable<typeof pb.DefragmentResponseSchema, plain.DefragmentResponse> = {
+export interface DefragmentResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const DefragmentResponseSchema: MessageTable<typeof pb.DefragmentResponseSchema, DefragmentResponse> = {
   kind: "message",
   typeName: "etcdserverpb.DefragmentResponse",
   rows: () => [
@@ -638,7 +836,11 @@ export const DefragmentResponseSchema: MessageTable<typeof pb.DefragmentResponse
   ],
 };
 
-export const MoveLeaderRequestSchema: MessageTable<typeof pb.MoveLeaderRequestSchema, plain.MoveLeaderRequest> = {
+export interface MoveLeaderRequest {
+  targetID: bigint;
+}
+
+export const MoveLeaderRequestSchema: MessageTable<typeof pb.MoveLeaderRequestSchema, MoveLeaderRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MoveLeaderRequest",
   rows: () => [
@@ -646,7 +848,11 @@ export const MoveLeaderRequestSchema: MessageTable<typeof pb.MoveLeaderRequestSc
   ],
 };
 
-export const MoveLeaderResponseSchema: MessageTable<typeof pb.MoveLeaderResponseSchema, plain.MoveLeaderResponse> = {
+export interface MoveLeaderResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const MoveLeaderResponseSchema: MessageTable<typeof pb.MoveLeaderResponseSchema, MoveLeaderResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MoveLeaderResponse",
   rows: () => [
@@ -654,7 +860,13 @@ export const MoveLeaderResponseSchema: MessageTable<typeof pb.MoveLeaderResponse
   ],
 };
 
-export const AlarmRequestSchema: MessageTable<typeof pb.AlarmRequestSchema, plain.AlarmRequest> = {
+export interface AlarmRequest {
+  action: number;
+  memberID: bigint;
+  alarm: number;
+}
+
+export const AlarmRequestSchema: MessageTable<typeof pb.AlarmRequestSchema, AlarmRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AlarmRequest",
   rows: () => [
@@ -664,7 +876,12 @@ export const AlarmRequestSchema: MessageTable<typeof pb.AlarmRequestSchema, plai
   ],
 };
 
-export const AlarmMemberSchema: MessageTable<typeof pb.AlarmMemberSchema, plain.AlarmMember> = {
+export interface AlarmMember {
+  memberID: bigint;
+  alarm: number;
+}
+
+export const AlarmMemberSchema: MessageTable<typeof pb.AlarmMemberSchema, AlarmMember> = {
   kind: "message",
   typeName: "etcdserverpb.AlarmMember",
   rows: () => [
@@ -673,7 +890,12 @@ export const AlarmMemberSchema: MessageTable<typeof pb.AlarmMemberSchema, plain.
   ],
 };
 
-export const AlarmResponseSchema: MessageTable<typeof pb.AlarmResponseSchema, plain.AlarmResponse> = {
+export interface AlarmResponse {
+  header: ResponseHeader | undefined;
+  alarms: AlarmMember[];
+}
+
+export const AlarmResponseSchema: MessageTable<typeof pb.AlarmResponseSchema, AlarmResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AlarmResponse",
   rows: () => [
@@ -682,7 +904,12 @@ export const AlarmResponseSchema: MessageTable<typeof pb.AlarmResponseSchema, pl
   ],
 };
 
-export const DowngradeRequestSchema: MessageTable<typeof pb.DowngradeRequestSchema, plain.DowngradeRequest> = {
+export interface DowngradeRequest {
+  action: number;
+  version: string;
+}
+
+export const DowngradeRequestSchema: MessageTable<typeof pb.DowngradeRequestSchema, DowngradeRequest> = {
   kind: "message",
   typeName: "etcdserverpb.DowngradeRequest",
   rows: () => [
@@ -691,7 +918,12 @@ export const DowngradeRequestSchema: MessageTable<typeof pb.DowngradeRequestSche
   ],
 };
 
-export const DowngradeResponseSchema: MessageTable<typeof pb.DowngradeResponseSchema, plain.DowngradeResponse> = {
+export interface DowngradeResponse {
+  header: ResponseHeader | undefined;
+  version: string;
+}
+
+export const DowngradeResponseSchema: MessageTable<typeof pb.DowngradeResponseSchema, DowngradeResponse> = {
   kind: "message",
   typeName: "etcdserverpb.DowngradeResponse",
   rows: () => [
@@ -700,7 +932,11 @@ export const DowngradeResponseSchema: MessageTable<typeof pb.DowngradeResponseSc
   ],
 };
 
-export const DowngradeVersionTestRequestSchema: MessageTable<typeof pb.DowngradeVersionTestRequestSchema, plain.DowngradeVersionTestRequest> = {
+export interface DowngradeVersionTestRequest {
+  ver: string;
+}
+
+export const DowngradeVersionTestRequestSchema: MessageTable<typeof pb.DowngradeVersionTestRequestSchema, DowngradeVersionTestRequest> = {
   kind: "message",
   typeName: "etcdserverpb.DowngradeVersionTestRequest",
   rows: () => [
@@ -708,13 +944,32 @@ export const DowngradeVersionTestRequestSchema: MessageTable<typeof pb.Downgrade
   ],
 };
 
-export const StatusRequestSchema: MessageTable<typeof pb.StatusRequestSchema, plain.StatusRequest> = {
+export interface StatusRequest {
+}
+
+export const StatusRequestSchema: MessageTable<typeof pb.StatusRequestSchema, StatusRequest> = {
   kind: "message",
   typeName: "etcdserverpb.StatusRequest",
   rows: () => [],
 };
 
-export const StatusResponseSchema: MessageTable<typeof pb.StatusResponseSchema, plain.StatusResponse> = {
+export interface StatusResponse {
+  header: ResponseHeader | undefined;
+  version: string;
+  dbSize: bigint;
+  leader: bigint;
+  raftIndex: bigint;
+  raftTerm: bigint;
+  raftAppliedIndex: bigint;
+  errors: string[];
+  dbSizeInUse: bigint;
+  isLearner: boolean;
+  storageVersion: string;
+  dbSizeQuota: bigint;
+  downgradeInfo: DowngradeInfo | undefined;
+}
+
+export const StatusResponseSchema: MessageTable<typeof pb.StatusResponseSchema, StatusResponse> = {
   kind: "message",
   typeName: "etcdserverpb.StatusResponse",
   rows: () => [
@@ -734,7 +989,12 @@ export const StatusResponseSchema: MessageTable<typeof pb.StatusResponseSchema, 
   ],
 };
 
-export const DowngradeInfoSchema: MessageTable<typeof pb.DowngradeInfoSchema, plain.DowngradeInfo> = {
+export interface DowngradeInfo {
+  enabled: boolean;
+  targetVersion: string;
+}
+
+export const DowngradeInfoSchema: MessageTable<typeof pb.DowngradeInfoSchema, DowngradeInfo> = {
   kind: "message",
   typeName: "etcdserverpb.DowngradeInfo",
   rows: () => [
@@ -743,25 +1003,39 @@ export const DowngradeInfoSchema: MessageTable<typeof pb.DowngradeInfoSchema, pl
   ],
 };
 
-export const AuthEnableRequestSchema: MessageTable<typeof pb.AuthEnableRequestSchema, plain.AuthEnableRequest> = {
+export interface AuthEnableRequest {
+}
+
+export const AuthEnableRequestSchema: MessageTable<typeof pb.AuthEnableRequestSchema, AuthEnableRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthEnableRequest",
   rows: () => [],
 };
 
-export const AuthDisableRequestSchema: MessageTable<typeof pb.AuthDisableRequestSchema, plain.AuthDisableRequest> = {
+export interface AuthDisableRequest {
+}
+
+export const AuthDisableRequestSchema: MessageTable<typeof pb.AuthDisableRequestSchema, AuthDisableRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthDisableRequest",
   rows: () => [],
 };
 
-export const AuthStatusRequestSchema: MessageTable<typeof pb.AuthStatusRequestSchema, plain.AuthStatusRequest> = {
+export interface AuthStatusRequest {
+}
+
+export const AuthStatusRequestSchema: MessageTable<typeof pb.AuthStatusRequestSchema, AuthStatusRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthStatusRequest",
   rows: () => [],
 };
 
-export const AuthenticateRequestSchema: MessageTable<typeof pb.AuthenticateRequestSchema, plain.AuthenticateRequest> = {
+export interface AuthenticateRequest {
+  name: string;
+  password: string;
+}
+
+export const AuthenticateRequestSchema: MessageTable<typeof pb.AuthenticateRequestSchema, AuthenticateRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthenticateRequest",
   rows: () => [
@@ -770,7 +1044,14 @@ export const AuthenticateRequestSchema: MessageTable<typeof pb.AuthenticateReque
   ],
 };
 
-export const AuthUserAddRequestSchema: MessageTable<typeof pb.AuthUserAddRequestSchema, plain.AuthUserAddRequest> = {
+export interface AuthUserAddRequest {
+  name: string;
+  password: string;
+  options: UserAddOptions | undefined;
+  hashedPassword: string;
+}
+
+export const AuthUserAddRequestSchema: MessageTable<typeof pb.AuthUserAddRequestSchema, AuthUserAddRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserAddRequest",
   rows: () => [
@@ -781,7 +1062,11 @@ export const AuthUserAddRequestSchema: MessageTable<typeof pb.AuthUserAddRequest
   ],
 };
 
-export const AuthUserGetRequestSchema: MessageTable<typeof pb.AuthUserGetRequestSchema, plain.AuthUserGetRequest> = {
+export interface AuthUserGetRequest {
+  name: string;
+}
+
+export const AuthUserGetRequestSchema: MessageTable<typeof pb.AuthUserGetRequestSchema, AuthUserGetRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserGetRequest",
   rows: () => [
@@ -789,7 +1074,11 @@ export const AuthUserGetRequestSchema: MessageTable<typeof pb.AuthUserGetRequest
   ],
 };
 
-export const AuthUserDeleteRequestSchema: MessageTable<typeof pb.AuthUserDeleteRequestSchema, plain.AuthUserDeleteRequest> = {
+export interface AuthUserDeleteRequest {
+  name: string;
+}
+
+export const AuthUserDeleteRequestSchema: MessageTable<typeof pb.AuthUserDeleteRequestSchema, AuthUserDeleteRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserDeleteRequest",
   rows: () => [
@@ -797,7 +1086,13 @@ export const AuthUserDeleteRequestSchema: MessageTable<typeof pb.AuthUserDeleteR
   ],
 };
 
-export const AuthUserChangePasswordRequestSchema: MessageTable<typeof pb.AuthUserChangePasswordRequestSchema, plain.AuthUserChangePasswordRequest> = {
+export interface AuthUserChangePasswordRequest {
+  name: string;
+  password: string;
+  hashedPassword: string;
+}
+
+export const AuthUserChangePasswordRequestSchema: MessageTable<typeof pb.AuthUserChangePasswordRequestSchema, AuthUserChangePasswordRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserChangePasswordRequest",
   rows: () => [
@@ -807,7 +1102,12 @@ export const AuthUserChangePasswordRequestSchema: MessageTable<typeof pb.AuthUse
   ],
 };
 
-export const AuthUserGrantRoleRequestSchema: MessageTable<typeof pb.AuthUserGrantRoleRequestSchema, plain.AuthUserGrantRoleRequest> = {
+export interface AuthUserGrantRoleRequest {
+  user: string;
+  role: string;
+}
+
+export const AuthUserGrantRoleRequestSchema: MessageTable<typeof pb.AuthUserGrantRoleRequestSchema, AuthUserGrantRoleRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserGrantRoleRequest",
   rows: () => [
@@ -816,7 +1116,12 @@ export const AuthUserGrantRoleRequestSchema: MessageTable<typeof pb.AuthUserGran
   ],
 };
 
-export const AuthUserRevokeRoleRequestSchema: MessageTable<typeof pb.AuthUserRevokeRoleRequestSchema, plain.AuthUserRevokeRoleRequest> = {
+export interface AuthUserRevokeRoleRequest {
+  name: string;
+  role: string;
+}
+
+export const AuthUserRevokeRoleRequestSchema: MessageTable<typeof pb.AuthUserRevokeRoleRequestSchema, AuthUserRevokeRoleRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserRevokeRoleRequest",
   rows: () => [
@@ -825,7 +1130,11 @@ export const AuthUserRevokeRoleRequestSchema: MessageTable<typeof pb.AuthUserRev
   ],
 };
 
-export const AuthRoleAddRequestSchema: MessageTable<typeof pb.AuthRoleAddRequestSchema, plain.AuthRoleAddRequest> = {
+export interface AuthRoleAddRequest {
+  name: string;
+}
+
+export const AuthRoleAddRequestSchema: MessageTable<typeof pb.AuthRoleAddRequestSchema, AuthRoleAddRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleAddRequest",
   rows: () => [
@@ -833,7 +1142,11 @@ export const AuthRoleAddRequestSchema: MessageTable<typeof pb.AuthRoleAddRequest
   ],
 };
 
-export const AuthRoleGetRequestSchema: MessageTable<typeof pb.AuthRoleGetRequestSchema, plain.AuthRoleGetRequest> = {
+export interface AuthRoleGetRequest {
+  role: string;
+}
+
+export const AuthRoleGetRequestSchema: MessageTable<typeof pb.AuthRoleGetRequestSchema, AuthRoleGetRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleGetRequest",
   rows: () => [
@@ -841,19 +1154,29 @@ export const AuthRoleGetRequestSchema: MessageTable<typeof pb.AuthRoleGetRequest
   ],
 };
 
-export const AuthUserListRequestSchema: MessageTable<typeof pb.AuthUserListRequestSchema, plain.AuthUserListRequest> = {
+export interface AuthUserListRequest {
+}
+
+export const AuthUserListRequestSchema: MessageTable<typeof pb.AuthUserListRequestSchema, AuthUserListRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserListRequest",
   rows: () => [],
 };
 
-export const AuthRoleListRequestSchema: MessageTable<typeof pb.AuthRoleListRequestSchema, plain.AuthRoleListRequest> = {
+export interface AuthRoleListRequest {
+}
+
+export const AuthRoleListRequestSchema: MessageTable<typeof pb.AuthRoleListRequestSchema, AuthRoleListRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleListRequest",
   rows: () => [],
 };
 
-export const AuthRoleDeleteRequestSchema: MessageTable<typeof pb.AuthRoleDeleteRequestSchema, plain.AuthRoleDeleteRequest> = {
+export interface AuthRoleDeleteRequest {
+  role: string;
+}
+
+export const AuthRoleDeleteRequestSchema: MessageTable<typeof pb.AuthRoleDeleteRequestSchema, AuthRoleDeleteRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleDeleteRequest",
   rows: () => [
@@ -861,7 +1184,12 @@ export const AuthRoleDeleteRequestSchema: MessageTable<typeof pb.AuthRoleDeleteR
   ],
 };
 
-export const AuthRoleGrantPermissionRequestSchema: MessageTable<typeof pb.AuthRoleGrantPermissionRequestSchema, plain.AuthRoleGrantPermissionRequest> = {
+export interface AuthRoleGrantPermissionRequest {
+  name: string;
+  perm: Permission | undefined;
+}
+
+export const AuthRoleGrantPermissionRequestSchema: MessageTable<typeof pb.AuthRoleGrantPermissionRequestSchema, AuthRoleGrantPermissionRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleGrantPermissionRequest",
   rows: () => [
@@ -870,7 +1198,13 @@ export const AuthRoleGrantPermissionRequestSchema: MessageTable<typeof pb.AuthRo
   ],
 };
 
-export const AuthRoleRevokePermissionRequestSchema: MessageTable<typeof pb.AuthRoleRevokePermissionRequestSchema, plain.AuthRoleRevokePermissionRequest> = {
+export interface AuthRoleRevokePermissionRequest {
+  role: string;
+  key: Uint8Array;
+  range_end: Uint8Array;
+}
+
+export const AuthRoleRevokePermissionRequestSchema: MessageTable<typeof pb.AuthRoleRevokePermissionRequestSchema, AuthRoleRevokePermissionRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleRevokePermissionRequest",
   rows: () => [
@@ -880,7 +1214,11 @@ export const AuthRoleRevokePermissionRequestSchema: MessageTable<typeof pb.AuthR
   ],
 };
 
-export const AuthEnableResponseSchema: MessageTable<typeof pb.AuthEnableResponseSchema, plain.AuthEnableResponse> = {
+export interface AuthEnableResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthEnableResponseSchema: MessageTable<typeof pb.AuthEnableResponseSchema, AuthEnableResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthEnableResponse",
   rows: () => [
@@ -888,7 +1226,11 @@ export const AuthEnableResponseSchema: MessageTable<typeof pb.AuthEnableResponse
   ],
 };
 
-export const AuthDisableResponseSchema: MessageTable<typeof pb.AuthDisableResponseSchema, plain.AuthDisableResponse> = {
+export interface AuthDisableResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthDisableResponseSchema: MessageTable<typeof pb.AuthDisableResponseSchema, AuthDisableResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthDisableResponse",
   rows: () => [
@@ -896,7 +1238,13 @@ export const AuthDisableResponseSchema: MessageTable<typeof pb.AuthDisableRespon
   ],
 };
 
-export const AuthStatusResponseSchema: MessageTable<typeof pb.AuthStatusResponseSchema, plain.AuthStatusResponse> = {
+export interface AuthStatusResponse {
+  header: ResponseHeader | undefined;
+  enabled: boolean;
+  authRevision: bigint;
+}
+
+export const AuthStatusResponseSchema: MessageTable<typeof pb.AuthStatusResponseSchema, AuthStatusResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthStatusResponse",
   rows: () => [
@@ -906,7 +1254,12 @@ export const AuthStatusResponseSchema: MessageTable<typeof pb.AuthStatusResponse
   ],
 };
 
-export const AuthenticateResponseSchema: MessageTable<typeof pb.AuthenticateResponseSchema, plain.AuthenticateResponse> = {
+export interface AuthenticateResponse {
+  header: ResponseHeader | undefined;
+  token: string;
+}
+
+export const AuthenticateResponseSchema: MessageTable<typeof pb.AuthenticateResponseSchema, AuthenticateResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthenticateResponse",
   rows: () => [
@@ -915,7 +1268,11 @@ export const AuthenticateResponseSchema: MessageTable<typeof pb.AuthenticateResp
   ],
 };
 
-export const AuthUserAddResponseSchema: MessageTable<typeof pb.AuthUserAddResponseSchema, plain.AuthUserAddResponse> = {
+export interface AuthUserAddResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthUserAddResponseSchema: MessageTable<typeof pb.AuthUserAddResponseSchema, AuthUserAddResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserAddResponse",
   rows: () => [
@@ -923,7 +1280,12 @@ export const AuthUserAddResponseSchema: MessageTable<typeof pb.AuthUserAddRespon
   ],
 };
 
-export const AuthUserGetResponseSchema: MessageTable<typeof pb.AuthUserGetResponseSchema, plain.AuthUserGetResponse> = {
+export interface AuthUserGetResponse {
+  header: ResponseHeader | undefined;
+  roles: string[];
+}
+
+export const AuthUserGetResponseSchema: MessageTable<typeof pb.AuthUserGetResponseSchema, AuthUserGetResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserGetResponse",
   rows: () => [
@@ -932,7 +1294,11 @@ export const AuthUserGetResponseSchema: MessageTable<typeof pb.AuthUserGetRespon
   ],
 };
 
-export const AuthUserDeleteResponseSchema: MessageTable<typeof pb.AuthUserDeleteResponseSchema, plain.AuthUserDeleteResponse> = {
+export interface AuthUserDeleteResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthUserDeleteResponseSchema: MessageTable<typeof pb.AuthUserDeleteResponseSchema, AuthUserDeleteResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserDeleteResponse",
   rows: () => [
@@ -940,7 +1306,11 @@ export const AuthUserDeleteResponseSchema: MessageTable<typeof pb.AuthUserDelete
   ],
 };
 
-export const AuthUserChangePasswordResponseSchema: MessageTable<typeof pb.AuthUserChangePasswordResponseSchema, plain.AuthUserChangePasswordResponse> = {
+export interface AuthUserChangePasswordResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthUserChangePasswordResponseSchema: MessageTable<typeof pb.AuthUserChangePasswordResponseSchema, AuthUserChangePasswordResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserChangePasswordResponse",
   rows: () => [
@@ -948,7 +1318,11 @@ export const AuthUserChangePasswordResponseSchema: MessageTable<typeof pb.AuthUs
   ],
 };
 
-export const AuthUserGrantRoleResponseSchema: MessageTable<typeof pb.AuthUserGrantRoleResponseSchema, plain.AuthUserGrantRoleResponse> = {
+export interface AuthUserGrantRoleResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthUserGrantRoleResponseSchema: MessageTable<typeof pb.AuthUserGrantRoleResponseSchema, AuthUserGrantRoleResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserGrantRoleResponse",
   rows: () => [
@@ -956,7 +1330,11 @@ export const AuthUserGrantRoleResponseSchema: MessageTable<typeof pb.AuthUserGra
   ],
 };
 
-export const AuthUserRevokeRoleResponseSchema: MessageTable<typeof pb.AuthUserRevokeRoleResponseSchema, plain.AuthUserRevokeRoleResponse> = {
+export interface AuthUserRevokeRoleResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthUserRevokeRoleResponseSchema: MessageTable<typeof pb.AuthUserRevokeRoleResponseSchema, AuthUserRevokeRoleResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserRevokeRoleResponse",
   rows: () => [
@@ -964,7 +1342,11 @@ export const AuthUserRevokeRoleResponseSchema: MessageTable<typeof pb.AuthUserRe
   ],
 };
 
-export const AuthRoleAddResponseSchema: MessageTable<typeof pb.AuthRoleAddResponseSchema, plain.AuthRoleAddResponse> = {
+export interface AuthRoleAddResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthRoleAddResponseSchema: MessageTable<typeof pb.AuthRoleAddResponseSchema, AuthRoleAddResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleAddResponse",
   rows: () => [
@@ -972,7 +1354,12 @@ export const AuthRoleAddResponseSchema: MessageTable<typeof pb.AuthRoleAddRespon
   ],
 };
 
-export const AuthRoleGetResponseSchema: MessageTable<typeof pb.AuthRoleGetResponseSchema, plain.AuthRoleGetResponse> = {
+export interface AuthRoleGetResponse {
+  header: ResponseHeader | undefined;
+  perm: Permission[];
+}
+
+export const AuthRoleGetResponseSchema: MessageTable<typeof pb.AuthRoleGetResponseSchema, AuthRoleGetResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleGetResponse",
   rows: () => [
@@ -981,7 +1368,12 @@ export const AuthRoleGetResponseSchema: MessageTable<typeof pb.AuthRoleGetRespon
   ],
 };
 
-export const AuthRoleListResponseSchema: MessageTable<typeof pb.AuthRoleListResponseSchema, plain.AuthRoleListResponse> = {
+export interface AuthRoleListResponse {
+  header: ResponseHeader | undefined;
+  roles: string[];
+}
+
+export const AuthRoleListResponseSchema: MessageTable<typeof pb.AuthRoleListResponseSchema, AuthRoleListResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleListResponse",
   rows: () => [
@@ -990,7 +1382,12 @@ export const AuthRoleListResponseSchema: MessageTable<typeof pb.AuthRoleListResp
   ],
 };
 
-export const AuthUserListResponseSchema: MessageTable<typeof pb.AuthUserListResponseSchema, plain.AuthUserListResponse> = {
+export interface AuthUserListResponse {
+  header: ResponseHeader | undefined;
+  users: string[];
+}
+
+export const AuthUserListResponseSchema: MessageTable<typeof pb.AuthUserListResponseSchema, AuthUserListResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserListResponse",
   rows: () => [
@@ -999,7 +1396,11 @@ export const AuthUserListResponseSchema: MessageTable<typeof pb.AuthUserListResp
   ],
 };
 
-export const AuthRoleDeleteResponseSchema: MessageTable<typeof pb.AuthRoleDeleteResponseSchema, plain.AuthRoleDeleteResponse> = {
+export interface AuthRoleDeleteResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthRoleDeleteResponseSchema: MessageTable<typeof pb.AuthRoleDeleteResponseSchema, AuthRoleDeleteResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleDeleteResponse",
   rows: () => [
@@ -1007,7 +1408,11 @@ export const AuthRoleDeleteResponseSchema: MessageTable<typeof pb.AuthRoleDelete
   ],
 };
 
-export const AuthRoleGrantPermissionResponseSchema: MessageTable<typeof pb.AuthRoleGrantPermissionResponseSchema, plain.AuthRoleGrantPermissionResponse> = {
+export interface AuthRoleGrantPermissionResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthRoleGrantPermissionResponseSchema: MessageTable<typeof pb.AuthRoleGrantPermissionResponseSchema, AuthRoleGrantPermissionResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleGrantPermissionResponse",
   rows: () => [
@@ -1015,7 +1420,11 @@ export const AuthRoleGrantPermissionResponseSchema: MessageTable<typeof pb.AuthR
   ],
 };
 
-export const AuthRoleRevokePermissionResponseSchema: MessageTable<typeof pb.AuthRoleRevokePermissionResponseSchema, plain.AuthRoleRevokePermissionResponse> = {
+export interface AuthRoleRevokePermissionResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const AuthRoleRevokePermissionResponseSchema: MessageTable<typeof pb.AuthRoleRevokePermissionResponseSchema, AuthRoleRevokePermissionResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleRevokePermissionResponse",
   rows: () => [
@@ -1023,7 +1432,11 @@ export const AuthRoleRevokePermissionResponseSchema: MessageTable<typeof pb.Auth
   ],
 };
 
-export const RangeStreamResponseSchema: MessageTable<typeof pb.RangeStreamResponseSchema, plain.RangeStreamResponse> = {
+export interface RangeStreamResponse {
+  range_response: RangeResponse | undefined;
+}
+
+export const RangeStreamResponseSchema: MessageTable<typeof pb.RangeStreamResponseSchema, RangeStreamResponse> = {
   kind: "message",
   typeName: "etcdserverpb.RangeStreamResponse",
   rows: () => [
@@ -1031,7 +1444,17 @@ export const RangeStreamResponseSchema: MessageTable<typeof pb.RangeStreamRespon
   ],
 };
 
-export const KV: ServiceTable<plain.KV> = {
+/** Kind, request and response of each method. */
+export interface KV {
+  range: ["unary", RangeRequest, RangeResponse];
+  rangeStream: ["server_streaming", RangeRequest, RangeStreamResponse];
+  put: ["unary", PutRequest, PutResponse];
+  deleteRange: ["unary", DeleteRangeRequest, DeleteRangeResponse];
+  txn: ["unary", TxnRequest, TxnResponse];
+  compact: ["unary", CompactionRequest, CompactionResponse];
+}
+
+export const KV: ServiceTable<KV> = {
   typeName: "etcdserverpb.KV",
   rows: () => [
     ["Range", RangeRequestSchema, RangeResponseSchema, "unary"],
@@ -1043,14 +1466,28 @@ export const KV: ServiceTable<plain.KV> = {
   ],
 };
 
-export const Watch: ServiceTable<plain.Watch> = {
+/** Kind, request and response of each method. */
+export interface Watch {
+  watch: ["bidi_streaming", WatchRequest, WatchResponse];
+}
+
+export const Watch: ServiceTable<Watch> = {
   typeName: "etcdserverpb.Watch",
   rows: () => [
     ["Watch", WatchRequestSchema, WatchResponseSchema, "bidi_streaming"],
   ],
 };
 
-export const Lease: ServiceTable<plain.Lease> = {
+/** Kind, request and response of each method. */
+export interface Lease {
+  leaseGrant: ["unary", LeaseGrantRequest, LeaseGrantResponse];
+  leaseRevoke: ["unary", LeaseRevokeRequest, LeaseRevokeResponse];
+  leaseKeepAlive: ["bidi_streaming", LeaseKeepAliveRequest, LeaseKeepAliveResponse];
+  leaseTimeToLive: ["unary", LeaseTimeToLiveRequest, LeaseTimeToLiveResponse];
+  leaseLeases: ["unary", LeaseLeasesRequest, LeaseLeasesResponse];
+}
+
+export const Lease: ServiceTable<Lease> = {
   typeName: "etcdserverpb.Lease",
   rows: () => [
     ["LeaseGrant", LeaseGrantRequestSchema, LeaseGrantResponseSchema, "unary"],
@@ -1061,7 +1498,16 @@ export const Lease: ServiceTable<plain.Lease> = {
   ],
 };
 
-export const Cluster: ServiceTable<plain.Cluster> = {
+/** Kind, request and response of each method. */
+export interface Cluster {
+  memberAdd: ["unary", MemberAddRequest, MemberAddResponse];
+  memberRemove: ["unary", MemberRemoveRequest, MemberRemoveResponse];
+  memberUpdate: ["unary", MemberUpdateRequest, MemberUpdateResponse];
+  memberList: ["unary", MemberListRequest, MemberListResponse];
+  memberPromote: ["unary", MemberPromoteRequest, MemberPromoteResponse];
+}
+
+export const Cluster: ServiceTable<Cluster> = {
   typeName: "etcdserverpb.Cluster",
   rows: () => [
     ["MemberAdd", MemberAddRequestSchema, MemberAddResponseSchema, "unary"],
@@ -1072,7 +1518,19 @@ export const Cluster: ServiceTable<plain.Cluster> = {
   ],
 };
 
-export const Maintenance: ServiceTable<plain.Maintenance> = {
+/** Kind, request and response of each method. */
+export interface Maintenance {
+  alarm: ["unary", AlarmRequest, AlarmResponse];
+  status: ["unary", StatusRequest, StatusResponse];
+  defragment: ["unary", DefragmentRequest, DefragmentResponse];
+  hash: ["unary", HashRequest, HashResponse];
+  hashKV: ["unary", HashKVRequest, HashKVResponse];
+  snapshot: ["server_streaming", SnapshotRequest, SnapshotResponse];
+  moveLeader: ["unary", MoveLeaderRequest, MoveLeaderResponse];
+  downgrade: ["unary", DowngradeRequest, DowngradeResponse];
+}
+
+export const Maintenance: ServiceTable<Maintenance> = {
   typeName: "etcdserverpb.Maintenance",
   rows: () => [
     ["Alarm", AlarmRequestSchema, AlarmResponseSchema, "unary"],
@@ -1086,7 +1544,28 @@ export const Maintenance: ServiceTable<plain.Maintenance> = {
   ],
 };
 
-export const Auth: ServiceTable<plain.Auth> = {
+/** Kind, request and response of each method. */
+export interface Auth {
+  authEnable: ["unary", AuthEnableRequest, AuthEnableResponse];
+  authDisable: ["unary", AuthDisableRequest, AuthDisableResponse];
+  authStatus: ["unary", AuthStatusRequest, AuthStatusResponse];
+  authenticate: ["unary", AuthenticateRequest, AuthenticateResponse];
+  userAdd: ["unary", AuthUserAddRequest, AuthUserAddResponse];
+  userGet: ["unary", AuthUserGetRequest, AuthUserGetResponse];
+  userList: ["unary", AuthUserListRequest, AuthUserListResponse];
+  userDelete: ["unary", AuthUserDeleteRequest, AuthUserDeleteResponse];
+  userChangePassword: ["unary", AuthUserChangePasswordRequest, AuthUserChangePasswordResponse];
+  userGrantRole: ["unary", AuthUserGrantRoleRequest, AuthUserGrantRoleResponse];
+  userRevokeRole: ["unary", AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse];
+  roleAdd: ["unary", AuthRoleAddRequest, AuthRoleAddResponse];
+  roleGet: ["unary", AuthRoleGetRequest, AuthRoleGetResponse];
+  roleList: ["unary", AuthRoleListRequest, AuthRoleListResponse];
+  roleDelete: ["unary", AuthRoleDeleteRequest, AuthRoleDeleteResponse];
+  roleGrantPermission: ["unary", AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse];
+  roleRevokePermission: ["unary", AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse];
+}
+
+export const Auth: ServiceTable<Auth> = {
   typeName: "etcdserverpb.Auth",
   rows: () => [
     ["AuthEnable", AuthEnableRequestSchema, AuthEnableResponseSchema, "unary"],

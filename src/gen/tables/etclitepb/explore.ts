@@ -2,28 +2,20 @@
 
 import type { MessageTable, ServiceTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../etclitepb/explore_pb.ts";
-import type * as plain from "../../plain/etclitepb/explore.ts";
-import { AlarmMemberSchema, MemberSchema, ResponseHeaderSchema, StatusResponseSchema } from "../etcdserverpb/rpc.ts";
+import { type ResponseHeader, ResponseHeaderSchema, type AlarmMember, AlarmMemberSchema, type Member, MemberSchema, type StatusResponse, StatusResponseSchema } from "../etcdserverpb/rpc.ts";
 
-export type ListLevelRequest = pb.ListLevelRequest;
-export type LevelEntry = pb.LevelEntry;
-export type ListLevelResponse = pb.ListLevelResponse;
-export type RevisionAtRequest = pb.RevisionAtRequest;
-export type RevisionAtResponse = pb.RevisionAtResponse;
-export type TimesOfRequest = pb.TimesOfRequest;
-export type RevisionTime = pb.RevisionTime;
-export type TimesOfResponse = pb.TimesOfResponse;
-export type AuditLinesRequest = pb.AuditLinesRequest;
-export type AuditLinesResponse = pb.AuditLinesResponse;
-export type ClusterStateRequest = pb.ClusterStateRequest;
-export type ClusterStateResponse = pb.ClusterStateResponse;
-export type MemberState = pb.MemberState;
-export type FindKeysRequest = pb.FindKeysRequest;
-export type FindKeysResponse = pb.FindKeysResponse;
-export type BackupStateRequest = pb.BackupStateRequest;
-export type BackupStateResponse = pb.BackupStateResponse;
+export interface ListLevelRequest {
+  prefix_length: bigint;
+  key: Uint8Array;
+  range_end: Uint8Array;
+  separator: Uint8Array;
+  limit: bigint;
+  revision: bigint;
+  serializable: boolean;
+  count: boolean;
+}
 
-export const ListLevelRequestSchema: MessageTable<typeof pb.ListLevelRequestSchema, plain.ListLevelRequest> = {
+export const ListLevelRequestSchema: MessageTable<typeof pb.ListLevelRequestSchema, ListLevelRequest> = {
   kind: "message",
   typeName: "etclitepb.ListLevelRequest",
   rows: () => [
@@ -38,7 +30,13 @@ export const ListLevelRequestSchema: MessageTable<typeof pb.ListLevelRequestSche
   ],
 };
 
-export const LevelEntrySchema: MessageTable<typeof pb.LevelEntrySchema, plain.LevelEntry> = {
+export interface LevelEntry {
+  key: Uint8Array;
+  is_branch: boolean;
+  count: bigint;
+}
+
+export const LevelEntrySchema: MessageTable<typeof pb.LevelEntrySchema, LevelEntry> = {
   kind: "message",
   typeName: "etclitepb.LevelEntry",
   rows: () => [
@@ -48,7 +46,13 @@ export const LevelEntrySchema: MessageTable<typeof pb.LevelEntrySchema, plain.Le
   ],
 };
 
-export const ListLevelResponseSchema: MessageTable<typeof pb.ListLevelResponseSchema, plain.ListLevelResponse> = {
+export interface ListLevelResponse {
+  header: ResponseHeader | undefined;
+  entries: LevelEntry[];
+  next: Uint8Array;
+}
+
+export const ListLevelResponseSchema: MessageTable<typeof pb.ListLevelResponseSchema, ListLevelResponse> = {
   kind: "message",
   typeName: "etclitepb.ListLevelResponse",
   rows: () => [
@@ -58,7 +62,11 @@ export const ListLevelResponseSchema: MessageTable<typeof pb.ListLevelResponseSc
   ],
 };
 
-export const RevisionAtRequestSchema: MessageTable<typeof pb.RevisionAtRequestSchema, plain.RevisionAtRequest> = {
+export interface RevisionAtRequest {
+  time_ms: bigint;
+}
+
+export const RevisionAtRequestSchema: MessageTable<typeof pb.RevisionAtRequestSchema, RevisionAtRequest> = {
   kind: "message",
   typeName: "etclitepb.RevisionAtRequest",
   rows: () => [
@@ -66,7 +74,14 @@ export const RevisionAtRequestSchema: MessageTable<typeof pb.RevisionAtRequestSc
   ],
 };
 
-export const RevisionAtResponseSchema: MessageTable<typeof pb.RevisionAtResponseSchema, plain.RevisionAtResponse> = {
+export interface RevisionAtResponse {
+  header: ResponseHeader | undefined;
+  revision: bigint;
+  latest_revision: bigint;
+  is_uncertain: boolean;
+}
+
+export const RevisionAtResponseSchema: MessageTable<typeof pb.RevisionAtResponseSchema, RevisionAtResponse> = {
   kind: "message",
   typeName: "etclitepb.RevisionAtResponse",
   rows: () => [
@@ -77,7 +92,12 @@ export const RevisionAtResponseSchema: MessageTable<typeof pb.RevisionAtResponse
   ],
 };
 
-export const TimesOfRequestSchema: MessageTable<typeof pb.TimesOfRequestSchema, plain.TimesOfRequest> = {
+export interface TimesOfRequest {
+  revisions: bigint[];
+  serializable: boolean;
+}
+
+export const TimesOfRequestSchema: MessageTable<typeof pb.TimesOfRequestSchema, TimesOfRequest> = {
   kind: "message",
   typeName: "etclitepb.TimesOfRequest",
   rows: () => [
@@ -86,7 +106,13 @@ export const TimesOfRequestSchema: MessageTable<typeof pb.TimesOfRequestSchema, 
   ],
 };
 
-export const RevisionTimeSchema: MessageTable<typeof pb.RevisionTimeSchema, plain.RevisionTime> = {
+export interface RevisionTime {
+  revision: bigint;
+  time_ms: bigint;
+  is_uncertain: boolean;
+}
+
+export const RevisionTimeSchema: MessageTable<typeof pb.RevisionTimeSchema, RevisionTime> = {
   kind: "message",
   typeName: "etclitepb.RevisionTime",
   rows: () => [
@@ -96,7 +122,12 @@ export const RevisionTimeSchema: MessageTable<typeof pb.RevisionTimeSchema, plai
   ],
 };
 
-export const TimesOfResponseSchema: MessageTable<typeof pb.TimesOfResponseSchema, plain.TimesOfResponse> = {
+export interface TimesOfResponse {
+  header: ResponseHeader | undefined;
+  times: RevisionTime[];
+}
+
+export const TimesOfResponseSchema: MessageTable<typeof pb.TimesOfResponseSchema, TimesOfResponse> = {
   kind: "message",
   typeName: "etclitepb.TimesOfResponse",
   rows: () => [
@@ -105,7 +136,11 @@ export const TimesOfResponseSchema: MessageTable<typeof pb.TimesOfResponseSchema
   ],
 };
 
-export const AuditLinesRequestSchema: MessageTable<typeof pb.AuditLinesRequestSchema, plain.AuditLinesRequest> = {
+export interface AuditLinesRequest {
+  revisions: bigint[];
+}
+
+export const AuditLinesRequestSchema: MessageTable<typeof pb.AuditLinesRequestSchema, AuditLinesRequest> = {
   kind: "message",
   typeName: "etclitepb.AuditLinesRequest",
   rows: () => [
@@ -113,7 +148,11 @@ export const AuditLinesRequestSchema: MessageTable<typeof pb.AuditLinesRequestSc
   ],
 };
 
-export const AuditLinesResponseSchema: MessageTable<typeof pb.AuditLinesResponseSchema, plain.AuditLinesResponse> = {
+export interface AuditLinesResponse {
+  lines: string[];
+}
+
+export const AuditLinesResponseSchema: MessageTable<typeof pb.AuditLinesResponseSchema, AuditLinesResponse> = {
   kind: "message",
   typeName: "etclitepb.AuditLinesResponse",
   rows: () => [
@@ -121,7 +160,11 @@ export const AuditLinesResponseSchema: MessageTable<typeof pb.AuditLinesResponse
   ],
 };
 
-export const ClusterStateRequestSchema: MessageTable<typeof pb.ClusterStateRequestSchema, plain.ClusterStateRequest> = {
+export interface ClusterStateRequest {
+  alone: boolean;
+}
+
+export const ClusterStateRequestSchema: MessageTable<typeof pb.ClusterStateRequestSchema, ClusterStateRequest> = {
   kind: "message",
   typeName: "etclitepb.ClusterStateRequest",
   rows: () => [
@@ -129,7 +172,16 @@ export const ClusterStateRequestSchema: MessageTable<typeof pb.ClusterStateReque
   ],
 };
 
-export const ClusterStateResponseSchema: MessageTable<typeof pb.ClusterStateResponseSchema, plain.ClusterStateResponse> = {
+export interface ClusterStateResponse {
+  header: ResponseHeader | undefined;
+  auth_enabled: boolean;
+  leader: bigint;
+  leader_ms: bigint;
+  members: MemberState[];
+  alarms: AlarmMember[];
+}
+
+export const ClusterStateResponseSchema: MessageTable<typeof pb.ClusterStateResponseSchema, ClusterStateResponse> = {
   kind: "message",
   typeName: "etclitepb.ClusterStateResponse",
   rows: () => [
@@ -142,7 +194,14 @@ export const ClusterStateResponseSchema: MessageTable<typeof pb.ClusterStateResp
   ],
 };
 
-export const MemberStateSchema: MessageTable<typeof pb.MemberStateSchema, plain.MemberState> = {
+export interface MemberState {
+  member: Member | undefined;
+  status: StatusResponse | undefined;
+  problem: string;
+  metrics: string;
+}
+
+export const MemberStateSchema: MessageTable<typeof pb.MemberStateSchema, MemberState> = {
   kind: "message",
   typeName: "etclitepb.MemberState",
   rows: () => [
@@ -153,7 +212,15 @@ export const MemberStateSchema: MessageTable<typeof pb.MemberStateSchema, plain.
   ],
 };
 
-export const FindKeysRequestSchema: MessageTable<typeof pb.FindKeysRequestSchema, plain.FindKeysRequest> = {
+export interface FindKeysRequest {
+  part: Uint8Array;
+  key: Uint8Array;
+  range_end: Uint8Array;
+  limit: bigint;
+  serializable: boolean;
+}
+
+export const FindKeysRequestSchema: MessageTable<typeof pb.FindKeysRequestSchema, FindKeysRequest> = {
   kind: "message",
   typeName: "etclitepb.FindKeysRequest",
   rows: () => [
@@ -165,7 +232,14 @@ export const FindKeysRequestSchema: MessageTable<typeof pb.FindKeysRequestSchema
   ],
 };
 
-export const FindKeysResponseSchema: MessageTable<typeof pb.FindKeysResponseSchema, plain.FindKeysResponse> = {
+export interface FindKeysResponse {
+  header: ResponseHeader | undefined;
+  keys: Uint8Array[];
+  next: Uint8Array;
+  looked_at: bigint;
+}
+
+export const FindKeysResponseSchema: MessageTable<typeof pb.FindKeysResponseSchema, FindKeysResponse> = {
   kind: "message",
   typeName: "etclitepb.FindKeysResponse",
   rows: () => [
@@ -176,13 +250,23 @@ export const FindKeysResponseSchema: MessageTable<typeof pb.FindKeysResponseSche
   ],
 };
 
-export const BackupStateRequestSchema: MessageTable<typeof pb.BackupStateRequestSchema, plain.BackupStateRequest> = {
+export interface BackupStateRequest {
+}
+
+export const BackupStateRequestSchema: MessageTable<typeof pb.BackupStateRequestSchema, BackupStateRequest> = {
   kind: "message",
   typeName: "etclitepb.BackupStateRequest",
   rows: () => [],
 };
 
-export const BackupStateResponseSchema: MessageTable<typeof pb.BackupStateResponseSchema, plain.BackupStateResponse> = {
+export interface BackupStateResponse {
+  header: ResponseHeader | undefined;
+  is_writing: boolean;
+  newest_ms: bigint;
+  waiting_entries: bigint;
+}
+
+export const BackupStateResponseSchema: MessageTable<typeof pb.BackupStateResponseSchema, BackupStateResponse> = {
   kind: "message",
   typeName: "etclitepb.BackupStateResponse",
   rows: () => [
@@ -193,7 +277,18 @@ export const BackupStateResponseSchema: MessageTable<typeof pb.BackupStateRespon
   ],
 };
 
-export const Explore: ServiceTable<plain.Explore> = {
+/** Kind, request and response of each method. */
+export interface Explore {
+  listLevel: ["unary", ListLevelRequest, ListLevelResponse];
+  revisionAt: ["unary", RevisionAtRequest, RevisionAtResponse];
+  timesOf: ["unary", TimesOfRequest, TimesOfResponse];
+  auditLines: ["unary", AuditLinesRequest, AuditLinesResponse];
+  clusterState: ["unary", ClusterStateRequest, ClusterStateResponse];
+  findKeys: ["unary", FindKeysRequest, FindKeysResponse];
+  backupState: ["unary", BackupStateRequest, BackupStateResponse];
+}
+
+export const Explore: ServiceTable<Explore> = {
   typeName: "etclitepb.Explore",
   rows: () => [
     ["ListLevel", ListLevelRequestSchema, ListLevelResponseSchema, "unary"],

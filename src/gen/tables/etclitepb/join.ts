@@ -2,18 +2,16 @@
 
 import type { MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../etclitepb/join_pb.ts";
-import type * as plain from "../../plain/etclitepb/join.ts";
-import { MemberSchema } from "../etcdserverpb/rpc.ts";
+import { type Member, MemberSchema } from "../etcdserverpb/rpc.ts";
 
-export type BootstrapStatus = pb.BootstrapStatus;
-export type Unjoined = pb.Unjoined;
-export type Claim = pb.Claim;
-export type InitialMember = pb.InitialMember;
-export type Joined = pb.Joined;
-export type JoinRequest = pb.JoinRequest;
-export type JoinResponse = pb.JoinResponse;
+export interface BootstrapStatus {
+  unjoined: Unjoined | undefined;
+  joined: Joined | undefined;
+  decision: InitialMember[];
+  token_digest: string;
+}
 
-export const BootstrapStatusSchema: MessageTable<typeof pb.BootstrapStatusSchema, plain.BootstrapStatus> = {
+export const BootstrapStatusSchema: MessageTable<typeof pb.BootstrapStatusSchema, BootstrapStatus> = {
   kind: "message",
   typeName: "etclitepb.BootstrapStatus",
   rows: () => [
@@ -24,7 +22,15 @@ export const BootstrapStatusSchema: MessageTable<typeof pb.BootstrapStatusSchema
   ],
 };
 
-export const UnjoinedSchema: MessageTable<typeof pb.UnjoinedSchema, plain.Unjoined> = {
+export interface Unjoined {
+  name: string;
+  initial_cluster: string;
+  nonce: string;
+  has_data: boolean;
+  claim: Claim | undefined;
+}
+
+export const UnjoinedSchema: MessageTable<typeof pb.UnjoinedSchema, Unjoined> = {
   kind: "message",
   typeName: "etclitepb.Unjoined",
   rows: () => [
@@ -36,7 +42,14 @@ export const UnjoinedSchema: MessageTable<typeof pb.UnjoinedSchema, plain.Unjoin
   ],
 };
 
-export const ClaimSchema: MessageTable<typeof pb.ClaimSchema, plain.Claim> = {
+export interface Claim {
+  cluster_id: bigint;
+  member_id: bigint;
+  priority: number;
+  last_index: bigint;
+}
+
+export const ClaimSchema: MessageTable<typeof pb.ClaimSchema, Claim> = {
   kind: "message",
   typeName: "etclitepb.Claim",
   rows: () => [
@@ -47,7 +60,13 @@ export const ClaimSchema: MessageTable<typeof pb.ClaimSchema, plain.Claim> = {
   ],
 };
 
-export const InitialMemberSchema: MessageTable<typeof pb.InitialMemberSchema, plain.InitialMember> = {
+export interface InitialMember {
+  name: string;
+  nonce: string;
+  peer_urls: string[];
+}
+
+export const InitialMemberSchema: MessageTable<typeof pb.InitialMemberSchema, InitialMember> = {
   kind: "message",
   typeName: "etclitepb.InitialMember",
   rows: () => [
@@ -57,7 +76,22 @@ export const InitialMemberSchema: MessageTable<typeof pb.InitialMemberSchema, pl
   ],
 };
 
-export const JoinedSchema: MessageTable<typeof pb.JoinedSchema, plain.Joined> = {
+export interface Joined {
+  cluster_id: bigint;
+  members: Member[];
+  has_leader: boolean;
+  is_removed: boolean;
+  is_connected: boolean;
+  match_index: bigint;
+  last_term: bigint;
+  last_index: bigint;
+  name: string;
+  initial_cluster: string;
+  member_id: bigint;
+  leader_id: bigint;
+}
+
+export const JoinedSchema: MessageTable<typeof pb.JoinedSchema, Joined> = {
   kind: "message",
   typeName: "etclitepb.Joined",
   rows: () => [
@@ -76,7 +110,14 @@ export const JoinedSchema: MessageTable<typeof pb.JoinedSchema, plain.Joined> = 
   ],
 };
 
-export const JoinRequestSchema: MessageTable<typeof pb.JoinRequestSchema, plain.JoinRequest> = {
+export interface JoinRequest {
+  name: string;
+  peer_urls: string[];
+  cluster_id: bigint;
+  token_digest: string;
+}
+
+export const JoinRequestSchema: MessageTable<typeof pb.JoinRequestSchema, JoinRequest> = {
   kind: "message",
   typeName: "etclitepb.JoinRequest",
   rows: () => [
@@ -87,7 +128,14 @@ export const JoinRequestSchema: MessageTable<typeof pb.JoinRequestSchema, plain.
   ],
 };
 
-export const JoinResponseSchema: MessageTable<typeof pb.JoinResponseSchema, plain.JoinResponse> = {
+export interface JoinResponse {
+  rejection: string;
+  member_id: bigint;
+  cluster_id: bigint;
+  members: Member[];
+}
+
+export const JoinResponseSchema: MessageTable<typeof pb.JoinResponseSchema, JoinResponse> = {
   kind: "message",
   typeName: "etclitepb.JoinResponse",
   rows: () => [

@@ -2,14 +2,15 @@
 
 import type { MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../leasepb/lease_pb.ts";
-import type * as plain from "../../plain/leasepb/lease.ts";
-import { LeaseTimeToLiveRequestSchema, LeaseTimeToLiveResponseSchema } from "../etcdserverpb/rpc.ts";
+import { type LeaseTimeToLiveRequest, LeaseTimeToLiveRequestSchema, type LeaseTimeToLiveResponse, LeaseTimeToLiveResponseSchema } from "../etcdserverpb/rpc.ts";
 
-export type Lease = pb.Lease;
-export type LeaseInternalRequest = pb.LeaseInternalRequest;
-export type LeaseInternalResponse = pb.LeaseInternalResponse;
+export interface Lease {
+  ID: bigint;
+  TTL: bigint;
+  RemainingTTL: bigint;
+}
 
-export const LeaseSchema: MessageTable<typeof pb.LeaseSchema, plain.Lease> = {
+export const LeaseSchema: MessageTable<typeof pb.LeaseSchema, Lease> = {
   kind: "message",
   typeName: "leasepb.Lease",
   rows: () => [
@@ -19,7 +20,11 @@ export const LeaseSchema: MessageTable<typeof pb.LeaseSchema, plain.Lease> = {
   ],
 };
 
-export const LeaseInternalRequestSchema: MessageTable<typeof pb.LeaseInternalRequestSchema, plain.LeaseInternalRequest> = {
+export interface LeaseInternalRequest {
+  LeaseTimeToLiveRequest: LeaseTimeToLiveRequest | undefined;
+}
+
+export const LeaseInternalRequestSchema: MessageTable<typeof pb.LeaseInternalRequestSchema, LeaseInternalRequest> = {
   kind: "message",
   typeName: "leasepb.LeaseInternalRequest",
   rows: () => [
@@ -27,7 +32,11 @@ export const LeaseInternalRequestSchema: MessageTable<typeof pb.LeaseInternalReq
   ],
 };
 
-export const LeaseInternalResponseSchema: MessageTable<typeof pb.LeaseInternalResponseSchema, plain.LeaseInternalResponse> = {
+export interface LeaseInternalResponse {
+  LeaseTimeToLiveResponse: LeaseTimeToLiveResponse | undefined;
+}
+
+export const LeaseInternalResponseSchema: MessageTable<typeof pb.LeaseInternalResponseSchema, LeaseInternalResponse> = {
   kind: "message",
   typeName: "leasepb.LeaseInternalResponse",
   rows: () => [

@@ -2,16 +2,13 @@
 
 import type { MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../membershippb/membership_pb.ts";
-import type * as plain from "../../plain/membershippb/membership.ts";
 
-export type RaftAttributes = pb.RaftAttributes;
-export type Attributes = pb.Attributes;
-export type Member = pb.Member;
-export type ClusterVersionSetRequest = pb.ClusterVersionSetRequest;
-export type ClusterMemberAttrSetRequest = pb.ClusterMemberAttrSetRequest;
-export type DowngradeInfoSetRequest = pb.DowngradeInfoSetRequest;
+export interface RaftAttributes {
+  peer_urls: string[];
+  is_learner: boolean;
+}
 
-export const RaftAttributesSchema: MessageTable<typeof pb.RaftAttributesSchema, plain.RaftAttributes> = {
+export const RaftAttributesSchema: MessageTable<typeof pb.RaftAttributesSchema, RaftAttributes> = {
   kind: "message",
   typeName: "membershippb.RaftAttributes",
   rows: () => [
@@ -20,7 +17,12 @@ export const RaftAttributesSchema: MessageTable<typeof pb.RaftAttributesSchema, 
   ],
 };
 
-export const AttributesSchema: MessageTable<typeof pb.AttributesSchema, plain.Attributes> = {
+export interface Attributes {
+  name: string;
+  client_urls: string[];
+}
+
+export const AttributesSchema: MessageTable<typeof pb.AttributesSchema, Attributes> = {
   kind: "message",
   typeName: "membershippb.Attributes",
   rows: () => [
@@ -29,7 +31,13 @@ export const AttributesSchema: MessageTable<typeof pb.AttributesSchema, plain.At
   ],
 };
 
-export const MemberSchema: MessageTable<typeof pb.MemberSchema, plain.Member> = {
+export interface Member {
+  ID: bigint;
+  raft_attributes: RaftAttributes | undefined;
+  member_attributes: Attributes | undefined;
+}
+
+export const MemberSchema: MessageTable<typeof pb.MemberSchema, Member> = {
   kind: "message",
   typeName: "membershippb.Member",
   rows: () => [
@@ -39,7 +47,11 @@ export const MemberSchema: MessageTable<typeof pb.MemberSchema, plain.Member> = 
   ],
 };
 
-export const ClusterVersionSetRequestSchema: MessageTable<typeof pb.ClusterVersionSetRequestSchema, plain.ClusterVersionSetRequest> = {
+export interface ClusterVersionSetRequest {
+  ver: string;
+}
+
+export const ClusterVersionSetRequestSchema: MessageTable<typeof pb.ClusterVersionSetRequestSchema, ClusterVersionSetRequest> = {
   kind: "message",
   typeName: "membershippb.ClusterVersionSetRequest",
   rows: () => [
@@ -47,7 +59,12 @@ export const ClusterVersionSetRequestSchema: MessageTable<typeof pb.ClusterVersi
   ],
 };
 
-export const ClusterMemberAttrSetRequestSchema: MessageTable<typeof pb.ClusterMemberAttrSetRequestSchema, plain.ClusterMemberAttrSetRequest> = {
+export interface ClusterMemberAttrSetRequest {
+  member_ID: bigint;
+  member_attributes: Attributes | undefined;
+}
+
+export const ClusterMemberAttrSetRequestSchema: MessageTable<typeof pb.ClusterMemberAttrSetRequestSchema, ClusterMemberAttrSetRequest> = {
   kind: "message",
   typeName: "membershippb.ClusterMemberAttrSetRequest",
   rows: () => [
@@ -56,7 +73,12 @@ export const ClusterMemberAttrSetRequestSchema: MessageTable<typeof pb.ClusterMe
   ],
 };
 
-export const DowngradeInfoSetRequestSchema: MessageTable<typeof pb.DowngradeInfoSetRequestSchema, plain.DowngradeInfoSetRequest> = {
+export interface DowngradeInfoSetRequest {
+  enabled: boolean;
+  ver: string;
+}
+
+export const DowngradeInfoSetRequestSchema: MessageTable<typeof pb.DowngradeInfoSetRequestSchema, DowngradeInfoSetRequest> = {
   kind: "message",
   typeName: "membershippb.DowngradeInfoSetRequest",
   rows: () => [

@@ -2,16 +2,21 @@
 
 import type { EnumTable, MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../mvccpb/kv_pb.ts";
-import type * as plain from "../../plain/mvccpb/kv.ts";
-
-export type KeyValue = pb.KeyValue;
-export type Event = pb.Event;
 
 export const Event_EventType: typeof pb.Event_EventType = { PUT: 0, DELETE: 1 };
 export type Event_EventType = pb.Event_EventType;
 export const Event_EventTypeSchema: EnumTable = { kind: "enum", numbers: { PUT: 0, DELETE: 1 } };
 
-export const KeyValueSchema: MessageTable<typeof pb.KeyValueSchema, plain.KeyValue> = {
+export interface KeyValue {
+  key: Uint8Array;
+  create_revision: bigint;
+  mod_revision: bigint;
+  version: bigint;
+  value: Uint8Array;
+  lease: bigint;
+}
+
+export const KeyValueSchema: MessageTable<typeof pb.KeyValueSchema, KeyValue> = {
   kind: "message",
   typeName: "mvccpb.KeyValue",
   rows: () => [
@@ -24,7 +29,13 @@ export const KeyValueSchema: MessageTable<typeof pb.KeyValueSchema, plain.KeyVal
   ],
 };
 
-export const EventSchema: MessageTable<typeof pb.EventSchema, plain.Event> = {
+export interface Event {
+  type: number;
+  kv: KeyValue | undefined;
+  prev_kv: KeyValue | undefined;
+}
+
+export const EventSchema: MessageTable<typeof pb.EventSchema, Event> = {
   kind: "message",
   typeName: "mvccpb.Event",
   rows: () => [

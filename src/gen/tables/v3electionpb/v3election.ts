@@ -2,21 +2,16 @@
 
 import type { MessageTable, ServiceTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../v3electionpb/v3election_pb.ts";
-import type * as plain from "../../plain/v3electionpb/v3election.ts";
-import { ResponseHeaderSchema } from "../etcdserverpb/rpc.ts";
-import { KeyValueSchema } from "../mvccpb/kv.ts";
+import { type ResponseHeader, ResponseHeaderSchema } from "../etcdserverpb/rpc.ts";
+import { type KeyValue, KeyValueSchema } from "../mvccpb/kv.ts";
 
-export type CampaignRequest = pb.CampaignRequest;
-export type CampaignResponse = pb.CampaignResponse;
-export type LeaderKey = pb.LeaderKey;
-export type LeaderRequest = pb.LeaderRequest;
-export type LeaderResponse = pb.LeaderResponse;
-export type ResignRequest = pb.ResignRequest;
-export type ResignResponse = pb.ResignResponse;
-export type ProclaimRequest = pb.ProclaimRequest;
-export type ProclaimResponse = pb.ProclaimResponse;
+export interface CampaignRequest {
+  name: Uint8Array;
+  lease: bigint;
+  value: Uint8Array;
+}
 
-export const CampaignRequestSchema: MessageTable<typeof pb.CampaignRequestSchema, plain.CampaignRequest> = {
+export const CampaignRequestSchema: MessageTable<typeof pb.CampaignRequestSchema, CampaignRequest> = {
   kind: "message",
   typeName: "v3electionpb.CampaignRequest",
   rows: () => [
@@ -26,7 +21,12 @@ export const CampaignRequestSchema: MessageTable<typeof pb.CampaignRequestSchema
   ],
 };
 
-export const CampaignResponseSchema: MessageTable<typeof pb.CampaignResponseSchema, plain.CampaignResponse> = {
+export interface CampaignResponse {
+  header: ResponseHeader | undefined;
+  leader: LeaderKey | undefined;
+}
+
+export const CampaignResponseSchema: MessageTable<typeof pb.CampaignResponseSchema, CampaignResponse> = {
   kind: "message",
   typeName: "v3electionpb.CampaignResponse",
   rows: () => [
@@ -35,7 +35,14 @@ export const CampaignResponseSchema: MessageTable<typeof pb.CampaignResponseSche
   ],
 };
 
-export const LeaderKeySchema: MessageTable<typeof pb.LeaderKeySchema, plain.LeaderKey> = {
+export interface LeaderKey {
+  name: Uint8Array;
+  key: Uint8Array;
+  rev: bigint;
+  lease: bigint;
+}
+
+export const LeaderKeySchema: MessageTable<typeof pb.LeaderKeySchema, LeaderKey> = {
   kind: "message",
   typeName: "v3electionpb.LeaderKey",
   rows: () => [
@@ -46,7 +53,11 @@ export const LeaderKeySchema: MessageTable<typeof pb.LeaderKeySchema, plain.Lead
   ],
 };
 
-export const LeaderRequestSchema: MessageTable<typeof pb.LeaderRequestSchema, plain.LeaderRequest> = {
+export interface LeaderRequest {
+  name: Uint8Array;
+}
+
+export const LeaderRequestSchema: MessageTable<typeof pb.LeaderRequestSchema, LeaderRequest> = {
   kind: "message",
   typeName: "v3electionpb.LeaderRequest",
   rows: () => [
@@ -54,7 +65,12 @@ export const LeaderRequestSchema: MessageTable<typeof pb.LeaderRequestSchema, pl
   ],
 };
 
-export const LeaderResponseSchema: MessageTable<typeof pb.LeaderResponseSchema, plain.LeaderResponse> = {
+export interface LeaderResponse {
+  header: ResponseHeader | undefined;
+  kv: KeyValue | undefined;
+}
+
+export const LeaderResponseSchema: MessageTable<typeof pb.LeaderResponseSchema, LeaderResponse> = {
   kind: "message",
   typeName: "v3electionpb.LeaderResponse",
   rows: () => [
@@ -63,7 +79,11 @@ export const LeaderResponseSchema: MessageTable<typeof pb.LeaderResponseSchema, 
   ],
 };
 
-export const ResignRequestSchema: MessageTable<typeof pb.ResignRequestSchema, plain.ResignRequest> = {
+export interface ResignRequest {
+  leader: LeaderKey | undefined;
+}
+
+export const ResignRequestSchema: MessageTable<typeof pb.ResignRequestSchema, ResignRequest> = {
   kind: "message",
   typeName: "v3electionpb.ResignRequest",
   rows: () => [
@@ -71,7 +91,11 @@ export const ResignRequestSchema: MessageTable<typeof pb.ResignRequestSchema, pl
   ],
 };
 
-export const ResignResponseSchema: MessageTable<typeof pb.ResignResponseSchema, plain.ResignResponse> = {
+export interface ResignResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const ResignResponseSchema: MessageTable<typeof pb.ResignResponseSchema, ResignResponse> = {
   kind: "message",
   typeName: "v3electionpb.ResignResponse",
   rows: () => [
@@ -79,7 +103,12 @@ export const ResignResponseSchema: MessageTable<typeof pb.ResignResponseSchema, 
   ],
 };
 
-export const ProclaimRequestSchema: MessageTable<typeof pb.ProclaimRequestSchema, plain.ProclaimRequest> = {
+export interface ProclaimRequest {
+  leader: LeaderKey | undefined;
+  value: Uint8Array;
+}
+
+export const ProclaimRequestSchema: MessageTable<typeof pb.ProclaimRequestSchema, ProclaimRequest> = {
   kind: "message",
   typeName: "v3electionpb.ProclaimRequest",
   rows: () => [
@@ -88,7 +117,11 @@ export const ProclaimRequestSchema: MessageTable<typeof pb.ProclaimRequestSchema
   ],
 };
 
-export const ProclaimResponseSchema: MessageTable<typeof pb.ProclaimResponseSchema, plain.ProclaimResponse> = {
+export interface ProclaimResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const ProclaimResponseSchema: MessageTable<typeof pb.ProclaimResponseSchema, ProclaimResponse> = {
   kind: "message",
   typeName: "v3electionpb.ProclaimResponse",
   rows: () => [
@@ -96,7 +129,16 @@ export const ProclaimResponseSchema: MessageTable<typeof pb.ProclaimResponseSche
   ],
 };
 
-export const Election: ServiceTable<plain.Election> = {
+/** Kind, request and response of each method. */
+export interface Election {
+  campaign: ["unary", CampaignRequest, CampaignResponse];
+  proclaim: ["unary", ProclaimRequest, ProclaimResponse];
+  leader: ["unary", LeaderRequest, LeaderResponse];
+  observe: ["server_streaming", LeaderRequest, LeaderResponse];
+  resign: ["unary", ResignRequest, ResignResponse];
+}
+
+export const Election: ServiceTable<Election> = {
   typeName: "v3electionpb.Election",
   rows: () => [
     ["Campaign", CampaignRequestSchema, CampaignResponseSchema, "unary"],

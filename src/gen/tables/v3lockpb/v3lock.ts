@@ -2,15 +2,14 @@
 
 import type { MessageTable, ServiceTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../v3lockpb/v3lock_pb.ts";
-import type * as plain from "../../plain/v3lockpb/v3lock.ts";
-import { ResponseHeaderSchema } from "../etcdserverpb/rpc.ts";
+import { type ResponseHeader, ResponseHeaderSchema } from "../etcdserverpb/rpc.ts";
 
-export type LockRequest = pb.LockRequest;
-export type LockResponse = pb.LockResponse;
-export type UnlockRequest = pb.UnlockRequest;
-export type UnlockResponse = pb.UnlockResponse;
+export interface LockRequest {
+  name: Uint8Array;
+  lease: bigint;
+}
 
-export const LockRequestSchema: MessageTable<typeof pb.LockRequestSchema, plain.LockRequest> = {
+export const LockRequestSchema: MessageTable<typeof pb.LockRequestSchema, LockRequest> = {
   kind: "message",
   typeName: "v3lockpb.LockRequest",
   rows: () => [
@@ -19,7 +18,12 @@ export const LockRequestSchema: MessageTable<typeof pb.LockRequestSchema, plain.
   ],
 };
 
-export const LockResponseSchema: MessageTable<typeof pb.LockResponseSchema, plain.LockResponse> = {
+export interface LockResponse {
+  header: ResponseHeader | undefined;
+  key: Uint8Array;
+}
+
+export const LockResponseSchema: MessageTable<typeof pb.LockResponseSchema, LockResponse> = {
   kind: "message",
   typeName: "v3lockpb.LockResponse",
   rows: () => [
@@ -28,7 +32,11 @@ export const LockResponseSchema: MessageTable<typeof pb.LockResponseSchema, plai
   ],
 };
 
-export const UnlockRequestSchema: MessageTable<typeof pb.UnlockRequestSchema, plain.UnlockRequest> = {
+export interface UnlockRequest {
+  key: Uint8Array;
+}
+
+export const UnlockRequestSchema: MessageTable<typeof pb.UnlockRequestSchema, UnlockRequest> = {
   kind: "message",
   typeName: "v3lockpb.UnlockRequest",
   rows: () => [
@@ -36,7 +44,11 @@ export const UnlockRequestSchema: MessageTable<typeof pb.UnlockRequestSchema, pl
   ],
 };
 
-export const UnlockResponseSchema: MessageTable<typeof pb.UnlockResponseSchema, plain.UnlockResponse> = {
+export interface UnlockResponse {
+  header: ResponseHeader | undefined;
+}
+
+export const UnlockResponseSchema: MessageTable<typeof pb.UnlockResponseSchema, UnlockResponse> = {
   kind: "message",
   typeName: "v3lockpb.UnlockResponse",
   rows: () => [
@@ -44,7 +56,13 @@ export const UnlockResponseSchema: MessageTable<typeof pb.UnlockResponseSchema, 
   ],
 };
 
-export const Lock: ServiceTable<plain.Lock> = {
+/** Kind, request and response of each method. */
+export interface Lock {
+  lock: ["unary", LockRequest, LockResponse];
+  unlock: ["unary", UnlockRequest, UnlockResponse];
+}
+
+export const Lock: ServiceTable<Lock> = {
   typeName: "v3lockpb.Lock",
   rows: () => [
     ["Lock", LockRequestSchema, LockResponseSchema, "unary"],

@@ -2,18 +2,16 @@
 
 import type { EnumTable, MessageTable, ServiceTable } from "../../../../../codec/message-table.ts";
 import type * as pb from "../../../../grpc/health/v1/health_pb.ts";
-import type * as plain from "../../../../plain/grpc/health/v1/health.ts";
-
-export type HealthCheckRequest = pb.HealthCheckRequest;
-export type HealthCheckResponse = pb.HealthCheckResponse;
-export type HealthListRequest = pb.HealthListRequest;
-export type HealthListResponse = pb.HealthListResponse;
 
 export const HealthCheckResponse_ServingStatus: typeof pb.HealthCheckResponse_ServingStatus = { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 };
 export type HealthCheckResponse_ServingStatus = pb.HealthCheckResponse_ServingStatus;
 export const HealthCheckResponse_ServingStatusSchema: EnumTable = { kind: "enum", numbers: { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } };
 
-export const HealthCheckRequestSchema: MessageTable<typeof pb.HealthCheckRequestSchema, plain.HealthCheckRequest> = {
+export interface HealthCheckRequest {
+  service: string;
+}
+
+export const HealthCheckRequestSchema: MessageTable<typeof pb.HealthCheckRequestSchema, HealthCheckRequest> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthCheckRequest",
   rows: () => [
@@ -21,7 +19,11 @@ export const HealthCheckRequestSchema: MessageTable<typeof pb.HealthCheckRequest
   ],
 };
 
-export const HealthCheckResponseSchema: MessageTable<typeof pb.HealthCheckResponseSchema, plain.HealthCheckResponse> = {
+export interface HealthCheckResponse {
+  status: number;
+}
+
+export const HealthCheckResponseSchema: MessageTable<typeof pb.HealthCheckResponseSchema, HealthCheckResponse> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthCheckResponse",
   rows: () => [
@@ -29,13 +31,19 @@ export const HealthCheckResponseSchema: MessageTable<typeof pb.HealthCheckRespon
   ],
 };
 
-export const HealthListRequestSchema: MessageTable<typeof pb.HealthListRequestSchema, plain.HealthListRequest> = {
+export interface HealthListRequest {
+}
+
+export const HealthListRequestSchema: MessageTable<typeof pb.HealthListRequestSchema, HealthListRequest> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthListRequest",
   rows: () => [],
 };
 
-export const HealthListResponseSchema: MessageTable<typeof pb.HealthListResponseSchema, plain.HealthListResponse> = {
+export interface HealthListResponse {
+}
+
+export const HealthListResponseSchema: MessageTable<typeof pb.HealthListResponseSchema, HealthListResponse> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthListResponse",
   rows: () => [
@@ -43,7 +51,14 @@ export const HealthListResponseSchema: MessageTable<typeof pb.HealthListResponse
   ],
 };
 
-export const Health: ServiceTable<plain.Health> = {
+/** Kind, request and response of each method. */
+export interface Health {
+  check: ["unary", HealthCheckRequest, HealthCheckResponse];
+  list: ["unary", HealthListRequest, HealthListResponse];
+  watch: ["server_streaming", HealthCheckRequest, HealthCheckResponse];
+}
+
+export const Health: ServiceTable<Health> = {
   typeName: "grpc.health.v1.Health",
   rows: () => [
     ["Check", HealthCheckRequestSchema, HealthCheckResponseSchema, "unary"],
