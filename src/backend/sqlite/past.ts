@@ -51,7 +51,7 @@ export class PastReader {
   #search(main: number, sub: number): number {
     let above = this.#beyond(main, sub);
     if (above === undefined) return this.#floorOf(Number.MAX_SAFE_INTEGER)?.seq ?? 0;
-    // Rows at or below `low` are not after (main, sub); `above` is.
+    // Invariant: rows up to `low` are at or before (main, sub), and row `above` is after it.
     let low = 0;
     let lowest: LogHeadRow | undefined;
     for (let step = 0; above.seq - low > 1; step++) {

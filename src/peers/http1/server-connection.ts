@@ -129,7 +129,7 @@ export class ServerConnection implements ExchangeConnection {
     this.#stream = new StreamResponse(this.#socket);
     if (!this.#socket.destroyed) {
       this.#socket.write(writeHead(`HTTP/1.1 ${status} ${reasonOf(status)}`, all));
-      // The client sends nothing more. But the socket reports that the client has closed it only while it is read.
+      // No more data is expected, but the socket must keep reading to detect that the client has closed it.
       this.#socket.resume();
     }
     return this.#stream;

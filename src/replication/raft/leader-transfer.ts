@@ -98,7 +98,7 @@ export class LeaderTransfer {
     );
   }
 
-  /** For a leader whose disk is full. Never rejects. */
+  /** Transfers leadership away from a leader whose disk is full. Never rejects. */
   async onDiskFull(timeoutMs: number): Promise<void> {
     const { cluster, node, logger } = this.#options;
     const voters = cluster.members().filter(({ isLearner }) => !isLearner);

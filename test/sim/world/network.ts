@@ -46,7 +46,7 @@ export class Network {
   readonly #events: Events;
   readonly #random: Prng;
   readonly #byId = new Map<MemberId, Station>();
-  /** Cut directions, as "from>to" of station names. */
+  /** Partitioned links, as "from>to" pairs of station names. */
   readonly #cuts = new Set<string>();
   /** When the link between each pair was last restored. */
   readonly #linkedSinceMs = new Map<string, number>();
@@ -87,7 +87,7 @@ export class Network {
     return this.#cuts.has(`${from.name}>${to.name}`);
   }
 
-  /** Since when two members have been connected; undefined if they are not. */
+  /** The time at which two members became connected; undefined if they are not. */
   connectedSinceMs(from: Station, id: MemberId): number | undefined {
     const to = this.#byId.get(id);
     if (to === undefined || !to.isUp || this.isCut(from, to) || this.isCut(to, from)) return undefined;
