@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
-import { newWal, startTestServer } from "../../test/support/test-server.ts";
+import { startTestServer } from "../../test/support/test-server.ts";
 import { configFromObject } from "../config/from-object.ts";
 import {
   HealthCheckResponseSchema,
@@ -12,12 +12,10 @@ import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import { joinParts, LocalCall } from "../transport/local/local-call.ts";
-import { MemoryWal } from "../wal/memory-wal.ts";
 import { createClientHandlers } from "./client-handlers.ts";
 
 it("health checks wait for startup and fail during shutdown", async () => {
-  const openLog = newWal(new MemoryWal(systemClock));
-  const { server } = await startTestServer({ clock: systemClock, openWal: openLog });
+  const { server } = await startTestServer({ clock: systemClock });
   const config = configFromObject({ storageBackend: "memory" });
   const logger = silentLogger;
   const diskMonitor = new DiskSpaceMonitor(systemClock, logger, []);

@@ -11,9 +11,8 @@ import { createRoutes, extensionServices, services } from "../../src/rpc/service
 import { systemClock } from "../../src/runtime/system-clock.ts";
 import type { FetchHandler, GrpcRoutes, Peer } from "../../src/transport/grpc.ts";
 import { LocalCall } from "../../src/transport/local/local-call.ts";
-import { MemoryWal } from "../../src/wal/memory-wal.ts";
 import { withTimeout } from "../support/report.ts";
-import { newWal, startTestServer, type TestServer } from "../support/test-server.ts";
+import { startTestServer, type TestServer } from "../support/test-server.ts";
 
 /** Restart after this many requests, because all written data stays in memory. */
 const requestsMax = 20_000;
@@ -47,7 +46,6 @@ export class LiveServer {
     this.#requests = 0;
     this.#running = await startTestServer({
       clock: systemClock,
-      openWal: newWal(new MemoryWal(systemClock)),
     });
     this.routes = createRoutes(this.#running.server, new HealthStatus());
     this.fetch = createHttpHandler({

@@ -7,6 +7,7 @@ import type { PutRequest, PutResponse } from "../../src/codec/kv.ts";
 import type { LeaseGrantRequest } from "../../src/codec/lease.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../src/codec/lease.ts";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
+import type { Clock } from "../../src/lib/clock.ts";
 import type { LeaseId, MemberId, RaftIndex, Term } from "../../src/lib/ids.ts";
 import { Metrics } from "../../src/lib/metrics.ts";
 import { finish } from "../../src/lib/steps.ts";
@@ -92,7 +93,7 @@ export interface TestServerOptions extends Partial<RaftServerOptions> {
 }
 
 /** The options of member "a" of a new single-member cluster. Fatal errors are appended to `fatal`. */
-export function testServerOptions(clock: FakeClock, fatal: Error[], backend?: Backend): RaftServerOptions {
+export function testServerOptions(clock: Clock, fatal: Error[], backend?: Backend): RaftServerOptions {
   let ids = 1n;
   return {
     settings: testSettings,
@@ -165,7 +166,7 @@ export async function startTestServer({
 }: TestServerOptions = {}): Promise<TestServer> {
   const clock = new FakeClock();
   const fatal: Error[] = [];
-  const starting = createServer(testServerOptions(clock, fatal, backend), options);
+  const starting = createServer(testServerOptions(options.clock ?? clock, fatal, backend), options);
   // The promise is awaited below. Avoid an unhandled rejection until then.
   starting.catch(() => {});
   await runUntilIdle(clock);

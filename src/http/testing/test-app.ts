@@ -1,6 +1,6 @@
 /** A complete in-memory server on the system clock, serving HTTP on a loopback port. */
 
-import { newWal, startTestServer } from "../../../test/support/test-server.ts";
+import { startTestServer } from "../../../test/support/test-server.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { HealthStatus } from "../../rpc/health/health-status.ts";
@@ -8,7 +8,6 @@ import { authenticateCall, createRoutes, services } from "../../rpc/services.ts"
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
-import { MemoryWal } from "../../wal/memory-wal.ts";
 import { createHttpHandler, type HttpOptions } from "../app.ts";
 
 export const maxReceiveBytes = 2 * 1024 * 1024;
@@ -43,10 +42,7 @@ export function testHttpOptions(routes: GrpcRoutes): HttpOptions {
 export async function startTestApp(
   options: Partial<HttpOptions> & { readonly wrapRoutes?: (routes: GrpcRoutes) => GrpcRoutes } = {},
 ): Promise<TestApp> {
-  const { server } = await startTestServer({
-    clock: systemClock,
-    openWal: newWal(new MemoryWal(systemClock)),
-  });
+  const { server } = await startTestServer({ clock: systemClock });
   const { wrapRoutes = (routes) => routes } = options;
   const routes = wrapRoutes(createRoutes(server, new HealthStatus()));
   const fetch = createHttpHandler({

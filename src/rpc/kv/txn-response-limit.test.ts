@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { newWal, startTestServer } from "../../../test/support/test-server.ts";
+import { startTestServer } from "../../../test/support/test-server.ts";
 import type { PlainInit } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import { GrpcCode } from "../../errors/etcd-error.ts";
@@ -8,7 +8,6 @@ import { type TxnRequest, TxnRequestSchema, TxnResponseSchema } from "../../gen/
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
-import { MemoryWal } from "../../wal/memory-wal.ts";
 import { HealthStatus } from "../health/health-status.ts";
 import { createRoutes } from "../services.ts";
 
@@ -34,7 +33,6 @@ describe("the limit on a transaction's response", () => {
   before(async () => {
     const { server } = await startTestServer({
       clock: systemClock,
-      openWal: newWal(new MemoryWal(systemClock)),
     });
     routes = createRoutes(server, new HealthStatus());
     stop = () => server.stop();

@@ -22,9 +22,8 @@ import { FakeTokens, fakeAuthentication } from "../../../src/server/auth/testing
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
-import { MemoryWal } from "../../../src/wal/memory-wal.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
-import { newWal, startTestServer } from "../../support/test-server.ts";
+import { startTestServer } from "../../support/test-server.ts";
 
 const callTimeoutMs = 60_000;
 
@@ -59,7 +58,6 @@ export class SecuredServer {
       clock: systemClock,
       authentication: fakeAuthentication(tokens, more),
       audit,
-      openWal: newWal(new MemoryWal(systemClock)),
     });
     const routes = createRoutes(server, new HealthStatus());
     const fetch = createHttpHandler({ ...testHttpOptions(routes), cors: [] });

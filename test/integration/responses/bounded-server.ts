@@ -11,8 +11,7 @@ import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import type { SendLimits } from "../../../src/transport/send-budget.ts";
 import { RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
-import { MemoryWal } from "../../../src/wal/memory-wal.ts";
-import { newWal, startTestServer } from "../../support/test-server.ts";
+import { startTestServer } from "../../support/test-server.ts";
 
 const KiB = 1024;
 
@@ -42,7 +41,6 @@ export class BoundedServer {
   static async start(sendLimits: SendLimits = limits): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
-      openWal: newWal(new MemoryWal(systemClock)),
     });
     const routes = createRoutes(server, new HealthStatus());
     const ports = new RpcServer({
