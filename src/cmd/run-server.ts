@@ -1,15 +1,22 @@
 /** Entry point of the server: loads the configuration, opens the server log and starts serving. */
+
 import { readFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
-import type { Config, LoggingSettings, Notice } from "../config/config.ts";
+import {
+  type Config,
+  ConfigError,
+  type LoggingSettings,
+  type Notice,
+  withLocation,
+} from "../config/config.ts";
 import { loadConfig } from "../config/load.ts";
 import { redactArgs } from "../config/redact.ts";
 import { createLogger, type Logger } from "../lib/logger.ts";
 import { defaultHost } from "../runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../runtime/log-output.ts";
 import { localZone, preciseWallMs } from "../runtime/wall-clock.ts";
-
 import { banner, consoleUrl } from "./banner.ts";
+import { untilStopped } from "./until-stopped.ts";
 
 const caller = "cmd/run-server.ts";
 const plainLogging: LoggingSettings = { level: "info", format: "json", outputs: ["stderr"] };
@@ -80,7 +87,6 @@ async function start(
   // Flush buffered lines if the process exits abruptly.
   process.once("exit", () => output.flushSync());
   announce(logger, args, notices);
-  const { serve } = await import("./serve.ts");
   const status = await serve(config, logger, async (clientPorts) => {
     if (!showsUrls) return;
     if (isatty(2)) {
@@ -93,6 +99,24 @@ async function start(
   });
   await output.close();
   return status;
+}
+
+/** Runs a member until a signal or a fatal error stops it, and resolves to the exit status. */
+async function serve(
+  config: Config,
+  logger: Logger,
+  onReady: (clientPorts: readonly number[]) => void,
+): Promise<number> {
+  const { runMember } = await import("../embed/run-member.ts");
+  const stop = untilStopped(logger);
+  try {
+    await runMember({ config, logger, signal: stop.signal, onReady, onFatal: stop.fatal });
+    return stop.signal.aborted ? await stop.requested : 0;
+  } catch (cause) {
+    const error = withLocation(cause, config.locations);
+    logger.fatal("failed to start etcd", { error: error instanceof Error ? error.message : String(error) });
+    return error instanceof ConfigError ? error.exitStatus : 1;
+  }
 }
 
 interface OpenLog {

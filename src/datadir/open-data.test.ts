@@ -25,8 +25,7 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const open = (dataDir: string): Promise<DataDir> => openData(configFromObject({ dataDir }), silentLogger);
 
 async function close(data: DataDir): Promise<void> {
-  await data.stores.current.close();
-  data.release();
+  await data.close();
 }
 
 describe("a data directory", () => {

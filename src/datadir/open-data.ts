@@ -1,4 +1,5 @@
-/** Creates and locks the data directory, and opens its backend. */
+/** Creates and locks the data directory, and opens its backend and its WAL. */
+
 import { createHash } from "node:crypto";
 import { rmSync } from "node:fs";
 import { mkdtemp } from "node:fs/promises";
@@ -6,7 +7,8 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { openBackend } from "../backend/open.ts";
 import type { Config } from "../config/config.ts";
-import type { Logger } from "../lib/logger.ts";
+import type { RaftIndex, Term } from "../lib/ids.ts";
+import type { LogFields, Logger } from "../lib/logger.ts";
 import { type DirLock, lockDir } from "../runtime/dir-lock.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
@@ -14,6 +16,9 @@ import { hostMemoryBytes } from "../runtime/process-stats.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { MemorySlots, type StoreSlots } from "../state/snapshot/store-slots.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
+import { MemoryWal } from "../wal/memory-wal.ts";
+import { type OpenedWal, openWal, walExists } from "../wal/open.ts";
+import type { WalOptions } from "../wal/wal.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
@@ -26,6 +31,10 @@ export interface DataDir {
   readonly stores: StoreSlots;
   /** Monitors free space on the disks that hold the data directory and the WAL. */
   readonly diskMonitor: DiskSpaceMonitor;
+  /** `member` in the data directory. Undefined with `--storage-backend memory`. */
+  readonly memberDir: string | undefined;
+  /** Whether a WAL existed when the data directory was opened. */
+  readonly hasWal: boolean;
   /** The WAL directory. Undefined with `--storage-backend memory`. */
   readonly walDir: string | undefined;
   /** Holds snapshots while they are being received from peers. */
@@ -34,9 +43,14 @@ export interface DataDir {
   readonly fixturesDir: string;
   /** Receives the generated root password. */
   readonly passwordFile: string;
-  /** Binds the WAL to this data directory. Call it after the WAL is opened and before anything is written to it. */
-  bindWal(): Promise<void>;
-  release(): void;
+  /**
+   * Opens or creates the WAL, binds it to this data directory, and reads the entries after `from`. The caller
+   * must close the WAL before the data directory.
+   * @throws the errors of `openWal` in wal/open.ts.
+   */
+  openWal(options: Pick<WalOptions, "metadata" | "onSync">, from: RaftIndex): Promise<OpenedWal>;
+  /** Closes the stores if they are still open, and releases the locks. */
+  close(): Promise<void>;
 }
 
 const passwordName = "root-password";
@@ -44,36 +58,27 @@ const passwordName = "root-password";
 /** Page cache size of SQLite's writer connection. It can be small because writes arrive in sorted batches. */
 const writerCacheBytes = 4 * 1024 * 1024;
 
+/** Nothing is left open on failure. */
 export async function openData(config: Config, logger: Logger): Promise<DataDir> {
-  if (config.storageBackend === "memory") {
-    logger.warn(
-      "data is not persisted: with --storage-backend memory all data is lost when the server stops",
-    );
-    const { MemoryBackend } = await import("../backend/memory/memory-backend.ts");
-    const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
-    return {
-      stores: new MemorySlots(() => new MemoryBackend()),
-      diskMonitor: new DiskSpaceMonitor(systemClock, logger, []),
-      walDir: undefined,
-      snapshotDir,
-      fixturesDir: join(snapshotDir, "fixtures"),
-      passwordFile: join(snapshotDir, passwordName),
-      bindWal: async () => {},
-      release: () => rmSync(snapshotDir, { recursive: true, force: true }),
-    };
-  }
+  if (config.storageBackend === "memory") return openInMemory(logger);
   const dir = resolve(config.dataDir);
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
   // Names repeat across clusters, and paths across containers.
   const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
   const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
   const { paths, release } = await lockDataDir(dir, walDir, user, logger);
-  let diskMonitor: DiskSpaceMonitor | undefined;
+  let started: DiskSpaceMonitor | undefined;
   try {
+    const hasWal = await walExists(paths.log);
     await writeGuardFileOrWarn(join(dir, "member"), logger);
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
-    diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("state/store/disk-space-monitor.ts"), disks);
+    const diskMonitor = new DiskSpaceMonitor(
+      systemClock,
+      logger.at("state/store/disk-space-monitor.ts"),
+      disks,
+    );
+    started = diskMonitor;
     await diskMonitor.start();
     const stores = await openStoreSlots(paths.stores, (storeDir, isBulkLoad) =>
       openBackend({
@@ -90,22 +95,66 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
     return {
       stores,
       diskMonitor,
+      memberDir: join(dir, "member"),
+      hasWal,
       walDir: paths.log,
       snapshotDir: join(paths.stores, "snapshots"),
       fixturesDir: join(dir, "fixtures"),
       passwordFile: join(dir, passwordName),
-      bindWal: () => bindOrWarn(paths, user, logger),
-      release: () => {
-        diskMonitor?.stop();
-        release();
+      async openWal(options, from) {
+        const opened = await openWal(
+          {
+            ...options,
+            dir: paths.log,
+            sync: !config.unsafeNoFsync,
+            onWarning: (message, fields) => logger.at("wal/wal.ts").warn(message, fields as LogFields),
+            whenFull: (error) => diskMonitor.whenFull(error),
+          },
+          from,
+        );
+        await bindOrWarn(paths, user, logger).catch(async (error) => {
+          await opened.wal.close();
+          throw error;
+        });
+        return opened;
+      },
+      close() {
+        diskMonitor.stop();
+        return closeStores(stores).finally(release);
       },
     };
   } catch (error) {
-    diskMonitor?.stop();
+    started?.stop();
     release();
     throw error;
   }
 }
+
+async function openInMemory(logger: Logger): Promise<DataDir> {
+  logger.warn("data is not persisted: with --storage-backend memory all data is lost when the server stops");
+  const { MemoryBackend } = await import("../backend/memory/memory-backend.ts");
+  const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
+  const stores = new MemorySlots(() => new MemoryBackend());
+  const nothing = { hardState: undefined, snapshot: undefined, entries: [] };
+  return {
+    stores,
+    diskMonitor: new DiskSpaceMonitor(systemClock, logger, []),
+    memberDir: undefined,
+    hasWal: false,
+    walDir: undefined,
+    snapshotDir,
+    fixturesDir: join(snapshotDir, "fixtures"),
+    passwordFile: join(snapshotDir, passwordName),
+    openWal: async ({ metadata }) => ({
+      wal: new MemoryWal(systemClock),
+      contents: { ...nothing, metadata, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term, created: true },
+    }),
+    close: () => closeStores(stores).finally(() => rmSync(snapshotDir, { recursive: true, force: true })),
+  };
+}
+
+const closeStores = (stores: StoreSlots): Promise<void> =>
+  stores.close().finally(() => stores.current.close());
 
 /** Creates and locks the data and WAL directories. Rejects if they are in use, incomplete, or do not belong together. */
 async function lockDataDir(

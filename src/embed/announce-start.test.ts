@@ -23,7 +23,7 @@ describe("the startup log line", () => {
     discoveryUser: "user:secret",
   });
   const started = lineOf((logger) =>
-    announceStart(config, { initialized: true, memberDir: "/data/member" }, logger),
+    announceStart(config, { hasWal: true, memberDir: "/data/member" }, logger),
   );
 
   it("has etcd's name and fields", () => {
@@ -52,9 +52,7 @@ describe("the startup log line", () => {
     assert.equal(started["discovery-user"], "...");
     assert.doesNotMatch(JSON.stringify(started), /secret/);
     const discovering = { ...config, discoveryEndpoints: ["http://user:secret@host:2379"] };
-    const line = lineOf((logger) =>
-      announceStart(discovering, { initialized: false, memberDir: "" }, logger),
-    );
+    const line = lineOf((logger) => announceStart(discovering, { hasWal: false, memberDir: "" }, logger));
     assert.equal(line["discovery-endpoints"], "http://...@host:2379");
   });
 

@@ -1,7 +1,9 @@
 /** Logs the effective configuration at startup, for troubleshooting. */
+
 import type { Config } from "../config/config.ts";
 import { changedGates } from "../config/feature-gates.ts";
 import { redactValue } from "../config/redact.ts";
+import type { DataDir } from "../datadir/open-data.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -10,15 +12,10 @@ import { etcliteVersion, gitSha, goArch, goOs, goVersion } from "./version.ts";
 
 const caller = "embed/announce-start.ts";
 
-/** The location of a member's data, and whether any exists yet. */
-export interface MemberDataInfo {
-  readonly initialized: boolean;
-  /** Undefined for in-memory storage. */
-  readonly memberDir: string | undefined;
-}
+type MemberData = Pick<DataDir, "hasWal" | "memberDir">;
 
 /** Call before any step that a wrong setting could make fail. Field names and order match etcd's. */
-export function announceStart(config: Config, dataInfo: MemberDataInfo, logger: Logger): void {
+export function announceStart(config: Config, data: MemberData, logger: Logger): void {
   logger.at(caller).info("starting an etcd server", {
     "etcd-version": etcdVersion,
     "etclite-version": etcliteVersion,
@@ -26,8 +23,8 @@ export function announceStart(config: Config, dataInfo: MemberDataInfo, logger: 
     "go-version": goVersion(),
     "go-os": goOs,
     "go-arch": goArch,
-    "member-initialized": dataInfo.initialized,
-    ...memberFields(config, dataInfo),
+    "member-initialized": data.hasWal,
+    ...memberFields(config, data),
     ...clusterFields(config),
     ...limitFields(config),
     ...discoveryFields(config),
@@ -55,7 +52,7 @@ const urlFields = (config: Config) => ({
   "listen-metrics-urls": hrefs(config.listenMetricsUrls),
 });
 
-const memberFields = (config: Config, { memberDir }: MemberDataInfo) => ({
+const memberFields = (config: Config, { memberDir }: MemberData) => ({
   name: config.name,
   "data-dir": config.dataDir,
   "wal-dir": config.walDir,

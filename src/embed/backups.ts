@@ -1,4 +1,5 @@
 /** `--backup-to`: constructs the `BackupWriter`. Loaded only when that flag is set. */
+
 import { hostname } from "node:os";
 import { join, resolve, sep } from "node:path";
 import { checkpointFileName } from "../backup/checkpoint.ts";
@@ -14,12 +15,15 @@ import { formatId } from "../membership/member.ts";
 import { randomU32 } from "../runtime/random.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
+import type { BackupProgress } from "../server/server-options.ts";
 import type { PeerPort } from "./peer-port.ts";
 
 /** Backup state that is created before the server starts. */
 export interface Backups {
   /** The encoded checkpoint, for peers. Empty until the writer has started. */
   readonly checkpoint: () => string;
+  /** Undefined unless this member writes the backup. */
+  readonly progress: () => BackupProgress | undefined;
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
@@ -36,6 +40,7 @@ export async function openBackups(config: Config): Promise<Backups> {
   let writer: BackupWriter | undefined;
   return {
     checkpoint: () => writer?.checkpointText ?? "",
+    progress: () => writer?.progress,
     async start(running) {
       writer = await startWriter(config, target, running);
       return writer;
@@ -107,6 +112,5 @@ async function startWriter(
     random: randomU32,
   });
   registerProgress(metrics, () => writer.progress);
-  server.backupProgress = () => writer.progress;
   return writer;
 }

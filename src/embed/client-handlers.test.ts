@@ -23,7 +23,7 @@ it("health checks wait for startup and fail during shutdown", async () => {
     config,
     logger,
     server,
-    diskMonitor,
+    data: { diskMonitor },
     metrics: new Metrics(),
   });
   const peer = { address: "test", secure: false };

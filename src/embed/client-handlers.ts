@@ -1,5 +1,7 @@
 /** Constructs the client-facing handlers: gRPC routes, HTTP endpoints and metrics. */
+
 import type { Config } from "../config/config.ts";
+import type { DataDir } from "../datadir/open-data.ts";
 import { errors } from "../errors/table.ts";
 import { AlarmType } from "../gen/tables/etcdserverpb/rpc.ts";
 import { HealthCheckResponse_ServingStatus as Status } from "../gen/tables/grpc/health/v1/health.ts";
@@ -17,7 +19,6 @@ import { type CallTracer, traceRoutes } from "../rpc/trace-routes.ts";
 import { registerWatchMetrics } from "../rpc/watch/watch.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
-import type { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import { loadProfiles, variablesOf } from "./debug.ts";
 import { registerDiskMetrics } from "./disk-metrics.ts";
@@ -29,7 +30,7 @@ export interface ClientHandlerOptions {
   readonly config: Config;
   readonly logger: Logger;
   readonly server: EtcdServer;
-  readonly diskMonitor: DiskSpaceMonitor;
+  readonly data: Pick<DataDir, "diskMonitor">;
   readonly metrics: Metrics;
   /** For `--enable-distributed-tracing`. */
   readonly tracer?: CallTracer | undefined;
@@ -41,7 +42,7 @@ export function createClientHandlers({
   config,
   logger,
   server,
-  diskMonitor,
+  data,
   metrics,
   tracer,
   monitor,
@@ -53,14 +54,13 @@ export function createClientHandlers({
     () => (monitor?.splitBrain === undefined ? 0 : 1),
   );
   registerCorruptionMetric(metrics, () => server.corruption.alarm !== undefined);
-  registerDiskMetrics(metrics, diskMonitor);
+  registerDiskMetrics(metrics, data.diskMonitor);
   registerGauges(metrics, gaugesOf(server));
   registerWatchMetrics(metrics, server.watchHub);
   registerProcessMetrics(metrics, () => systemClock.monotonicMs());
   registerVersionMetrics(metrics, config.featureGates);
   if (config.enablePprof)
     logger.at("embed/client-handlers.ts").info("pprof is enabled", { path: "/debug/pprof" });
-  server.reportedMetrics = () => metrics.expose((name) => peerReportMetricPattern.test(name));
   const health = new HealthStatus(Status.UNKNOWN);
   const plainRoutes = createRoutes(server, health, metrics);
   const routes = tracer ? traceRoutes(plainRoutes, tracer) : plainRoutes;
@@ -108,11 +108,9 @@ export function registerCorruptionMetric(metrics: Metrics, isCorrupt: () => bool
   metrics.observed("gauge", "etclite_backend_corrupt", help, () => (isCorrupt() ? 1 : 0));
 }
 
-/**
- * Matches the disk, backup, certificate and clock metrics that each member reports for the console's overview
- * page.
- */
-const peerReportMetricPattern = /^etclite_(backup_newest|disk|certificate|peer_clock)_/;
+/** Returns the disk, backup, certificate and clock metrics that each member reports for the console's overview page. */
+export const reportedMetrics = (metrics: Metrics): string =>
+  metrics.expose((name) => /^etclite_(backup_newest|disk|certificate|peer_clock)_/.test(name));
 
 function gaugesOf(server: EtcdServer) {
   return {

@@ -21,7 +21,7 @@ async function call<Body>(endpoint: string, path: string, request: object): Prom
 }
 
 const namesIn = ({ servers }: LocalCluster): string[] =>
-  servers[0]!.running.server.cluster
+  servers[0]!.server.cluster
     .members()
     .map(({ name, isLearner }) => (isLearner ? `${name} (learner)` : name))
     .toSorted();

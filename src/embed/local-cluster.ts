@@ -5,7 +5,7 @@ import { ConfigError } from "../config/config.ts";
 import { configFromObject } from "../config/from-object.ts";
 import type { Logger } from "../lib/logger.ts";
 import { freePorts } from "../runtime/free-ports.ts";
-import { type InProcessServer, openInProcess } from "./in-process.ts";
+import { type RunningMember, startMember } from "./member.ts";
 
 export interface LocalClusterOptions {
   readonly members: number;
@@ -22,7 +22,7 @@ export interface LocalClusterOptions {
 export interface LocalCluster {
   /** One `http://127.0.0.1:PORT` URL per member. */
   readonly endpoints: readonly string[];
-  readonly servers: readonly InProcessServer[];
+  readonly servers: readonly RunningMember[];
   close(): Promise<void>;
 }
 
@@ -42,13 +42,14 @@ interface MemberAddress {
 export async function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
   if (options.dataDir !== undefined) checkMemberCount(options.dataDir, options.members);
   const addresses = await assignAddresses(options);
-  const servers: InProcessServer[] = [];
-  const close = async () => void (await Promise.all(servers.map((server) => server.close())));
+  const servers: RunningMember[] = [];
+  const close = async () => void (await Promise.all(servers.map((server) => server.stop())));
   const failed = new AbortController();
   const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
   const open = async (address: MemberAddress, at: number): Promise<void> => {
     try {
       servers[at] = await openMember(address, addresses, { ...options, signal });
+      void servers[at].failed.then(options.onFatal);
     } catch (error) {
       // Abort the other members, which would otherwise wait for this one.
       failed.abort(error);
@@ -58,7 +59,7 @@ export async function startLocalCluster(options: LocalClusterOptions): Promise<L
   await Promise.all(addresses.map(open));
   try {
     signal.throwIfAborted();
-    await Promise.race([Promise.all(servers.map(({ running }) => running.started)), aborted(signal)]);
+    await Promise.race([Promise.all(servers.map(({ started }) => started)), aborted(signal)]);
   } catch (error) {
     await close();
     throw error;
@@ -102,8 +103,8 @@ async function assignAddresses({
 function openMember(
   { name, clientUrl, peerUrl }: MemberAddress,
   all: readonly MemberAddress[],
-  { dataDir, logger, onFatal, signal }: LocalClusterOptions & { readonly signal: AbortSignal },
-): Promise<InProcessServer> {
+  { dataDir, logger, signal }: LocalClusterOptions & { readonly signal: AbortSignal },
+): Promise<RunningMember> {
   const config = configFromObject({
     name,
     ...(dataDir === undefined
@@ -115,5 +116,5 @@ function openMember(
     initialAdvertisePeerUrls: peerUrl,
     initialCluster: all.map((other) => `${other.name}=${other.peerUrl}`).join(","),
   });
-  return openInProcess({ config, logger, peers: all.length > 1, onFatal, signal });
+  return startMember({ config, logger, peers: all.length > 1, signal });
 }

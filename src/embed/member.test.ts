@@ -9,7 +9,7 @@ import { configFromObject } from "../config/from-object.ts";
 import { openData } from "../datadir/open-data.ts";
 import { createLogger } from "../lib/logger.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
-import { startServer } from "./member.ts";
+import { startMember } from "./member.ts";
 
 describe("a server that cannot be started", () => {
   it("leaves nothing open", { timeout: 60_000 }, async () => {
@@ -18,15 +18,12 @@ describe("a server that cannot be started", () => {
     await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
     const url = `http://127.0.0.1:${(other.address() as AddressInfo).port}`;
     const config = configFromObject({ dataDir, listenClientUrls: url, advertiseClientUrls: url });
-    const data = await openData(config, silentLogger);
     try {
-      const ends = { onFatal: () => {}, onRemoved: () => {} };
-      const starting = startServer({ config, logger: silentLogger, data, exitHandlers: ends, peers: false });
+      const starting = startMember({ config, logger: silentLogger, peers: false });
       await assert.rejects(starting, { code: "EADDRINUSE" });
-      await assert.rejects(data.stores.current.sync(), /closed/);
+      // Rejects if the data directory is still locked.
+      await (await openData(config, silentLogger)).close();
     } finally {
-      await data.stores.current.close();
-      data.release();
       other.close();
       rmSync(dataDir, { recursive: true, force: true });
     }
@@ -43,9 +40,7 @@ describe("a server configured with port 0", () => {
       sink: { write: (line) => void lines.push(JSON.parse(line)) },
       wallMs: () => 0,
     });
-    const data = await openData(config, logger);
-    const ends = { onFatal: () => {}, onRemoved: () => {} };
-    const running = await startServer({ config, logger, data, exitHandlers: ends, peers: true });
+    const running = await startMember({ config, logger, peers: true });
     try {
       await running.started;
       const addressIn = (message: RegExp) =>
@@ -60,7 +55,6 @@ describe("a server configured with port 0", () => {
       );
     } finally {
       await running.stop();
-      data.release();
     }
   });
 });
@@ -75,18 +69,10 @@ describe("a server that was removed from its cluster", () => {
       listenClientUrls: url,
       advertiseClientUrls: url,
     });
-    const data = await openData(config, silentLogger);
     let hasEnded = false;
-    const onRemoved = () => {
+    const running = await startMember({ config, logger: silentLogger, peers: false });
+    void running.removed.then(() => {
       hasEnded = true;
-    };
-    const ends = { onFatal: () => {}, onRemoved };
-    const running = await startServer({
-      config,
-      logger: silentLogger,
-      data,
-      exitHandlers: ends,
-      peers: false,
     });
     const address = `http://127.0.0.1:${running.clientPorts[0]}`;
     try {
@@ -105,13 +91,12 @@ describe("a server that was removed from its cluster", () => {
         ),
       );
       assert.equal(hasEnded, false);
-      await eventually("onRemoved is called", () => hasEnded);
+      await eventually("the removal is reported", () => hasEnded);
       // The watch stays open until this point.
       await running.stop();
       await responses.read().catch(() => {});
     } finally {
       await running.stop();
-      data.release();
     }
   });
 });

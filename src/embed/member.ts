@@ -1,15 +1,17 @@
 /**
- * The composition root of a server: constructs and connects all components, and shuts them down. It does not
- * touch signals or other process state, so one process can run several servers.
+ * The composition root: constructs and connects the components of one member, and stops them in reverse order.
+ * It does not touch signals or other process state, so one process can run several members. See DESIGN.md.
  */
+
 import { randomInt } from "node:crypto";
 import { isatty } from "node:tty";
 import type { Config } from "../config/config.ts";
-import type { DataDir } from "../datadir/open-data.ts";
+import { type DataDir, openData } from "../datadir/open-data.ts";
 import { minLeaseTtlSeconds } from "../lease/lessor.ts";
-import type { LogFields, Logger } from "../lib/logger.ts";
+import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { createServerMetrics, type ServerMetrics } from "../metrics/server-metrics.ts";
+import { formatId } from "../membership/member.ts";
+import { createServerMetrics } from "../metrics/server-metrics.ts";
 import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
@@ -20,19 +22,19 @@ import { noPeers } from "../server/peers.ts";
 import type { RaftServer, RaftServerOptions } from "../server/raft-server.ts";
 import { createRaftServer } from "../server/raft-server.ts";
 import type { GrpcRoutes } from "../transport/grpc.ts";
-import { MemoryWal } from "../wal/memory-wal.ts";
-import { openWal, walExists } from "../wal/open.ts";
+import { announceServing, announceStart } from "./announce-start.ts";
 import { openAuthentication } from "./authentication.ts";
 import { startBackground } from "./background.ts";
 import type { Backups } from "./backups.ts";
-import { createClientHandlers } from "./client-handlers.ts";
+import { createClientHandlers, reportedMetrics } from "./client-handlers.ts";
 import { clusterTokenOf, initialClusterOf } from "./discover.ts";
 import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
-import { openPorts, type Ports } from "./listen.ts";
+import { openPorts } from "./listen.ts";
 import { localAddressOf } from "./local-address.ts";
 import { openPeerPortWarning } from "./open-peer-port-warning.ts";
 import type { PeerPort } from "./peer-port.ts";
 import { settingsOf } from "./settings.ts";
+import { Shutdown } from "./shutdown.ts";
 import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
 import { openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
@@ -45,136 +47,164 @@ const shutdownGraceMs = 500;
  */
 const removedGraceMs = 5000;
 
-/** Callbacks for a server that stops without a shutdown request. */
-export interface ExitHandlers {
-  /** Called on an unrecoverable error. */
-  readonly onFatal: (error: Error) => void;
-  /** Called when this member has been removed from the cluster. */
-  readonly onRemoved: () => void;
-}
-
-export interface StartOptions {
+export interface MemberOptions {
   readonly config: Config;
   readonly logger: Logger;
-  readonly data: DataDir;
-  readonly exitHandlers: ExitHandlers;
   /** Whether the cluster has, or will have, other members. If so, the peer listener is opened. */
   readonly peers: boolean;
-  readonly auto?: AutoStart | undefined;
+  /** With `--initial-cluster-state auto`: aborts the wait for other members. */
+  readonly signal?: AbortSignal | undefined;
+  /** With `--initial-cluster-state auto`: why the existing data must be replaced, if that is already known. */
+  readonly lost?: Error | undefined;
 }
 
-export interface RunningServer {
+export interface RunningMember {
   readonly server: RaftServer;
   readonly routes: GrpcRoutes;
   readonly metrics: Metrics;
   /** The bound client ports, including those that the OS chose for port 0. */
   readonly clientPorts: readonly number[];
-  /** Resolves when the server has joined its cluster and serves all requests. */
+  /** The first client URL, such as `http://127.0.0.1:PORT`. */
+  readonly endpoint: string;
+  /** Resolves when the member has joined its cluster and serves all requests. */
   readonly started: Promise<void>;
-  /** Returns a counter that increases with activity, for detecting an idle server. */
+  /** Resolves with the first unrecoverable error. The caller must then stop the member. */
+  readonly failed: Promise<Error>;
+  /** Returns that error, if there has been one. */
+  failure(): Error | undefined;
+  /** Resolves when the member has been removed from its cluster. The caller must then stop it. */
+  readonly removed: Promise<void>;
+  /** Returns a counter that increases with activity, for detecting an idle member. */
   activity(): number;
-  /** Transfers leadership, completes in-flight requests, and closes everything except the data directory. */
+  /** Transfers leadership, completes in-flight requests and releases all resources. Idempotent. */
   stop(): Promise<void>;
 }
 
-/** Cleanup functions for the resources opened so far, run in reverse order. */
-type Closers = (() => Promise<void> | void)[];
-
 /**
- * Starts a server. On failure, only the data directory's lock remains held.
- * @throws ConfigError or a system error.
+ * Starts a member and resolves when its listeners are open. With `--initial-cluster-state auto`, a member
+ * without data opens them only after joining a cluster. Nothing is left open on failure.
+ * @throws ConfigError, a system error, or the signal's abort reason.
  */
-export async function startServer(options: StartOptions): Promise<RunningServer> {
-  const { stores } = options.data;
-  const closers: Closers = [
-    () => stores.current.close(),
-    () => stores.next?.close(),
-    () => options.data.diskMonitor.stop(),
-  ];
+export async function startMember(options: MemberOptions): Promise<RunningMember> {
+  const { config, logger } = options;
+  if (config.initialClusterState !== "auto") return startOn(options, await openData(config, logger));
+  const { startAuto } = await import("./auto/auto-host.ts");
+  return startAuto(options, (data, auto) => startOn(options, data, auto));
+}
+
+/** What every step of one start shares. */
+interface Startup extends MemberOptions {
+  readonly data: DataDir;
+  readonly auto: AutoStart | undefined;
+  readonly metrics: Metrics;
+  readonly shutdown: Shutdown;
+  readonly onFatal: (error: Error) => void;
+  readonly onRemoved: () => void;
+}
+
+/** Takes ownership of `data`, also if it rejects. */
+async function startOn(options: MemberOptions, data: DataDir, auto?: AutoStart): Promise<RunningMember> {
+  const shutdown = new Shutdown();
+  shutdown.defer(() => data.close());
+  const [failed, removed] = [Promise.withResolvers<Error>(), Promise.withResolvers<void>()];
+  let failure: Error | undefined;
+  const onFatal = (error: Error) => {
+    failure ??= error;
+    failed.resolve(error);
+  };
   try {
-    return await assemble(options, closers);
+    const startup = {
+      ...options,
+      data,
+      auto,
+      metrics: new Metrics(),
+      shutdown,
+      onFatal,
+      onRemoved: removed.resolve,
+    };
+    return {
+      ...(await assemble(startup)),
+      failed: failed.promise,
+      failure: () => failure,
+      removed: removed.promise,
+    };
   } catch (error) {
     // Ignore cleanup errors so that the original error is reported.
-    for (const close of closers.reverse()) await Promise.resolve(close()).catch(() => {});
+    await shutdown.run(0).catch(() => {});
     throw error;
   }
 }
 
-async function assemble(options: StartOptions, closers: Closers): Promise<RunningServer> {
-  const { config, logger, data } = options;
-  const metrics = new Metrics();
-  const serverMetrics = createServerMetrics(metrics);
+/** The order of the `defer` calls is the reverse of the shutdown order. DESIGN.md gives the reasons for it. */
+async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" | "failure" | "removed">> {
+  const { config, logger, data, metrics, shutdown } = startup;
+  announceStart(config, data, logger);
   const tls = await openTls(config, logger, data.fixturesDir);
-  const peerPort = await createPeerPort(options, metrics, tls);
-  closers.push(() => peerPort?.stop(0));
+  const rootPassword = await readRootPassword(config);
+  const backups =
+    config.backupTo === "" ? undefined : await (await import("./backups.ts")).openBackups(config);
   await defragmentIfAboveThreshold(config, logger, data);
-  const dependencies = { ...options, metrics: serverMetrics, peerPort, backups: await backupsOf(config) };
-  const advertiseClientUrls = config.advertiseClientUrls.map(({ href }) => href);
-  const given = await readRootPassword(config);
-  const authentication = await openAuthentication(config, logger, openPeerPortWarning(options, tls));
-  closers.push(() => authentication.close());
+
   const audit = config.auditLog === "" ? undefined : (await import("./audit.ts")).openAudit(config, metrics);
-  closers.push(() => audit?.close());
-  const baseOptions = await bootstrapOptions(dependencies, advertiseClientUrls);
-  const serverOptions = { ...baseOptions, authentication, audit: audit?.log };
-  const server = await createRaftServer(serverOptions);
-  closers.push(() => server.stop());
-  if (serverOptions.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
+  shutdown.defer(() => audit?.close());
   const tracer = await startTracing(config, logger);
-  closers.push(() => tracer?.stop());
-  const monitor = startMonitor(options, server, peerPort);
-  closers.push(() => monitor?.stop());
-  const { served, health } = createClientHandlers({
-    ...options,
-    server,
-    diskMonitor: data.diskMonitor,
-    metrics,
-    tracer,
-    monitor,
-  });
-  const ports = closeOnRemoval(server, await openPorts(config, logger, served, tls.client));
-  closers.push(() => ports.stop(0));
-  fillInPorts(advertiseClientUrls, ports.clientPorts);
-  await peerPort?.open(server, dependencies.backups?.checkpoint);
+  shutdown.defer(() => tracer?.stop());
+  const peerPort = await createPeerPort(startup, tls);
+  shutdown.defer((graceMs) => peerPort?.stop(graceMs));
+  const authentication = await openAuthentication(config, logger, openPeerPortWarning(startup, tls));
+  shutdown.defer(() => authentication.close());
+
+  const clientUrls = config.advertiseClientUrls.map(({ href }) => href);
+  const options = serverOptions(startup, clientUrls, peerPort, backups);
+  const server = await createRaftServer({ ...options, authentication, audit: audit?.log });
+  shutdown.defer(() => server.stop());
+  if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
+  const backupWriter = await backups?.start({ ...startup, server, peerPort });
+  shutdown.defer(() => backupWriter?.stop());
+  const monitor = startMonitor(startup, server, peerPort);
+  shutdown.defer(() => monitor?.stop());
+
+  const { served, health } = createClientHandlers({ ...startup, server, tracer, monitor });
+  const ports = await openPorts(config, logger, served, tls.client);
+  shutdown.defer((graceMs) => ports.stop(graceMs));
+  // Clients of a removed member must fail over immediately.
+  void server.removed.then(() => ports.stop(removedGraceMs));
+  fillInPorts(clientUrls, ports.clientPorts);
   registerTransportMetrics(metrics, ports.clients);
-  const background = startBackground({ ...options, server, tls, metrics });
-  const backupWriter = await dependencies.backups?.start({ server, logger, metrics, peerPort });
-  let isStopping = false;
+  await peerPort?.open(server, backups?.checkpoint);
+  const background = startBackground({ ...startup, server, tls });
+  shutdown.defer(() => background.stop());
+  shutdown.defer(() => health.set(false));
+
   const start = async () => {
     await server.start();
     await server.log.joined;
     if (config.enableAuthorization) {
-      await enableAuthorization(server, logger, { isTerminal: isatty(2), file: data.passwordFile, given });
+      await enableAuthorization(server, logger, {
+        isTerminal: isatty(2),
+        file: data.passwordFile,
+        given: rootPassword,
+      });
     }
-    health.set(!isStopping);
+    health.set(!shutdown.hasBegun);
   };
+  const started = start();
+  announceServing(config, formatId(server.cluster.localId), logger);
   return {
     server,
     routes: served.routes,
     metrics,
     clientPorts: ports.clientPorts,
-    started: start(),
+    endpoint: endpointOf(config, ports.clientPorts),
+    started,
     activity: () => server.raftStatus().appliedIndex + ports.clients.counters.streamsOpened,
-    async stop() {
-      isStopping = true;
-      health.set(false);
-      background.stop();
-      monitor?.stop();
-      await ports.stop(shutdownGraceMs);
-      await backupWriter?.stop();
-      await server.stop();
-      authentication.close();
-      await peerPort?.stop(shutdownGraceMs);
-      await tracer?.stop();
-      await audit?.close();
-    },
+    stop: () => shutdown.run(shutdownGraceMs),
   };
 }
 
 /** Undefined for a server that never has peers. The peer transport is loaded only if it is needed. */
 async function createPeerPort(
-  { config, logger, data, peers }: StartOptions,
-  metrics: Metrics,
+  { config, logger, data, metrics, peers }: Startup,
   tls: ServerTls,
 ): Promise<PeerPort | undefined> {
   const localAddress = localAddressOf(config, logger);
@@ -191,7 +221,7 @@ async function createPeerPort(
 }
 
 function startMonitor(
-  { auto, logger, exitHandlers }: StartOptions,
+  { auto, logger, onFatal }: Startup,
   server: RaftServer,
   peerPort: PeerPort | undefined,
 ): SplitBrainMonitor | undefined {
@@ -202,18 +232,13 @@ function startMonitor(
     client: peerPort.finder,
     clock: systemClock,
     logger: logger.at("replication/raft/auto/validate-local-state.ts"),
-    onFatal: exitHandlers.onFatal,
+    onFatal,
   });
 }
 
-/** Closes the client ports once this member is removed, so that clients fail over immediately. */
-function closeOnRemoval(server: RaftServer, ports: Ports): Ports {
-  void server.removed.then(() => ports.stop(removedGraceMs));
-  return ports;
+function endpointOf({ listenClientUrls: [url] }: Config, [port]: readonly number[]): string {
+  return port === undefined ? url!.href : `${url!.scheme}://${url!.hostname}:${port}`;
 }
-
-const backupsOf = async (config: Config): Promise<Backups | undefined> =>
-  config.backupTo === "" ? undefined : (await import("./backups.ts")).openBackups(config);
 
 /** Replaces port 0 in the advertised URLs with the port that was bound. */
 function fillInPorts(urls: string[], ports: readonly number[]): void {
@@ -223,24 +248,14 @@ function fillInPorts(urls: string[], ports: readonly number[]): void {
   }
 }
 
-interface BootstrapDependencies {
-  readonly config: Config;
-  readonly logger: Logger;
-  readonly data: DataDir;
-  readonly metrics: ServerMetrics;
-  readonly exitHandlers: ExitHandlers;
-  /** Undefined for a server that never has peers. */
-  readonly peerPort: PeerPort | undefined;
-  readonly auto?: AutoStart | undefined;
-  readonly backups: Backups | undefined;
-}
-
-async function bootstrapOptions(
-  dependencies: BootstrapDependencies,
+function serverOptions(
+  { config, logger, data, auto, metrics: registry, onFatal, onRemoved }: Startup,
   advertiseClientUrls: readonly string[],
-): Promise<RaftServerOptions> {
-  const { config, logger, data, metrics, exitHandlers, peerPort, auto, backups } = dependencies;
-  const { walDir } = data;
+  peerPort: PeerPort | undefined,
+  backups: Backups | undefined,
+): RaftServerOptions {
+  const metrics = createServerMetrics(registry);
+  const onSync = (seconds: number) => metrics.walFsyncSeconds.observe(seconds);
   return {
     settings: {
       ...settingsOf(config),
@@ -255,26 +270,10 @@ async function bootstrapOptions(
     metrics,
     stores: data.stores,
     diskSpace: data.diskMonitor,
-    hasWal: walDir !== undefined && (await walExists(walDir)),
-    openWal: async (metadata, from) => {
-      if (walDir === undefined) return memoryLog(metadata);
-      const opened = await openWal(
-        {
-          dir: walDir,
-          metadata,
-          sync: !config.unsafeNoFsync,
-          onSync: (seconds) => metrics.walFsyncSeconds.observe(seconds),
-          onWarning: (message, fields) => logger.at("wal/wal.ts").warn(message, fields as LogFields),
-          whenFull: (error) => data.diskMonitor.whenFull(error),
-        },
-        from,
-      );
-      await data.bindWal().catch(async (error) => {
-        await opened.wal.close();
-        throw error;
-      });
-      return opened;
-    },
+    hasWal: data.hasWal,
+    openWal: (metadata, from) => data.openWal({ metadata, onSync }, from),
+    backupProgress: backups?.progress,
+    reportedMetrics: () => reportedMetrics(registry),
     initialClusterState: config.initialClusterState === "existing" ? "existing" : "new",
     initialCluster: async () => {
       if (auto?.initialCluster) return auto.initialCluster.urlsByName;
@@ -293,8 +292,8 @@ async function bootstrapOptions(
     }),
     raft: { preVote: config.preVote, keepEntries: config.snapshotCatchupEntries, randomBelow: randomInt },
     random64: randomU64,
-    onFatal: exitHandlers.onFatal,
-    onRemoved: exitHandlers.onRemoved,
+    onFatal,
+    onRemoved,
   };
 }
 
@@ -312,13 +311,4 @@ async function checkInitialHash(server: RaftServer, logger: Logger): Promise<voi
     logger.at("embed/member.ts").error("checkInitialHashKV failed", { error: (error as Error).message });
     throw error;
   }
-}
-
-function memoryLog(metadata: Uint8Array) {
-  const wal = new MemoryWal(systemClock);
-  const nothing = { hardState: undefined, snapshot: undefined, entries: [] };
-  return {
-    wal,
-    contents: { ...nothing, metadata, lastIndex: 0 as never, lastTerm: 0 as never, created: true },
-  };
 }

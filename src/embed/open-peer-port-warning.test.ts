@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { configFromObject } from "../config/from-object.ts";
-import { openData } from "../datadir/open-data.ts";
 import { recordingLogger } from "../lib/testing/recording-logger.ts";
 import { TestCa } from "../transport/testing/test-ca.ts";
 import { TlsDir } from "../transport/tls/testing/tls-fixtures.ts";
-import { startServer } from "./member.ts";
+import { startMember } from "./member.ts";
 
 let files: TlsDir;
 before(async () => {
@@ -23,16 +22,12 @@ async function countWarnings(listenPeerUrls: string, settings: object): Promise<
   const base = { listenClientUrls: url, advertiseClientUrls: url, bcryptCost: 4 };
   const config = configFromObject({ storageBackend: "memory", ...base, listenPeerUrls, ...settings });
   const logger = recordingLogger();
-  const data = await openData(config, logger);
-  const ends = { onFatal: () => {}, onRemoved: () => {} };
-  const running = await startServer({ config, logger, data, exitHandlers: ends, peers: true });
+  const running = await startMember({ config, logger, peers: true });
   try {
     await running.started;
     return logger.lines.filter(({ message }) => message.includes("peer port does not require")).length;
   } finally {
     await running.stop();
-    await data.stores.current.close();
-    data.release();
   }
 }
 

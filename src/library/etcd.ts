@@ -8,12 +8,11 @@
 
 import type { Config } from "../config/config.ts";
 import { configFromObject, type SettingsInput } from "../config/from-object.ts";
-import { type InProcessServer, openInProcess } from "../embed/in-process.ts";
+import { type RunningMember, startMember } from "../embed/member.ts";
 import { createLogger, type Logger, type LogLevel, silentLogger } from "../lib/logger.ts";
 import { checkNodeVersion } from "../runtime/node-version.ts";
 import { preciseWallMs } from "../runtime/wall-clock.ts";
 import { EtcdClient, type User } from "./etcd-client.ts";
-import type { LocalServer } from "./local-channel.ts";
 
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   /** Keeps all data in memory, so it is lost on close. If not set, `dataDir` is required. */
@@ -42,17 +41,15 @@ export class Etcd implements AsyncDisposable {
   readonly endpoint: string;
   /** An in-process client that bypasses the network. */
   readonly client: EtcdClient;
-  readonly #server: InProcessServer;
-  readonly #local: LocalServer;
+  readonly #server: RunningMember;
   /** Open clients created by `clientAs`. */
   readonly #userClients = new Set<EtcdClient>();
   #closed: Promise<void> | undefined;
 
-  private constructor(server: InProcessServer, failure: () => Error | undefined) {
+  private constructor(server: RunningMember) {
     this.#server = server;
-    this.#local = { routes: server.running.routes, failure };
     this.endpoint = server.endpoint;
-    this.client = EtcdClient.inProcess(this.#local, undefined);
+    this.client = EtcdClient.inProcess(this.#server, undefined);
   }
 
   /**
@@ -65,17 +62,13 @@ export class Etcd implements AsyncDisposable {
     const config = configOf(settings);
     const logger = loggerOf(onLog, logLevel);
     const peers = options.listenPeerUrls !== undefined;
-    let failure: Error | undefined;
-    const failed = (error: Error): void => {
-      failure = error;
-      onFatal(error);
-    };
-    const server = await openInProcess({ config, logger, peers, onFatal: failed });
-    await server.running.started.catch(async (error: unknown) => {
-      await server.close();
+    const server = await startMember({ config, logger, peers });
+    void server.failed.then(onFatal);
+    await server.started.catch(async (error: unknown) => {
+      await server.stop();
       throw error;
     });
-    return new Etcd(server, () => failure);
+    return new Etcd(server);
   }
 
   /**
@@ -83,7 +76,7 @@ export class Etcd implements AsyncDisposable {
    * closes it first.
    */
   clientAs(user: User): EtcdClient {
-    const client = EtcdClient.inProcess(this.#local, user);
+    const client = EtcdClient.inProcess(this.#server, user);
     this.#userClients.add(client);
     client.raw.closed.addEventListener("abort", () => this.#userClients.delete(client), { once: true });
     return client;
@@ -91,7 +84,7 @@ export class Etcd implements AsyncDisposable {
 
   /** Returns the metrics in the Prometheus text format. */
   metrics(): string {
-    return this.#server.running.metrics.expose();
+    return this.#server.metrics.expose();
   }
 
   /** Completes in-flight requests and releases all resources. Idempotent. */
@@ -102,7 +95,7 @@ export class Etcd implements AsyncDisposable {
 
   async #close(): Promise<void> {
     for (const client of [this.client, ...this.#userClients]) client.close();
-    await this.#server.close();
+    await this.#server.stop();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

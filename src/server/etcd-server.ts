@@ -111,12 +111,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   /** Status reports of all members. */
   readonly memberStates: MemberStates;
   /**
-   * Returns undefined unless this member writes the backup. Assigned by the backup writer (`--backup-to`).
-   */
-  backupProgress: () => BackupProgress | undefined = () => undefined;
-  /** Returns the metrics to include in this member's reports. */
-  reportedMetrics: () => string = () => "";
-  /**
    * False if some calls may have to be rejected: on a learner, without a leader, or while waiting for
    * authentication to be enabled.
    */
@@ -204,6 +198,11 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   /** `--audit-log`. */
   get audit(): AuditLog | undefined {
     return this.#options.audit;
+  }
+
+  /** Returns undefined unless this member writes the backup. */
+  backupProgress(): BackupProgress | undefined {
+    return this.#options.backupProgress?.();
   }
 
   /** Resolves when this member is part of the cluster and has published its name and client URLs. */
@@ -497,7 +496,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   /** Returns this member's own status report. */
   report(): MemberReport {
     const problem = this.isWalStalled ? "WAL writes are stalled" : "";
-    return { status: statusFields(this), problem, metrics: this.reportedMetrics() };
+    return { status: statusFields(this), problem, metrics: this.#options.reportedMetrics?.() ?? "" };
   }
 
   /**

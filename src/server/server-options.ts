@@ -45,6 +45,10 @@ export interface EtcdServerOptions extends StateMachineOptions {
   readonly authentication?: AuthenticationOptions | undefined;
   /** `--audit-log`. */
   readonly audit?: AuditLog | undefined;
+  /** `--backup-to`. Returns undefined unless this member writes the backup. */
+  readonly backupProgress?: (() => BackupProgress | undefined) | undefined;
+  /** Returns the metrics, in Prometheus text format, to include in this member's reports. */
+  readonly reportedMetrics?: (() => string) | undefined;
   readonly peers: PeerQueries;
   /** Called at most once, on an unrecoverable error. */
   readonly onFatal: (error: Error) => void;

@@ -157,7 +157,7 @@ export class StateMachine {
     });
     const onBacklog = () => this.scheduler.throttle();
     this.#watches = new WatchDriver({ hub: this.watchHub, clock, onBacklog, onFatal });
-    options.diskSpace.reclaim = () => this.#reclaimDiskSpace();
+    options.diskSpace.subscribe({ reclaim: () => this.#reclaimDiskSpace() });
   }
 
   #createContext(timer: ApplyTimer): ApplyContext {

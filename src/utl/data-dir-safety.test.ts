@@ -1,4 +1,5 @@
 /** The server and the offline tools reject data directories that are incomplete, shared or mismatched. */
+
 import assert from "node:assert/strict";
 import {
   chownSync,
@@ -20,6 +21,7 @@ import { createWal } from "../datadir/create-wal.ts";
 import { databaseIn, isEtcdMember } from "../datadir/etcd-guard-file.ts";
 import { type DataDir, openData } from "../datadir/open-data.ts";
 import { createEtcdDir, etcdMetadata } from "../datadir/testing/etcd-dir.ts";
+import type { RaftIndex } from "../lib/ids.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { initialMembers } from "../replication/initial-members.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
@@ -35,8 +37,7 @@ const timeout = 120_000;
 const open = (dataDir: string, walDir = "") => openData(configFromObject({ dataDir, walDir }), silentLogger);
 
 async function close(data: DataDir): Promise<void> {
-  await data.stores.current.close();
-  data.release();
+  await data.close();
 }
 
 async function utl(...args: string[]): Promise<{ status: number; text: string }> {
@@ -153,7 +154,7 @@ describe("a WAL directory", () => {
       entries: [],
       hardState: undefined,
     });
-    await data.bindWal();
+    await (await data.openWal({ metadata: etcdMetadata }, 0 as RaftIndex)).wal.close();
     await close(data);
     return { dir, dataDir, walDir };
   }

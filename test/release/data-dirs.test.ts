@@ -9,8 +9,7 @@ import { after, describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { extract } from "tar";
 import { configFromObject, type SettingsInput } from "../../src/config/from-object.ts";
-import { openData } from "../../src/datadir/open-data.ts";
-import { startServer } from "../../src/embed/member.ts";
+import { startMember } from "../../src/embed/member.ts";
 import { KV } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
 import { runUtl } from "../../src/utl/main.ts";
@@ -35,16 +34,9 @@ async function withServer(
   use: (caller: Caller) => Promise<void>,
 ): Promise<void> {
   const config = configFromObject({ listenClientUrls: anyPort, advertiseClientUrls: anyPort, ...settings });
-  const data = await openData(config, silentLogger);
   const failed: Error[] = [];
-  const exitHandlers = { onFatal: (error: Error) => failed.push(error), onRemoved: () => {} };
-  const running = await startServer({
-    config,
-    logger: silentLogger,
-    data,
-    exitHandlers,
-    peers: options.peers,
-  });
+  const running = await startMember({ config, logger: silentLogger, peers: options.peers });
+  void running.failed.then((error) => failed.push(error));
   if (options.waits) await running.started;
   else running.started.catch(() => {}); // it waits for a leader that is never elected
   const caller = new Caller(`http://127.0.0.1:${running.clientPorts[0]}`);
@@ -54,7 +46,6 @@ async function withServer(
   } finally {
     caller.close();
     await running.stop();
-    await data.release();
   }
 }
 

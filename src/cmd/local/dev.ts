@@ -1,9 +1,9 @@
 /** `etclite dev`: runs a local development cluster until Ctrl+C. */
 import { resolve } from "node:path";
 import { type LocalCluster, startLocalCluster } from "../../embed/local-cluster.ts";
-import { untilStopped } from "../../embed/until-stopped.ts";
 import type { CommandCall } from "../../lib/command-line/command.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import { untilStopped } from "../until-stopped.ts";
 import { describeError, localSettings } from "./settings.ts";
 
 /**
@@ -23,9 +23,7 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
     fail(`a member failed: ${error.message}`);
     stop.fatal(error);
   };
-  const stopping = new AbortController();
-  void stop.requested.then(() => stopping.abort());
-  const { signal } = stopping;
+  const { signal } = stop;
   const dataDir = flags.isGiven("data-dir") ? resolve(flags.string("data-dir")) : undefined;
   let cluster: LocalCluster;
   const hintTimer = setTimeout(() => {

@@ -118,7 +118,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     };
     this.admission = auto && new Admission({ ...auto, leaderCalls });
     this.#reconciler = auto && new MembershipReconciler(auto);
-    options.diskSpace.onFull = () => void this.#transfer.onDiskFull(timeoutMs);
+    options.diskSpace.subscribe({ onFull: () => void this.#transfer.onDiskFull(timeoutMs) });
     machine.attach(this);
   }
 

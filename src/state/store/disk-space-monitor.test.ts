@@ -73,11 +73,13 @@ describe("DiskSpaceMonitor", () => {
   it("releases the reserve for the first failed write and makes later ones wait", async () => {
     const { clock, disk, monitor, countLogs } = await startMonitor();
     const events: string[] = [];
-    monitor.onFull = () => events.push("full");
-    monitor.reclaim = async () => {
-      events.push("reclaim");
-      return false;
-    };
+    monitor.subscribe({ onFull: () => events.push("full") });
+    monitor.subscribe({
+      reclaim: async () => {
+        events.push("reclaim");
+        return false;
+      },
+    });
     await clock.advance(5_000);
     disk.othersBytes = 960 * MiB;
     await monitor.whenFull(full);

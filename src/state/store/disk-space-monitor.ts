@@ -33,6 +33,13 @@ export interface DataDisk {
   shrinkReserve(toBytes: number): Promise<void>;
 }
 
+export interface DiskFullListener {
+  /** Called when a disk becomes full. */
+  onFull?(): void;
+  /** Frees disk space, and resolves to whether any was freed. Called repeatedly while a disk is full. */
+  reclaim?(): Promise<boolean>;
+}
+
 /** Delays creating the reserve file, so that short-lived servers never allocate it. */
 const firstPollDelayMs = 5_000;
 const pollIntervalMs = 10_000;
@@ -62,13 +69,7 @@ export class DiskSpaceMonitor {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #disks: readonly MonitoredDisk[];
-  /** Called when a disk becomes full. */
-  onFull: (() => void) | undefined;
-  /**
-   * Frees disk space that the WAL and the store do not need, and resolves to whether any was freed. Called
-   * repeatedly while the disk is full.
-   */
-  reclaim: (() => Promise<boolean>) | undefined;
+  readonly #listeners: DiskFullListener[] = [];
   #isFull = false;
   #timer: Timer | undefined;
   /** Callbacks that wake the writers waiting to retry. */
@@ -84,6 +85,11 @@ export class DiskSpaceMonitor {
       warnedMs: undefined,
       supportsReserve: true,
     }));
+  }
+
+  /** Adds a listener. The monitor is created before its listeners, because opening the store needs it. */
+  subscribe(listener: DiskFullListener): void {
+    this.#listeners.push(listener);
   }
 
   /** While true, requests that add data must be rejected. */
@@ -192,7 +198,7 @@ export class DiskSpaceMonitor {
     for (const { disk } of this.#disks) {
       await this.#shrinkReserve(disk, Math.min(startBytes, disk.reserveBytes / 8));
     }
-    this.onFull?.();
+    for (const listener of this.#listeners) listener.onFull?.();
     this.#schedulePoll(reclaimPollIntervalMs);
   }
 
@@ -217,7 +223,7 @@ export class DiskSpaceMonitor {
     await this.#measure();
     const hasSpace = await this.#createReserves();
     if (!wasFull) return false;
-    if (!hasSpace) return (await this.reclaim?.()) ?? false;
+    if (!hasSpace) return (await Promise.all(this.#listeners.map((each) => each.reclaim?.()))).includes(true);
     this.#isFull = false;
     this.#logger.info("disk space recovered; accepting writes", { dirs: this.#dirs });
     return false;

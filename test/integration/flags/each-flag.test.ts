@@ -11,8 +11,7 @@ import { entries } from "../../../src/config/config.ts";
 import { gateEntries } from "../../../src/config/feature-gates.ts";
 import type { Option } from "../../../src/config/option.ts";
 import { loadValid, warnings } from "../../../src/config/testing/load.ts";
-import { openData } from "../../../src/datadir/open-data.ts";
-import { startServer } from "../../../src/embed/member.ts";
+import { type MemberOptions, startMember } from "../../../src/embed/member.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 
@@ -157,23 +156,12 @@ describe("a server with one flag", () => {
   }
 });
 
-async function serves(config: Parameters<typeof openData>[0]): Promise<void> {
+async function serves(config: MemberOptions["config"]): Promise<void> {
   const failed: Error[] = [];
-  const data = await openData(config, silentLogger);
-  try {
-    const ends = { onFatal: (error: Error) => failed.push(error), onRemoved: () => {} };
-    const running = await startServer({
-      config,
-      logger: silentLogger,
-      data,
-      exitHandlers: ends,
-      peers: false,
-    });
-    await running.started;
-    assert.ok(running.server.hasLeader);
-    await running.stop();
-  } finally {
-    data.release();
-  }
+  const running = await startMember({ config, logger: silentLogger, peers: false });
+  void running.failed.then((error) => failed.push(error));
+  await running.started;
+  assert.ok(running.server.hasLeader);
+  await running.stop();
   assert.deepEqual(failed, []);
 }

@@ -4,7 +4,7 @@ import { rmSync } from "node:fs";
 import { describe, it } from "node:test";
 import { loadValid } from "../../../src/config/testing/load.ts";
 import { openData } from "../../../src/datadir/open-data.ts";
-import { startServer } from "../../../src/embed/member.ts";
+import { startMember } from "../../../src/embed/member.ts";
 import { PeerPort } from "../../../src/embed/peer-port.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
@@ -37,15 +37,13 @@ async function firstRole(flag: string): Promise<string> {
     if (found !== undefined) role.resolve(found);
   };
   const logger = createLogger({ sink: { write }, wallMs: () => 0, level: "info" });
-  const data = await openData(config, logger);
-  const ends = { onFatal: role.reject, onRemoved: () => {} };
-  const running = await startServer({ config, logger, data, exitHandlers: ends, peers: true });
+  const running = await startMember({ config, logger, peers: true });
+  void running.failed.then(role.reject);
   running.started.catch(() => {});
   try {
     return await role.promise;
   } finally {
     await running.stop();
-    data.release();
   }
 }
 

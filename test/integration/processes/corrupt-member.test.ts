@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, afterEach, describe, it } from "node:test";
 import { configFromObject } from "../../../src/config/from-object.ts";
-import { type InProcessServer, openInProcess } from "../../../src/embed/in-process.ts";
+import { type RunningMember, startMember } from "../../../src/embed/member.ts";
 import { isCorruption } from "../../../src/errors/etcd-error.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
@@ -38,7 +38,7 @@ class Member {
   readonly dataDir: string;
   readonly database: string;
   readonly fatal: Error[] = [];
-  #server: InProcessServer | undefined;
+  #server: RunningMember | undefined;
 
   constructor(name: string) {
     this.dataDir = join(root, name);
@@ -53,19 +53,19 @@ class Member {
       unsafeNoFsync: true,
       ...settings,
     });
-    const onFatal = (error: Error) => this.fatal.push(error);
-    this.#server = await openInProcess({ config, logger: silentLogger, peers: "name" in settings, onFatal });
+    this.#server = await startMember({ config, logger: silentLogger, peers: "name" in settings });
+    void this.#server.failed.then((error) => this.fatal.push(error));
     running.add(this);
   }
 
   async start(settings?: object): Promise<this> {
     await this.open(settings);
-    await this.#server!.running.started;
+    await this.#server!.started;
     return this;
   }
 
   async stop(): Promise<void> {
-    if (running.delete(this)) await this.#server!.close();
+    if (running.delete(this)) await this.#server!.stop();
   }
 
   get(path: string): Promise<string> {

@@ -4,8 +4,8 @@ import type { Logger } from "../lib/logger.ts";
 export interface Stop {
   /** Resolves to the exit status when shutdown is requested. */
   readonly requested: Promise<number>;
-  /** Requests a clean shutdown with exit status 0. */
-  readonly end: () => void;
+  /** Aborted when shutdown is requested. */
+  readonly signal: AbortSignal;
   /** Logs the error and requests shutdown with exit status 1. */
   readonly fatal: (error: Error) => void;
 }
@@ -20,10 +20,12 @@ const signalDescriptions: Readonly<Record<string, string>> = { SIGTERM: "termina
 const duplicateSignalWindowMs = 250;
 
 export function untilStopped(logger: Logger): Stop {
-  let end!: (status: number) => void;
-  const requested = new Promise<number>((resolve) => {
-    end = resolve;
-  });
+  const { promise: requested, resolve } = Promise.withResolvers<number>();
+  const stopping = new AbortController();
+  const end = (status: number) => {
+    resolve(status);
+    stopping.abort();
+  };
   let firstMs: number | undefined;
   const onSignal = (signal: NodeJS.Signals) => {
     if (firstMs !== undefined) {
@@ -33,7 +35,7 @@ export function untilStopped(logger: Logger): Stop {
     }
     firstMs = performance.now();
     logger
-      .at("cmd/serve.ts")
+      .at("cmd/until-stopped.ts")
       .warn("received signal; shutting down", { signal: signalDescriptions[signal] ?? signal });
     end(0);
   };
@@ -41,9 +43,9 @@ export function untilStopped(logger: Logger): Stop {
   process.on("SIGINT", onSignal);
   return {
     requested,
-    end: () => end(0),
+    signal: stopping.signal,
     fatal: (error) => {
-      logger.at("cmd/serve.ts").fatal("fatal error; stopping the server", { error: error.message });
+      logger.at("cmd/until-stopped.ts").fatal("fatal error; stopping the server", { error: error.message });
       end(1);
     },
   };

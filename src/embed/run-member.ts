@@ -1,0 +1,90 @@
+/** Runs a member as this process's service: systemd notification, replacing lost data, and halting on corruption. */
+import { BackendCopyError } from "../backend/errors.ts";
+import type { Config } from "../config/config.ts";
+import { isCorruption } from "../errors/etcd-error.ts";
+import type { Logger } from "../lib/logger.ts";
+import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
+import { notifySystemd } from "../runtime/notify-systemd.ts";
+import { releaseMemoryWhenIdle } from "../runtime/release-memory.ts";
+import { probePorts } from "./listen.ts";
+import { type RunningMember, startMember } from "./member.ts";
+
+export interface RunOptions {
+  readonly config: Config;
+  readonly logger: Logger;
+  /** Requests shutdown. */
+  readonly signal: AbortSignal;
+  /** Called with the bound client ports whenever the member becomes ready. */
+  readonly onReady: (clientPorts: readonly number[]) => void;
+  /** Called on an error that neither halts the member nor replaces its data. The member then stops. */
+  readonly onFatal: (error: Error) => void;
+}
+
+/**
+ * Resolves when the member has stopped: on request, after its removal from the cluster, or after `onFatal`.
+ * @throws ConfigError or a system error if the member cannot start.
+ */
+export async function runMember(options: RunOptions): Promise<void> {
+  const { config, logger, signal } = options;
+  const stopRequested = new Promise<void>((resolve) => {
+    if (signal.aborted) resolve();
+    else signal.addEventListener("abort", () => resolve(), { once: true });
+  });
+  await probePorts(config);
+  try {
+    for (let lost: Error | undefined; ; ) {
+      const member = await startMember({ config, logger, peers: true, signal, lost });
+      try {
+        return await supervise(member, options, stopRequested);
+      } catch (error) {
+        if (!isReplaceable(config, error)) throw error;
+        lost = error;
+      }
+    }
+  } catch (error) {
+    if (signal.aborted && error === signal.reason) return;
+    // An inconsistent copy is a deployment error, like a wrong flag.
+    if (!isCorruption(error) || error instanceof BackendCopyError) throw error;
+    const { serveHalted } = await import("./halted.ts");
+    // systemd restarts a unit that does not report readiness in time.
+    reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
+    await serveHalted(options, error, stopRequested);
+  }
+}
+
+const isReplaceable = (config: Config, error: unknown): error is Error =>
+  config.initialClusterState === "auto" && config.replaceDamagedData && isLostData(error);
+
+/** Stops the member before it settles. Rejects if the member does not become ready, or finds its data unusable. */
+async function supervise(
+  member: RunningMember,
+  { config, logger, onReady, onFatal }: RunOptions,
+  stopRequested: Promise<void>,
+): Promise<void> {
+  const ended = Promise.race([member.failed, member.removed, stopRequested]);
+  let unusable: Error | undefined;
+  void member.failed.then((error) => {
+    if (isCorruption(error) || isReplaceable(config, error)) unusable = error;
+    else onFatal(error);
+  });
+  const collector = releaseMemoryWhenIdle(member.activity);
+  try {
+    if (await Promise.race([member.started.then(() => true), ended.then(() => false)])) {
+      logger.at("embed/run-member.ts").info("ready to serve client requests");
+      reportToSystemd(logger, "READY=1");
+      onReady(member.clientPorts);
+    }
+    // After an error the process may continue, halted or with new data.
+    if ((await ended) === undefined) reportToSystemd(logger, "STOPPING=1");
+  } finally {
+    collector.stop();
+    await member.stop();
+  }
+  if (unusable !== undefined) throw unusable;
+}
+
+function reportToSystemd(logger: Logger, state: string): void {
+  notifySystemd(state).catch((error: Error) =>
+    logger.at("embed/run-member.ts").warn("failed to notify systemd", { state, error: error.message }),
+  );
+}

@@ -1,0 +1,40 @@
+/** Stops a member's components, both after a failed start and on request. */
+
+/** Stops one component, and gives its in-flight work up to `graceMs` to complete. */
+type StopStep = (graceMs: number) => Promise<void> | void;
+
+export class Shutdown {
+  readonly #steps: StopStep[] = [];
+  #finished: Promise<void> | undefined;
+
+  /** Registers the step that stops the component that was just started. */
+  defer(step: StopStep): void {
+    this.#steps.push(step);
+  }
+
+  get hasBegun(): boolean {
+    return this.#finished !== undefined;
+  }
+
+  /**
+   * Runs the steps once, one at a time, in reverse order of registration. A step that fails does not prevent
+   * the remaining ones.
+   * @throws the first error of a step.
+   */
+  run(graceMs: number): Promise<void> {
+    this.#finished ??= this.#runSteps(graceMs);
+    return this.#finished;
+  }
+
+  async #runSteps(graceMs: number): Promise<void> {
+    const errors: unknown[] = [];
+    for (const step of this.#steps.toReversed()) {
+      try {
+        await step(graceMs);
+      } catch (error) {
+        errors.push(error);
+      }
+    }
+    if (errors.length > 0) throw errors[0];
+  }
+}
