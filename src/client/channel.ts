@@ -3,11 +3,14 @@
  * over the ready connections, and wait if there is none. A CLI command usually needs only one connection, so
  * the remaining endpoints are dialed after a short delay, or as soon as an attempt fails.
  */
+
 import { setTimeout as delay } from "node:timers/promises";
 import type { ConnectionOptions } from "node:tls";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import { errors } from "../errors/table.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
 import type { Field } from "../transport/hpack/encoder.ts";
+import { ConnectionClosingError } from "./client-error.ts";
 import { type Endpoint, parseEndpoint } from "./endpoint.ts";
 import { ClientConnection, type KeepAlive } from "./http2/connection.ts";
 import { dial } from "./http2/dial.ts";
@@ -235,7 +238,7 @@ export class Channel {
   #openOn(picked: Picked, path: string, listener: StreamListener, options: CallOptions): OpenCall {
     this.latest = picked.connection;
     const { deadlineMs, signal } = options;
-    if (signal?.aborted) throw new EtcdError(GrpcCode.canceled, "context canceled");
+    if (signal?.aborted) throw errors.contextCanceled();
     const remainingMs = deadlineMs === undefined ? undefined : deadlineMs - performance.now();
     if (remainingMs !== undefined && remainingMs <= 0) throw this.#deadlineError();
     const deadline = { timer: undefined as IoAwareTimer | undefined };
@@ -259,9 +262,9 @@ export class Channel {
       stream.cancel();
       listener.onEnd(error, false);
     };
-    const onAbort = (): void => abort(new EtcdError(GrpcCode.canceled, "context canceled"));
+    const onAbort = (): void => abort(errors.contextCanceled());
     if (remainingMs !== undefined && remainingMs < 0x7fffffff) {
-      const deadlineError = new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded");
+      const deadlineError = errors.contextDeadlineExceeded();
       deadline.timer = new IoAwareTimer(remainingMs, () => abort(deadlineError));
     }
     signal?.addEventListener("abort", onAbort, { once: true });
@@ -307,8 +310,8 @@ export class Channel {
   async #waitForConnection(options: CallOptions): Promise<Picked> {
     const { deadlineMs, signal } = options;
     for (;;) {
-      if (this.#isClosed) throw new EtcdError(GrpcCode.canceled, "grpc: the client connection is closing");
-      if (signal?.aborted) throw new EtcdError(GrpcCode.canceled, "context canceled");
+      if (this.#isClosed) throw new ConnectionClosingError();
+      if (signal?.aborted) throw errors.contextCanceled();
       const found = this.#pick();
       if (found !== undefined) return found;
       if (this.#subchannels.every(({ isAbandoned }) => isAbandoned)) {
@@ -322,8 +325,8 @@ export class Channel {
 
   #deadlineError(): EtcdError {
     const cause = this.connectError;
-    const text = cause === undefined ? "context deadline exceeded" : `latest balancer error: ${cause}`;
-    return new EtcdError(GrpcCode.deadlineExceeded, text);
+    if (cause === undefined) return errors.contextDeadlineExceeded();
+    return new EtcdError(GrpcCode.deadlineExceeded, `latest balancer error: ${cause}`);
   }
 
   /** Waits until a connection becomes ready or fails, for at most `timeoutMs`. */

@@ -1,5 +1,7 @@
 /** The error type of client calls. */
+
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import type { ErrorReason } from "../errors/reasons.ts";
 import { errors, goStatusText } from "../errors/table.ts";
 
 /**
@@ -10,29 +12,25 @@ export class ClientError extends Error {
   readonly code: GrpcCode;
   /** The gRPC status message. */
   readonly text: string;
-  /** Whether it is one of the errors that etcd defines. */
-  readonly isKnown: boolean;
+  /** Identifies the errors that etcd defines, such as "compacted" or "leaseNotFound"; undefined for all others. */
+  readonly reason: ErrorReason | undefined;
 
   constructor(error: EtcdError, message?: string) {
-    const isKnown = knownTexts().has(error.message);
-    const { cause } = error;
-    super(message ?? (isKnown ? error.message : goStatusText(error)), cause === undefined ? {} : { cause });
+    const { cause, reason } = error;
+    super(message ?? (reason ? error.message : goStatusText(error)), cause === undefined ? {} : { cause });
     this.name = "ClientError";
     this.code = error.code;
     this.text = error.message;
-    this.isKnown = isKnown;
+    this.reason = reason;
   }
 }
 
-let known: ReadonlySet<string> | undefined;
-
-function knownTexts(): ReadonlySet<string> {
-  known ??= new Set(Object.values(errors).map(({ text }) => text));
-  return known;
+/** The call failed because its own client closed the connection. */
+export class ConnectionClosingError extends EtcdError {
+  constructor() {
+    super(GrpcCode.canceled, "grpc: the client connection is closing");
+  }
 }
-
-export const deadlineText = "context deadline exceeded";
-export const canceledText = "context canceled";
 
 /**
  * Converts `error` to the form that callers see. `isContextDone` means that the caller's deadline has passed
@@ -40,7 +38,9 @@ export const canceledText = "context canceled";
  */
 export function clientError(error: unknown, isContextDone: boolean): Error {
   if (!(error instanceof EtcdError)) return error instanceof Error ? error : new Error(String(error));
-  if (isContextDone && error.code === GrpcCode.deadlineExceeded) return new ClientError(error, deadlineText);
-  if (isContextDone && error.code === GrpcCode.canceled) return new ClientError(error, canceledText);
+  if (isContextDone && error.code === GrpcCode.deadlineExceeded)
+    return new ClientError(error, errors.contextDeadlineExceeded.text);
+  if (isContextDone && error.code === GrpcCode.canceled)
+    return new ClientError(error, errors.contextCanceled.text);
   return new ClientError(error);
 }

@@ -6,10 +6,12 @@
  *     const { kvs } = await client.unary(range, { key }, { timeoutMs: 5_000 });
  *     client.close();
  */
+
 import { setTimeout as delay } from "node:timers/promises";
 import type { MethodKind, PlainInit } from "../codec/message-table.ts";
 import { decode, encode } from "../codec/messages.ts";
-import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
+import type { ErrorReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
 import { quorumOf } from "../lib/quorum.ts";
 import type { Field } from "../transport/hpack/encoder.ts";
@@ -143,7 +145,7 @@ export class Client {
       if (number + 1 >= maxAttempts || this.closed.aborted) throw error;
       if (isContextError(error)) {
         if (isContextDone(options)) throw error;
-      } else if (this.needsNewToken(error.message)) await this.#authenticate(options);
+      } else if (this.needsNewToken(error.reason)) await this.#authenticate(options);
       else if (!this.#isRetryable(method, error)) throw error;
     }
   }
@@ -156,8 +158,8 @@ export class Client {
     await delay(Math.max(0, Math.min(waitMs, remainingMs)), undefined, signal ? { signal } : {}).catch(
       () => {},
     );
-    if (signal?.aborted) throw new EtcdError(GrpcCode.canceled, "context canceled");
-    if (remainingMs < waitMs) throw new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded");
+    if (signal?.aborted) throw errors.contextCanceled();
+    if (remainingMs < waitMs) throw errors.contextDeadlineExceeded();
   }
 
   /** Makes one attempt. A request that the server certainly did not process is resent transparently. */
@@ -204,13 +206,13 @@ export class Client {
   }
 
   /**
-   * Whether a request that failed with this error text may succeed with a new token. Every new stream fetches
+   * Whether a request that failed for `reason` may succeed with a new token. Every new stream fetches
    * one.
    */
-  needsNewToken(text: string): boolean {
+  needsNewToken(reason: ErrorReason | undefined): boolean {
     if (this.#options.token !== undefined) return false;
-    if (text === errors.userEmpty.text) return this.#credentials !== undefined;
-    return text === errors.invalidAuthToken.text || text === errors.authOldRevision.text;
+    if (reason === "userEmpty") return this.#credentials !== undefined;
+    return reason === "invalidAuthToken" || reason === "authOldRevision";
   }
 
   /**
@@ -223,7 +225,7 @@ export class Client {
   }
 
   #isRetryable(method: Method<MethodKind, unknown, unknown>, error: EtcdError): boolean {
-    if (error.message === errors.notSupportedForLearner.text && this.endpoints.length > 1) return true;
+    if (error.reason === "notSupportedForLearner" && this.endpoints.length > 1) return true;
     return method.isRepeatable && error.code === GrpcCode.unavailable;
   }
 
@@ -236,7 +238,7 @@ export class Client {
       const { name, password } = credentials;
       this.#token = (await this.unary(authenticate, { name, password }, options)).token;
     } catch (error) {
-      if ((error as Error).message !== errors.authNotEnabled.text) throw error;
+      if (!hasReason(error, "authNotEnabled")) throw error;
       this.#token = undefined;
     }
   }

@@ -2,9 +2,11 @@
  * Multiplexes watches over one stream. If the stream breaks, it is reopened and each watch resumes after the
  * last revision that it received. A watch that the server cancels is not resumed.
  */
+
 import { setTimeout as delay } from "node:timers/promises";
 import type { PlainInit } from "../codec/message-table.ts";
 import { GrpcCode } from "../errors/etcd-error.ts";
+import { parseReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
 import type {
   ResponseHeader,
@@ -197,7 +199,7 @@ export class Watcher {
    */
   #needsNewToken({ created, canceled, cancel_reason }: WatchResponse): boolean {
     const text = cancel_reason.replace(/^rpc error: code = \w+ desc = /, "");
-    return created && canceled && this.#client.needsNewToken(text);
+    return created && canceled && this.#client.needsNewToken(parseReason(text));
   }
 
   #attach(stream: Stream): void {
@@ -293,6 +295,7 @@ function reasonOf({ canceled, compact_revision, cancel_reason }: WatchResponse):
   if (compact_revision !== 0n) return errors.compacted.text;
   if (!canceled) return undefined;
   if (cancel_reason === "") return errors.futureRev.text;
-  const isKnown = Object.values(errors).some(({ text }) => text === cancel_reason);
-  return isKnown ? cancel_reason : `rpc error: code = FailedPrecondition desc = ${cancel_reason}`;
+  return parseReason(cancel_reason)
+    ? cancel_reason
+    : `rpc error: code = FailedPrecondition desc = ${cancel_reason}`;
 }

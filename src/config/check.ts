@@ -40,7 +40,9 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
   checkBootstrapSources(settings);
   checkTimes(settings);
   if (settings.advertiseClientUrls.length === 0) {
-    throw new ConfigError(unsetAdvertiseClientUrls);
+    throw new UnsetAdvertiseClientUrls(
+      "--advertise-client-urls is required when --listen-client-urls is set explicitly",
+    );
   }
   checkCompactionMode(settings.autoCompactionMode);
   checkTracing(settings);
@@ -77,9 +79,8 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
   return notices;
 }
 
-/** Exported because etcd logs an additional line after this error. */
-export const unsetAdvertiseClientUrls =
-  "--advertise-client-urls is required when --listen-client-urls is set explicitly";
+/** etcd logs an additional line after this error. */
+export class UnsetAdvertiseClientUrls extends ConfigError {}
 
 type Warn = (message: string, fields?: Notice["fields"]) => void;
 

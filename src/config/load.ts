@@ -6,7 +6,7 @@
 
 import { errnoMessage } from "../lib/errno-message.ts";
 import { assembleConfig } from "./assemble.ts";
-import { unsetAdvertiseClientUrls } from "./check.ts";
+import { UnsetAdvertiseClientUrls } from "./check.ts";
 import { adviceOn, type CommandLine, put, readCommandLine } from "./command-line.ts";
 import {
   type Config,
@@ -173,7 +173,7 @@ function failureNotices(cause: ConfigError, notices: readonly Notice[]): Notice[
   if (cause instanceof ShadowedVariable) return [...cause.notices];
   const fields = { error: cause.message };
   const words: Notice[] = [{ level: "warn", caller, message: "failed to verify flags", fields }];
-  if (cause.message === unsetAdvertiseClientUrls) {
+  if (cause instanceof UnsetAdvertiseClientUrls) {
     words.push({ level: "warn", caller, message: "advertise client URLs are not set", fields });
   }
   return [...notices, ...words];

@@ -4,7 +4,7 @@ import { after, before, describe, it } from "node:test";
 import { startTestApp, type TestApp } from "../http/testing/test-app.ts";
 import { extensionServices, services } from "../rpc/services.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
-import { call } from "./api.ts";
+import { ApiError, call } from "./api.ts";
 import { cluster } from "./cluster.ts";
 import { findExisting, type KeyAndValue, readKeys, writeKeys } from "./selection.ts";
 import { deleteIfUnchanged, getKey, historyOf, putIfUnchanged, watch } from "./store.ts";
@@ -96,6 +96,17 @@ describe("a directory of large values", () => {
     const existing = await findExisting([{ key: "/folder/new", value: "" }, ...keys]);
     assert.equal(existing.size, keys.length);
     assert.ok([...existing.values()].every(({ isSame }) => isSame));
+  });
+});
+
+describe("a transaction with an oversized response", () => {
+  it("fails with an error that makes the console use smaller batches", async () => {
+    await putIfUnchanged("/huge", "x".repeat(1_400_000), 0, { lease: "0" });
+    const success = Array(100).fill({ requestRange: { key: btoa("/huge") } });
+    await assert.rejects(
+      call("KV/Txn", { success }),
+      (error) => error instanceof ApiError && error.isTooLarge,
+    );
   });
 });
 

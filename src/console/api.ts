@@ -2,38 +2,59 @@
  * Browser client for the etcd API. Uses the Connect protocol with JSON, which needs no library: 64-bit
  * integers are strings, bytes are base64, and default values are omitted.
  */
+import type { ErrorReason } from "../errors/reasons.ts";
 
 /** Shown to the user in place of etcd's "no leader" error. */
 const leaderless = "This operation requires a leader, and the cluster has none.";
 
+/** The errors that the console handles. The server's full table would exceed the bundle's size budget. */
+const handled: readonly (readonly [ErrorReason, string])[] = [
+  ["noLeader", "etcdserver: no leader"],
+  ["compacted", "revision has been compacted"],
+  ["noSpace", "database space exceeded"],
+  ["userEmpty", "user name is empty"],
+  ["invalidAuthToken", "invalid auth token"],
+  ["authOldRevision", "revision of auth store is old"],
+];
+
+/** Maps a text from the server to its reason. A watch's cancel reason has a prefix, so only the end is compared. */
+export const parseReason = (text: string): ErrorReason | undefined =>
+  handled.find(([, end]) => text.endsWith(end))?.[0];
+
 /** A failed call. `code` is the Connect name of the gRPC status code. */
 export class ApiError extends Error {
   readonly code: string;
+  readonly reason: ErrorReason | undefined;
 
   constructor(code: string, message: string) {
-    super(message);
+    const reason = parseReason(message);
+    super(reason === "noLeader" ? leaderless : message);
     this.code = code;
+    this.reason = reason;
   }
 
   /** The call failed because there is no leader. Only local reads work in that state. */
   get isLeaderless(): boolean {
-    return this.message === leaderless;
+    return this.reason === "noLeader";
   }
 
   get isCompacted(): boolean {
-    return /revision has been compacted/.test(this.message);
+    return this.reason === "compacted";
   }
 
-  /** The response exceeds the server's size limit. */
+  /** The call exceeded one of the server's memory limits, so a smaller one may succeed. */
   get isTooLarge(): boolean {
-    return this.code === "resource_exhausted" && /transaction response would exceed/.test(this.message);
+    return this.code === "resource_exhausted" && this.reason !== "noSpace";
   }
 
   /** The user is not logged in, or the token is no longer valid. */
   get requiresLogin(): boolean {
+    const { code, reason } = this;
     return (
-      this.code === "unauthenticated" ||
-      /user name is empty|invalid auth token|revision of auth store is old/.test(this.message)
+      code === "unauthenticated" ||
+      reason === "userEmpty" ||
+      reason === "invalidAuthToken" ||
+      reason === "authOldRevision"
     );
   }
 }
@@ -153,7 +174,7 @@ function headers(type: string, isLocal: boolean): Record<string, string> {
 /** Converts an error response to an ApiError, and prompts for a login if the error calls for one. */
 export function failure(error: { code?: string; message?: string }): ApiError {
   const { code = "unknown", message = "the server gave no reason" } = error;
-  const failed = new ApiError(code, message === "etcdserver: no leader" ? leaderless : message);
+  const failed = new ApiError(code, message);
   if (failed.requiresLogin) loginRequired.handle();
   return failed;
 }

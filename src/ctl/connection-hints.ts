@@ -2,8 +2,11 @@
  * Produces actionable hints about connection problems in place of "context deadline exceeded". When invoked
  * as etcdctl, the hints follow etcdctl's own message.
  */
+
 import type { ClientOptions } from "../client/client.ts";
 import type { Endpoint } from "../client/endpoint.ts";
+import type { EtcdError } from "../errors/etcd-error.ts";
+import type { ErrorReason } from "../errors/reasons.ts";
 import type { Diagnosis } from "./diagnose.ts";
 import type { CtlIo } from "./io.ts";
 
@@ -34,8 +37,8 @@ export class ConnectionHints {
   readonly #clients: ClientState[] = [];
   /** False once the command has received its response. */
   isWaiting = true;
-  /** The error message of the most recent failed call. */
-  lastError = "";
+  /** The reason of the most recent failed call. */
+  lastReason: ErrorReason | undefined;
   /** Hints already printed while waiting. */
   readonly #printed = new Set<string>();
 
@@ -70,7 +73,10 @@ export class ConnectionHints {
   /** Returns the hints for a command that failed with `message`. */
   async hints(message: string): Promise<readonly string[]> {
     const found: string[] = [];
-    if (this.isEager && /user name is empty/.test(this.lastError + message)) found.push(notLoggedIn);
+    const { parseReason } = await import("../errors/reasons.ts");
+    // A canceled watch is not a failed call, so its reason is known only from the text.
+    const isAnonymous = this.lastReason === "userEmpty" || parseReason(message, ["userEmpty"]);
+    if (this.isEager && isAnonymous) found.push(notLoggedIn);
     const hasWaited = /deadline exceeded|canceled|timed out|no leader|unhealthy/.test(message);
     for (const client of this.#clients) {
       if (!client.isConnected)
@@ -160,10 +166,9 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
 async function hasLeader(options: ClientOptions, endpoint: string): Promise<boolean | undefined> {
   const { Client } = await import("../client/client.ts");
   const { status } = await import("../client/methods/maintenance.ts");
-  const { errors } = await import("../errors/table.ts");
   const { GrpcCode } = await import("../errors/etcd-error.ts");
   const responded = new AbortController();
-  let rejection: string | undefined;
+  let rejection: EtcdError | undefined;
   const client = new Client({
     ...options,
     endpoints: [endpoint],
@@ -171,7 +176,7 @@ async function hasLeader(options: ClientOptions, endpoint: string): Promise<bool
     token: undefined,
     onConnect: undefined,
     onFailedAttempt: ({ error, peer }) => {
-      if (peer !== undefined && error.code !== GrpcCode.deadlineExceeded) rejection = error.message;
+      if (peer !== undefined && error.code !== GrpcCode.deadlineExceeded) rejection = error;
       responded.abort();
     },
   });
@@ -179,7 +184,7 @@ async function hasLeader(options: ClientOptions, endpoint: string): Promise<bool
     const limits = { timeoutMs: statusMs, signal: responded.signal, requireLeader: true };
     return (await client.unary(status, {}, limits)).leader !== 0n;
   } catch {
-    return rejection === undefined ? undefined : rejection !== errors.noLeader.text;
+    return rejection === undefined ? undefined : rejection.reason !== "noLeader";
   } finally {
     client.close();
   }

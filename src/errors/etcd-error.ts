@@ -1,7 +1,8 @@
 /**
- * The error type returned to clients: a gRPC status code and a message. `table.ts` lists etcd's errors with
+ * The error type returned to clients: a gRPC status code and a message. `reasons.ts` lists etcd's errors with
  * their exact messages, and `rpc` converts them to gRPC statuses.
  */
+import type { ErrorReason } from "./reasons.ts";
 
 /** gRPC status codes (grpc/doc/statuscodes.md). */
 export const GrpcCode = {
@@ -37,11 +38,18 @@ export const isCorruption = (error: unknown): error is Error =>
  */
 export class EtcdError extends Error {
   readonly code: GrpcCode;
+  /** Identifies the errors that etcd defines; undefined for all others. Compare this, never `message`. */
+  readonly reason: ErrorReason | undefined;
 
-  constructor(code: GrpcCode, message: string, options?: ErrorOptions) {
+  constructor(
+    code: GrpcCode,
+    message: string,
+    options?: ErrorOptions & { reason?: ErrorReason | undefined },
+  ) {
     super(message, options);
     this.name = "EtcdError";
     this.code = code;
+    this.reason = options?.reason;
   }
 
   /**
@@ -58,4 +66,9 @@ export class EtcdError extends Error {
     const message = cause instanceof Error ? cause.message : String(cause);
     return new EtcdError(GrpcCode.unknown, message, { cause });
   }
+}
+
+/** Whether a thrown value is an `EtcdError` or `ClientError` with one of `reasons`. */
+export function hasReason(error: unknown, ...reasons: readonly ErrorReason[]): boolean {
+  return error instanceof Error && "reason" in error && reasons.includes(error.reason as ErrorReason);
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { EtcdError, GrpcCode } from "./etcd-error.ts";
+import { EtcdError, GrpcCode, hasReason } from "./etcd-error.ts";
+import { parseReason } from "./reasons.ts";
 import { codeNames, errors, goStatusText, malformedRequest, malformedStreamMessage } from "./table.ts";
 
 /**
@@ -59,6 +60,23 @@ describe("error table", () => {
     const stopped = errors.stopped();
     assert.equal(EtcdError.from(stopped), stopped);
     assert.equal(EtcdError.from(new TypeError("x")).code, GrpcCode.unknown);
+  });
+
+  it("gives each error the reason that its text maps to", () => {
+    for (const [reason, create] of Object.entries(errors)) {
+      assert.equal(create().reason, reason);
+      assert.equal(parseReason(create.text), reason);
+    }
+    assert.ok(hasReason(errors.timeout(), "noLeader", "timeout"));
+    assert.ok(!hasReason(errors.timeoutDueToLeaderFail(), "timeout"));
+    assert.ok(!hasReason(new Error(errors.timeout.text), "timeout"));
+  });
+
+  it("finds a reason inside a text only among the given ones", () => {
+    const fromPeer = "membership: can only promote a learner member which is in sync with leader\n";
+    assert.equal(parseReason(fromPeer), undefined);
+    assert.equal(parseReason(fromPeer, ["learnerNotReady", "memberNotLearner"]), "learnerNotReady");
+    assert.equal(parseReason(fromPeer, ["compacted"]), undefined);
   });
 
   it("uses grpc-go's status code names", () => {

@@ -97,6 +97,7 @@ describe("the library", () => {
     const { kv } = etcd.client;
     await assert.rejects(kv.put("", "x"), {
       name: "ClientError",
+      reason: "emptyKey",
       message: "etcdserver: key is not provided",
     });
     await assert.rejects(kv.get("a", { revision: 99n }), /required revision is a future revision/);

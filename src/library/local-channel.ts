@@ -2,9 +2,11 @@
  * A call channel to an embedded server. It invokes the same handlers as the network listeners, without a
  * socket.
  */
+
 import type { CallChannel, CallOptions, OpenCall } from "../client/channel.ts";
+import { ConnectionClosingError } from "../client/client-error.ts";
 import type { StreamListener } from "../client/http2/stream.ts";
-import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { GrpcRoutes, Metadata, Peer } from "../transport/grpc.ts";
@@ -36,12 +38,12 @@ export class LocalChannel implements CallChannel {
 
   openNow(path: string, listener: StreamListener, options: CallOptions = {}): OpenCall {
     const { signal, deadlineMs } = options;
-    if (this.#isClosed) throw new EtcdError(GrpcCode.canceled, "grpc: the client connection is closing");
-    if (signal?.aborted) throw new EtcdError(GrpcCode.canceled, "context canceled");
+    if (this.#isClosed) throw new ConnectionClosingError();
+    if (signal?.aborted) throw errors.contextCanceled();
     const timeoutMs = deadlineMs === undefined ? undefined : Math.max(0, deadlineMs - performance.now());
     const { routes } = this.#server;
     const local = new LocalCall(routes, { path, metadata: metadataOf(options), peer, timeoutMs });
-    const onAbort = () => call.abort(new EtcdError(GrpcCode.canceled, "context canceled"));
+    const onAbort = () => call.abort(errors.contextCanceled());
     const wrappedListener: StreamListener = {
       onMessage: (message) => listener.onMessage(message),
       onEnd: (error, isUnseen) => listener.onEnd(error && this.#withFailure(error), isUnseen),
@@ -58,8 +60,8 @@ export class LocalChannel implements CallChannel {
   /** Attaches the fatal error as `cause`, because etcd's "server stopped" error gives no reason. */
   #withFailure(error: EtcdError): EtcdError {
     const cause = this.#server.failure();
-    if (cause === undefined || error.message !== errors.stopped.text) return error;
-    return new EtcdError(error.code, error.message, { cause });
+    if (cause === undefined || error.reason !== "stopped") return error;
+    return new EtcdError(error.code, error.message, { cause, reason: error.reason });
   }
 
   /** No-op: the channel has exactly one server. */
@@ -68,7 +70,7 @@ export class LocalChannel implements CallChannel {
   close(): void {
     this.#isClosed = true;
     for (const call of [...this.#calls]) {
-      call.abort(new EtcdError(GrpcCode.canceled, "grpc: the client connection is closing"));
+      call.abort(new ConnectionClosingError());
     }
   }
 }

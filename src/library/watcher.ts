@@ -1,9 +1,11 @@
 /** The library's watch API. */
+
 import type { Client, RequestOptions } from "../client/client.ts";
 import { ClientError } from "../client/client-error.ts";
 import type { MessageStream } from "../client/message-stream.ts";
 import { watch } from "../client/methods/watch.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import { parseReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
 import type * as wire from "../gen/tables/etcdserverpb/rpc.ts";
 import { type KeyRange, KeyValue, keysOf } from "./kv.ts";
@@ -26,7 +28,10 @@ export interface WatchEvent {
 const deleted = 1;
 
 function failure(message: string, compactRevision: bigint): ClientError {
-  const error = compactRevision > 0n ? errors.compacted() : new EtcdError(GrpcCode.canceled, message);
+  const error =
+    compactRevision > 0n
+      ? errors.compacted()
+      : new EtcdError(GrpcCode.canceled, message, { reason: parseReason(message) });
   return new ClientError(error, message);
 }
 

@@ -1,5 +1,7 @@
 /** Sends a request that only the leader can serve to the current leader, and retries until the request timeout. */
-import { EtcdError } from "../errors/etcd-error.ts";
+
+import { type EtcdError, hasReason } from "../errors/etcd-error.ts";
+import type { ErrorReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
 import type { Clock } from "../lib/clock.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
@@ -19,7 +21,7 @@ export interface LeaderCallsOptions {
 /** One attempt. `signal` is aborted when its result is no longer awaited. */
 type Attempt<T> = (leader: Member, signal: AbortSignal) => Promise<T>;
 /** Errors that are the leader's response, and are therefore not retried. */
-type FinalErrors = readonly { readonly text: string }[];
+type FinalErrors = readonly ErrorReason[];
 
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions;
@@ -67,8 +69,7 @@ export class LeaderCalls {
         try {
           return await this.#run(attempt, member, deadlineMs, isIdempotent);
         } catch (error) {
-          if (error instanceof EtcdError && finalErrors.some(({ text }) => text === error.message))
-            throw error;
+          if (hasReason(error, ...finalErrors)) throw error;
         }
       }
       if (this.#stopped) throw errors.stopped();

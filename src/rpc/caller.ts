@@ -2,8 +2,11 @@
  * Identifies the caller of a call. As in etcd, this happens lazily: by then a linearizable read has waited
  * for all committed entries, including the one that granted its token.
  */
+
 import type { Caller } from "../auth/caller.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
+import { hasReason } from "../errors/etcd-error.ts";
+import type { ErrorReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
 import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
 import type { AuditLog } from "../server/audit/audit-log.ts";
@@ -13,15 +16,13 @@ import type { GrpcCall } from "../transport/grpc.ts";
 import { statusOf } from "./status-of.ts";
 
 /** Errors that deny a call because of the caller's identity, regardless of the request. */
-const denialMessages: ReadonlySet<string> = new Set(
-  [
-    errors.permissionDenied,
-    errors.invalidAuthToken,
-    errors.authFailed,
-    errors.noPasswordUser,
-    errors.authOldRevision,
-  ].map(({ text }) => text),
-);
+const denialReasons: readonly ErrorReason[] = [
+  "permissionDenied",
+  "invalidAuthToken",
+  "authFailed",
+  "noPasswordUser",
+  "authOldRevision",
+];
 
 export interface AuthSource {
   readonly auth: Authentication;
@@ -93,9 +94,9 @@ export function auditDenial(
 ): void {
   if (audit === undefined) return;
   const isUnknownUser =
-    (error.message === errors.userEmpty.text && !username) ||
-    (error.message === errors.userNotFound.text && !auth.state.user(username ?? ""));
-  if (isUnknownUser || denialMessages.has(error.message)) audit.recordDenial(call, username, error);
+    (error.reason === "userEmpty" && !username) ||
+    (error.reason === "userNotFound" && !auth.state.user(username ?? ""));
+  if (isUnknownUser || hasReason(error, ...denialReasons)) audit.recordDenial(call, username, error);
 }
 
 type Failed = (error: EtcdError) => void;
@@ -121,7 +122,7 @@ export function withCaller(
         return;
       }
       const onError = (error: EtcdError) => {
-        const isStale = caller !== undefined && error.message === errors.authOldRevision.text;
+        const isStale = caller !== undefined && error.reason === "authOldRevision";
         if (isStale && !call.cancelled) attempt(caller.authRevision);
         else deny(server, call, failed, error, caller);
       };

@@ -5,7 +5,7 @@
 
 import type { Backend } from "../backend/backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../backend/errors.ts";
-import { errors } from "../errors/table.ts";
+import { hasReason } from "../errors/etcd-error.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -145,7 +145,7 @@ export class Storage {
   #countKeys(scheduler: CooperativeScheduler): void {
     const failed = (error: Error): void => {
       // Restart the count if it was expired because it blocked a compaction for too long.
-      if (!this.#isHalted && error.message === errors.compacted().message) this.#countKeys(scheduler);
+      if (!this.#isHalted && hasReason(error, "compacted")) this.#countKeys(scheduler);
     };
     scheduler.run(
       this.store.countKeys(),

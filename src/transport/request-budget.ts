@@ -5,7 +5,9 @@
  * A small message is *buffered* within its stream's window, without a reservation. A larger one needs a
  * *reservation* of its full size before the rest of it is read, so an admitted message can always complete.
  */
+
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import { errors } from "../errors/table.ts";
 import type { Clock } from "../lib/clock.ts";
 
 const KiB = 1024;
@@ -36,7 +38,7 @@ export const stalledRequestError = (): EtcdError =>
 
 /** The error of a request for which `RequestBudget.mayWait` is false. */
 export const overflowError = (): EtcdError =>
-  new EtcdError(GrpcCode.resourceExhausted, "etcdserver: too many requests");
+  new EtcdError(GrpcCode.resourceExhausted, errors.tooManyRequests.text, { reason: "tooManyRequests" });
 
 export interface ReservationHolder {
   /** Called when a reservation that had to wait is granted. */

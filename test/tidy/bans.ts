@@ -39,6 +39,35 @@ const packageHosts = new RegExp(
   ),
 );
 
+/** An error's `message` in a comparison, a text search or a table lookup, or a comparison with etcd's text. */
+const message = String.raw`(?:\b(?:\w*[eE]rror|err|cause|failure|this)[)!?]*\.message\b|\bString\((?:\w*[eE]rror|cause)\))`;
+const tableText = String.raw`\berrors\.\w+(?:\.text|\(\)\.message)`;
+const messageComparison = new RegExp(
+  [
+    String.raw`(?:${message}|${tableText})\s*[!=]==(?! undefined)`,
+    String.raw`[!=]==\s*(?:${message}|${tableText})`,
+    String.raw`(?:${message}|\bmessage)\??\.(?:includes|startsWith|endsWith|match)\(`,
+    String.raw`(?:\.(?:has|includes|test|exec)\(|switch \(|\w\[)(?:${message}|${tableText})`,
+    String.raw`\.(?:test|exec)\(message\)|\bmessage [!=]== "[^"]|[!=]== "etcdserver: `,
+  ].join("|"),
+);
+/** Files that inspect the text of errors that have no code or reason. */
+const textClassifiers: readonly string[] = [
+  // Errors of SQLite.
+  "src/backend/sqlite/failures.ts",
+  "src/runtime/dir-lock.ts",
+  // Errors of OpenSSL and of the runtimes' sockets.
+  "src/client/http2/connection.ts",
+  "src/client/http2/dial.ts",
+  "src/transport/tls/client-error.ts",
+  "src/ctl/diagnose.ts",
+  // Omits an S3 message that only repeats the code.
+  "src/backup/s3/s3-error.ts",
+  // The line that a failed command prints, from any source, selects the connection hints.
+  "src/ctl/main.ts",
+  "src/ctl/connection-hints.ts",
+];
+
 export const bans: readonly Ban[] = [
   {
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)/,
@@ -104,6 +133,12 @@ export const bans: readonly Ban[] = [
     reason: "only the Raft driver holds the whole node; declare the members you use with Pick<RawNode, ...>",
     where: (source) => product(source) && !rawNodeHolders.test(source.path),
     in: "code",
+  },
+  {
+    pattern: messageComparison,
+    reason: "identify an error by its reason or class; parseReason maps a received text to its reason",
+    where: (source) => product(source) && !textClassifiers.includes(source.path),
+    in: "code and strings",
   },
   { pattern: machinePaths, reason: "host-specific path", where: () => true, in: "text" },
   { pattern: /^(?:<{7}|>{7}) /m, reason: "a merge conflict marker", where: () => true, in: "text" },

@@ -4,6 +4,7 @@
  * is idle while calls are open. As in the server, output is buffered and written once per event-loop
  * iteration.
  */
+
 import type { Socket } from "node:net";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
@@ -35,6 +36,7 @@ import {
   settingInitialWindowSize,
   settingMaxConcurrentStreams,
 } from "../../transport/http2/protocol.ts";
+import { ConnectionClosingError } from "../client-error.ts";
 import { ClientStream, type StreamListener } from "./stream.ts";
 
 /** The receive window of a stream: the number of bytes that a server may send ahead of the reader. */
@@ -220,7 +222,7 @@ export class ClientConnection {
 
   /** Closes the connection immediately and fails all its calls. */
   close(): void {
-    this.#end(new EtcdError(GrpcCode.canceled, "grpc: the client connection is closing"));
+    this.#end(new ConnectionClosingError());
   }
 
   #end(error: EtcdError): void {

@@ -1,5 +1,7 @@
 /** One gRPC call on a connection: request messages, response messages and the final status. */
+
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { parseReason } from "../../errors/reasons.ts";
 import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
 import type { FrameWriter } from "../../transport/http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../../transport/http2/protocol.ts";
@@ -126,7 +128,10 @@ export class ClientStream {
     const status = get("grpc-status");
     if (status === undefined) this.#finish(nonGrpcError(this.#httpStatus, get("content-type")));
     else if (status === "0") this.#finish(undefined);
-    else this.#finish(new EtcdError(codeFrom(status), decodeText(get("grpc-message") ?? "")));
+    else {
+      const text = decodeText(get("grpc-message") ?? "");
+      this.#finish(new EtcdError(codeFrom(status), text, { reason: parseReason(text) }));
+    }
   }
 
   onData(bytes: Buffer, flowBytes: number, isEnd: boolean): void {

@@ -1,5 +1,5 @@
 /** The cluster overview, which is the console's start page. */
-import { call } from "../api.ts";
+import { call, parseReason } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
 import {
   type Alarm,
@@ -209,7 +209,7 @@ function cardOf(state: MemberState, { header, leader, members = [] }: ClusterSta
   );
 }
 
-const isLeaderless = (problem: string): boolean => problem === "etcdserver: no leader";
+const isLeaderless = (problem: string): boolean => parseReason(problem) === "noLeader";
 
 /** Shows the member's role only if it responds and has a leader. */
 function tagOf({ status, problem = "" }: MemberState, role: string): HTMLElement {

@@ -1,6 +1,7 @@
 /** `auth enable`, `disable` and `status`. */
+
 import * as methods from "../../client/methods/auth.ts";
-import { errors } from "../../errors/table.ts";
+import { hasReason } from "../../errors/etcd-error.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
 
@@ -23,7 +24,7 @@ export async function enable(call: CtlCall): Promise<undefined> {
     try {
       await client.unary(methods.authEnable, {}, timeout);
     } catch (error) {
-      if ((error as Error).message !== errors.rootRoleNotExist.text) throw error;
+      if (!hasReason(error, "rootRoleNotExist")) throw error;
       await client.unary(methods.roleAdd, { name: "root" }, timeout);
       await client.unary(methods.userGrantRole, { user: "root", role: "root" }, timeout);
       await client.unary(methods.authEnable, {}, timeout);

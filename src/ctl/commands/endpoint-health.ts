@@ -1,8 +1,9 @@
 /** `endpoint health`: checks that each endpoint serves a linearizable read and has no alarms. */
+
 import type { ClientOptions } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
 import { alarm } from "../../client/methods/maintenance.ts";
-import { errors } from "../../errors/table.ts";
+import { hasReason } from "../../errors/etcd-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { CtlCall } from "../call.ts";
 import { endpointsOf } from "../each-endpoint.ts";
@@ -49,7 +50,7 @@ async function healthOf(call: CtlCall, options: ClientOptions, endpoint: string)
   } catch (error) {
     const { message } = error as Error;
     // A permission error proves that the member is healthy.
-    if (message !== errors.permissionDenied.text) {
+    if (!hasReason(error, "permissionDenied")) {
       const result = { endpoint, health: false, took: took(), error: message };
       client.close();
       return result;

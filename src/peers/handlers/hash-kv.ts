@@ -1,5 +1,3 @@
-/** GET /members/hashkv: the hash of this member's data at the revision in the request body. */
-import { errors } from "../../errors/table.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import { clusterIdMismatch, type LocalIdentity } from "../cluster-headers.ts";
@@ -8,12 +6,6 @@ import type { PeerLimits } from "../limits.ts";
 import type { LocalMember } from "../local-member.ts";
 
 export const hashKvPath = "/members/hashkv";
-
-/** Error texts for peers, which omit the prefix that clients see. */
-export const hashErrorTexts = {
-  compacted: errors.compacted.text.replace("etcdserver: ", ""),
-  futureRev: errors.futureRev.text.replace("etcdserver: ", ""),
-} as const;
 
 export interface HashKvContext {
   readonly member: LocalMember;

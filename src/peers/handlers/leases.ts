@@ -2,6 +2,7 @@
  * Lease requests that followers forward to the leader: etcd's POST /leases (one renewal) and /leases/internal (TimeToLive), and
  * the etclite extension POST /etclite/leases (a batch of renewals).
  */
+
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
@@ -14,6 +15,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { renewalBatchMax } from "../../server/peers.ts";
 import type { Exchange } from "../http1/exchange.ts";
+import { BodyTooLargeError } from "../http1/exchange.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { LocalMember } from "../local-member.ts";
 
@@ -57,8 +59,7 @@ export async function handleLeases(exchange: Exchange, context: LeaseContext): P
   try {
     body = await exchange.readBody(isBatch ? 8 * renewalBatchMax : context.limits.smallBodyBytes);
   } catch (error) {
-    if ((error as Error).message === "request body too large")
-      exchange.sendError(413, "request body too large");
+    if (error instanceof BodyTooLargeError) exchange.sendError(413, error.message);
     else exchange.sendError(400, "error reading body");
     return;
   }
@@ -141,9 +142,9 @@ function whenCaughtUp<T>({ member, clock, limits }: LeaseContext, work: Promise<
 }
 
 function reject(exchange: Exchange, error: unknown, notPrimaryStatus: number): void {
-  const { message } = EtcdError.from(error);
-  if (message === errors.leaseNotFound.text) exchange.sendError(404, leaseTexts.notFound);
-  else if (message === errors.timeoutWaitAppliedIndex.text) exchange.sendError(408, leaseTexts.behind);
+  const { reason } = EtcdError.from(error);
+  if (reason === "leaseNotFound") exchange.sendError(404, leaseTexts.notFound);
+  else if (reason === "timeoutWaitAppliedIndex") exchange.sendError(408, leaseTexts.behind);
   else exchange.sendError(notPrimaryStatus, leaseTexts.notPrimary);
 }
 

@@ -1,6 +1,7 @@
 /** POST /members/promote/<id>: a learner promotion that a follower forwards to the leader. */
+
 import { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import type { ErrorReason } from "../../errors/reasons.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
 import type { LocalIdentity } from "../cluster-headers.ts";
@@ -12,9 +13,9 @@ export const promotePath = "/members/promote/";
 export const memberNotFoundText = "membership: ID not found";
 
 /** Errors that etcd words differently for peers than for clients. etcd members match on these texts. */
-const memberTexts: Readonly<Record<string, string>> = {
-  [errors.memberNotFound.text]: memberNotFoundText,
-  [errors.memberNotLearner.text]: "membership: can only promote a learner member",
+const memberTexts: Readonly<Partial<Record<ErrorReason, string>>> = {
+  memberNotFound: memberNotFoundText,
+  memberNotLearner: "membership: can only promote a learner member",
 };
 
 export async function handlePromote(
@@ -32,8 +33,8 @@ export async function handlePromote(
   try {
     respondWithMembers(exchange, local, await member.log.reconfiguration.promoteHere(BigInt(id) as MemberId));
   } catch (error) {
-    const { message } = EtcdError.from(error);
-    const status = message === errors.memberNotFound.text ? 404 : 412;
-    exchange.sendError(status, memberTexts[message] ?? message, headers);
+    const { message, reason } = EtcdError.from(error);
+    const status = reason === "memberNotFound" ? 404 : 412;
+    exchange.sendError(status, (reason && memberTexts[reason]) ?? message, headers);
   }
 }

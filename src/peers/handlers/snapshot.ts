@@ -13,6 +13,8 @@ import { SnapshotBody } from "../snapshot/snapshot-body.ts";
 import type { SnapshotFile } from "../snapshot/snapshot-dir.ts";
 import { checkParties, rememberSender, senderOf } from "./sender.ts";
 
+class MessageTypeError extends FrameError {}
+
 /** Receives snapshots, with limited concurrency. */
 export class SnapshotHandler {
   readonly #transport: PeerTransport;
@@ -73,11 +75,11 @@ export class SnapshotHandler {
     let message: Awaited<ReturnType<SnapshotBody["message"]>>;
     try {
       message = await body.message();
-      if (message.type !== MessageType.snap) throw new FrameError("wrong raft message type");
+      if (message.type !== MessageType.snap) throw new MessageTypeError("wrong raft message type");
     } catch (error) {
       series.receivedFailures.inc();
       const reason = (error as Error).message;
-      const isType = reason === "wrong raft message type";
+      const isType = error instanceof MessageTypeError;
       const text = isType ? "unexpected Raft message type" : "failed to decode Raft message";
       fail(400, text, isType ? reason : `failed to decode raft message (${reason})`, error as Error);
       return;

@@ -97,7 +97,7 @@ export class Exchange {
   }
 
   /**
-   * Reads the complete body. Rejects with HttpError "request body too large", or with the error that closed
+   * Reads the complete body. Rejects with `BodyTooLargeError`, or with the error that closed
    * the connection.
    */
   readBody(maxBytes: number): Promise<Uint8Array> {
@@ -109,7 +109,7 @@ export class Exchange {
           bytes += part.length;
           if (bytes > maxBytes) {
             this.#consumer = undefined;
-            reject(new HttpError("request body too large"));
+            reject(new BodyTooLargeError("request body too large"));
           } else parts.push(part);
         },
         end: () => resolve(concatBytes(parts)),
@@ -183,3 +183,5 @@ export class Exchange {
     else consumer.end(outcome.trailers);
   }
 }
+
+export class BodyTooLargeError extends HttpError {}

@@ -1,11 +1,13 @@
 /** GET /members/hashkv: fetches the hash of a peer's data. */
+
+import { parseReason } from "../../errors/reasons.ts";
 import { errors } from "../../errors/table.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { ClusterId } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
 import type { PeerHash } from "../../server/peers.ts";
 import { clusterIdMismatch } from "../cluster-headers.ts";
-import { hashErrorTexts, hashKvPath } from "../handlers/hash-kv.ts";
+import { hashKvPath } from "../handlers/hash-kv.ts";
 import type { RequestOptions } from "./cluster.ts";
 
 const responseBytesMax = 64 * 1024;
@@ -32,8 +34,8 @@ export async function fetchHash(
     { timeoutMs, maxBodyBytes: responseBytesMax },
   );
   const text = new TextDecoder().decode(response.body);
-  if (response.status === 400 && text.includes(hashErrorTexts.compacted)) throw errors.compacted();
-  if (response.status === 400 && text.includes(hashErrorTexts.futureRev)) throw errors.futureRev();
+  const reason = response.status === 400 && parseReason(text, ["compacted", "futureRev"]);
+  if (reason) throw errors[reason]();
   if (response.status === 412 && text.includes(clusterIdMismatch)) throw errors.clusterIdMismatch();
   if (response.status !== 200) throw new Error(`unknown error: ${text.slice(0, 200).trim()}`);
   return parseResponse(text);

@@ -1,5 +1,7 @@
 /** Requests that are forwarded to the leader: lease renewal, lease TTL and learner promotion. Each tries all peer URLs. */
+
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
+import { parseReason } from "../../errors/reasons.ts";
 import { errors } from "../../errors/table.ts";
 import {
   LeaseKeepAliveRequestSchema,
@@ -106,7 +108,7 @@ function leaseBody(response: HttpResponse): Uint8Array {
 }
 
 /** The errors with which the leader rejects the promotion of a known member. */
-const promoteErrors = [errors.learnerNotReady, errors.memberNotLearner, errors.memberNotEnoughStarted];
+const promoteErrors = ["learnerNotReady", "memberNotLearner", "memberNotEnoughStarted"] as const;
 
 /**
  * Promotes a learner and returns the resulting members.
@@ -125,13 +127,10 @@ export function promote(
     if (response.status === 200) return parseMembers(textOf(response));
     const text = errorText(response);
     if (response.status === 404 && text.includes(memberNotFoundText)) throw errors.memberNotFound();
-    const known = promoteErrors.find((error) => text.includes(withoutPrefix(error.text)));
-    throw known ? known() : new Error(`member promote: unknown error(${text})`);
+    const reason = parseReason(text, promoteErrors);
+    throw reason ? errors[reason]() : new Error(`member promote: unknown error(${text})`);
   });
 }
-
-/** etcd prefixes the same error with "membership: " or "etcdserver: ". */
-const withoutPrefix = (text: string): string => text.slice(text.indexOf(": ") + 2);
 
 const errorText = ({ body }: HttpResponse): string => new TextDecoder().decode(body.subarray(0, 200)).trim();
 

@@ -1,7 +1,10 @@
 /** Calls to the upstream servers. A client's request is forwarded with its metadata and deadline. */
+
 import type { CallChannel, OpenCall } from "../../client/channel.ts";
+import { ConnectionClosingError } from "../../client/client-error.ts";
 import type { StreamListener } from "../../client/http2/stream.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import type { GrpcCall, Metadata } from "../../transport/grpc.ts";
 import type { Field } from "../../transport/hpack/encoder.ts";
@@ -44,7 +47,9 @@ export class Upstream {
    */
   admit(requestBytes: number): () => void {
     if (this.#calls >= callsMax || this.#requestBytes + requestBytes > requestBytesMax) {
-      throw new EtcdError(GrpcCode.resourceExhausted, "etcdserver: too many requests");
+      throw new EtcdError(GrpcCode.resourceExhausted, errors.tooManyRequests.text, {
+        reason: "tooManyRequests",
+      });
     }
     this.#calls++;
     this.#requestBytes += requestBytes;
@@ -114,7 +119,7 @@ function wrapListener(listener: StreamListener, onEnd?: () => void): StreamListe
  * cancel, and may retry on another server.
  */
 function isClosedByProxy(error: EtcdError | undefined): boolean {
-  return error?.code === GrpcCode.canceled && error.message === "grpc: the client connection is closing";
+  return error instanceof ConnectionClosingError;
 }
 
 function unreachable(reason: string | undefined): EtcdError {

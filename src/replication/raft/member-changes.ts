@@ -98,11 +98,11 @@ export class MemberChanges implements Reconfiguration {
   async promote(id: MemberId, token?: string): Promise<Member[]> {
     const { leaderCalls, cluster, peers } = this.#options;
     const finalErrors = [
-      errors.learnerNotReady,
-      errors.memberNotFound,
-      errors.memberNotLearner,
-      errors.memberNotEnoughStarted,
-    ];
+      "learnerNotReady",
+      "memberNotFound",
+      "memberNotLearner",
+      "memberNotEnoughStarted",
+    ] as const;
     return leaderCalls.call(async (leader) => {
       return leader.id === cluster.localId ? this.promoteHere(id) : peers.promote(leader, id, token);
     }, finalErrors);

@@ -1,7 +1,6 @@
 /** The methods that read leases: LeaseTimeToLive and LeaseLeases. */
 import { checkUser } from "../../auth/permission.ts";
-import { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { hasReason } from "../../errors/etcd-error.ts";
 import {
   LeaseLeasesRequestSchema,
   LeaseLeasesResponseSchema,
@@ -43,7 +42,7 @@ function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
           keys: [...keys],
         };
       } catch (error) {
-        if (EtcdError.from(error).message !== errors.leaseNotFound.text) throw error;
+        if (!hasReason(error, "leaseNotFound")) throw error;
         return { header: responseHeader(server), ID: id, TTL: -1n };
       }
     },

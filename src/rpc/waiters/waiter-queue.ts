@@ -211,8 +211,8 @@ export class WaiterQueue {
 
 /** Converts an error to code Unknown with the same message, as etcd does for all errors in these services. */
 export function asUnknown(error: unknown): EtcdError {
-  const { message } = EtcdError.from(error);
-  return new EtcdError(GrpcCode.unknown, message);
+  const { message, reason } = EtcdError.from(error);
+  return new EtcdError(GrpcCode.unknown, message, { reason });
 }
 
 /** Creates the handler of a unary Lock or Election method. */

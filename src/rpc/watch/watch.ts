@@ -1,9 +1,10 @@
 /** Watch.Watch: multiplexes any number of watches on one stream. */
+
 import type { Caller } from "../../auth/caller.ts";
 import { checkRange, isAdmin, mayRead } from "../../auth/permission.ts";
 import { encode } from "../../codec/messages.ts";
 import { decodeWatchRequest, type WatchCreateRequest, WatchFilter } from "../../codec/watch.ts";
-import { EtcdError } from "../../errors/etcd-error.ts";
+import { EtcdError, hasReason } from "../../errors/etcd-error.ts";
 import { errors, goStatusText } from "../../errors/table.ts";
 import { WatchRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
@@ -37,11 +38,7 @@ function watchHandler(server: WatchService): StreamRequestHandler {
 /** Substituted for an empty key. */
 const smallestKey = Uint8Array.of(0);
 /** Errors that etcd passes on as the cancel reason. It reports all others as permission denied. */
-const reportedErrors: ReadonlySet<string> = new Set([
-  errors.invalidAuthToken.text,
-  errors.authOldRevision.text,
-  errors.userEmpty.text,
-]);
+const reportedErrors = ["invalidAuthToken", "authOldRevision", "userEmpty"] as const;
 
 class WatchHandler {
   readonly #server: WatchService;
@@ -180,7 +177,7 @@ class WatchHandler {
   #reject(create: WatchCreateRequest, error: unknown): void {
     if (this.#stream.closed) return;
     this.#auditDenial(create, error);
-    const known = error instanceof EtcdError && reportedErrors.has(error.message);
+    const known = error instanceof EtcdError && hasReason(error, ...reportedErrors);
     this.#responses.rejected(goStatusText(known ? error : errors.permissionDenied()));
   }
 

@@ -2,10 +2,10 @@
  * `enable-authorization`: enables authentication before any client is served. All members may do this
  * concurrently; the first to add the root user determines its password.
  */
+
 import type { DescMessage, MessageInitShape } from "@bufbuild/protobuf";
 import { rootName } from "../../auth/caller.ts";
-import { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+import { type EtcdError, hasReason } from "../../errors/etcd-error.ts";
 import { authEnable } from "../../requests/auth/enable.ts";
 import { authUserAdd } from "../../requests/auth/user-add.ts";
 import { authUserGrantRole } from "../../requests/auth/user-grant-role.ts";
@@ -64,7 +64,7 @@ async function addRoot(
     onPassword(password);
   } catch (error) {
     // Another member added the root user first and reports its password.
-    if (!(error instanceof EtcdError && error.message === errors.userAlreadyExist.text)) throw error;
+    if (!hasReason(error, "userAlreadyExist")) throw error;
   }
 }
 

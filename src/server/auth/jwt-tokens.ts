@@ -103,8 +103,7 @@ export class JwtTokens implements TokenProvider {
       });
     } catch (error) {
       watcher?.close();
-      if (error instanceof TokenOptionsError && error.message !== tokenErrorMessages.invalidMethod)
-        throw error;
+      if (error instanceof TokenOptionsError) throw error;
       logger.error("problem loading JWT options", { error: (error as Error).message });
       throw new TokenOptionsError(tokenErrorMessages.invalidOptions);
     }
@@ -244,7 +243,7 @@ function jwtSettings(
   if (method === "none") {
     throw new TokenOptionsError("unsupported signing method: *jwt.signingMethodNone");
   }
-  if (!isSignMethod(method)) throw new TokenOptionsError(tokenErrorMessages.invalidMethod);
+  if (!isSignMethod(method)) throw new Error(tokenErrorMessages.invalidMethod);
   return {
     settings: {
       method,

@@ -5,7 +5,6 @@
 
 import type { AutoCompaction } from "../../config/config.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
@@ -105,8 +104,8 @@ async function tryCompact(
   try {
     await compact(revision);
   } catch (error) {
-    const { message } = EtcdError.from(error);
-    if (message !== errors.compacted().message) {
+    const { message, reason } = EtcdError.from(error);
+    if (reason !== "compacted") {
       logger.warn(`failed auto ${mode} compaction`, { ...fields, error: message });
       return false;
     }

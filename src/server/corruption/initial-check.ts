@@ -1,6 +1,7 @@
 /** Before a restarted member serves clients, it compares its hash with its peers' at its current revision. */
-import { isCorruption } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
+
+import { EtcdError, isCorruption } from "../../errors/etcd-error.ts";
+import type { ErrorReason } from "../../errors/reasons.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { LogFields } from "../../lib/logger.ts";
@@ -8,11 +9,11 @@ import { formatId } from "../../membership/member.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
 import type { CheckDependencies, PeerHashResult } from "./peer-hashes.ts";
 
-/** etcd's log messages for peers that could not be compared, by error text. */
-const skipped: Readonly<Record<string, string>> = {
-  [errors.futureRev.text]: "cannot fetch hash from slow remote peer",
-  [errors.compacted.text]: "cannot fetch hash from remote peer; local member is behind",
-  [errors.clusterIdMismatch.text]: "cluster ID mismatch",
+/** etcd's log messages for peers that could not be compared. */
+const skipped: Readonly<Partial<Record<ErrorReason, string>>> = {
+  futureRev: "cannot fetch hash from slow remote peer",
+  compacted: "cannot fetch hash from remote peer; local member is behind",
+  clusterIdMismatch: "cluster ID mismatch",
 };
 
 /**
@@ -57,8 +58,9 @@ function differs(
     "remote-peer-endpoints": member.peerUrls,
   };
   if (remote === undefined) {
-    const reason = skipped[error?.message ?? ""];
-    if (reason !== undefined) logger.warn(reason, { ...fields, error: error!.message });
+    const { reason, message } = EtcdError.from(error);
+    const warning = reason && skipped[reason];
+    if (warning !== undefined) logger.warn(warning, { ...fields, error: message });
     return false;
   }
   if (remote.hash === local.hash) return false;

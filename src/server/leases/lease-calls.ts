@@ -46,7 +46,7 @@ export class LeaseCalls {
       leader.id === machine.cluster.localId
         ? this.timesHere(id, withKeys)
         : peers.leaseTimes(leader, id, withKeys, signal);
-    return leaderCalls.query(attempt, [errors.leaseNotFound]);
+    return leaderCalls.query(attempt, ["leaseNotFound"]);
   }
 
   /** As `times`, but rejects with ErrNotLeader instead of forwarding. */

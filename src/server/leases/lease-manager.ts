@@ -117,7 +117,7 @@ export class LeaseManager {
       return;
     }
     this.keepAliveHere(id, (error, ttlSeconds) => {
-      if (error?.message === errors.notLeader.text) forwardRenewal(id, done);
+      if (error?.reason === "notLeader") forwardRenewal(id, done);
       else done(error, ttlSeconds);
     });
   }
@@ -293,7 +293,7 @@ export class LeaseManager {
     this.#propose({ kind: leaseRevoke, request: id, bytes: encodeLeaseId(id) }, (error) => {
       this.#revoking.delete(id);
       if (!error) metrics.leasesExpired.inc();
-      else if (error.message !== errors.leaseNotFound.text) {
+      else if (error.reason !== "leaseNotFound") {
         logger.warn("failed to revoke lease", { "lease-id": id.toString(16), error: error.message });
       }
     });

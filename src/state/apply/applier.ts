@@ -195,7 +195,7 @@ export class Applier {
     const result = "result" in outcome ? outcome.result : undefined;
     onApplied(proposed, error, result);
     if (proposal) proposal.isApplied = true;
-    if (error?.message === errors.noSpace.text && !this.#context.alarms.has(AlarmType.NOSPACE)) {
+    if (error?.reason === "noSpace" && !this.#context.alarms.has(AlarmType.NOSPACE)) {
       this.#context.onNoSpace(() => proposal && proposals.finish(proposal, error, result));
       return;
     }

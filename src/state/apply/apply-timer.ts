@@ -4,7 +4,6 @@
  * timed individually.
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
-import { errors } from "../../errors/table.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
@@ -61,7 +60,7 @@ export class ApplyTimer {
     const seconds = tookMs / count / 1000;
     for (const { proposed, error } of this.#applied) {
       // etcd does not count ErrCompacted as a failure: API servers race to compact the same revision.
-      const success = error === undefined || error.message === errors.compacted.text;
+      const success = error === undefined || error.reason === "compacted";
       metrics.applySeconds.of(proposed.kind, success).observe(seconds);
     }
     if (tookMs > warnAfterMs) for (const applied of this.#applied) this.#warn(applied, tookMs);

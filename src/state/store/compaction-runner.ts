@@ -3,8 +3,10 @@
  * the backend removes superseded versions in the background. A compaction interrupted by a crash resumes at
  * the next start.
  */
+
 import type { Backend, CompactionPace } from "../../backend/backend.ts";
 import { BackendCorruptError, isStoreFull } from "../../backend/errors.ts";
+import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -123,7 +125,7 @@ export class CompactionRunner {
     this.#abort.aborted = true;
     this.#wakeUp?.();
     this.#preemptTimer?.cancel();
-    for (const { reject } of this.#waiters) reject(new Error("etcdserver: server stopped"));
+    for (const { reject } of this.#waiters) reject(errors.stopped());
     this.#waiters = [];
     await this.#running;
   }

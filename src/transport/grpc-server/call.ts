@@ -1,4 +1,5 @@
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
 import { deferCall } from "../backpressure.ts";
 import type { CallTimes, GrpcCall, Metadata, Peer, SingleRequestHandler } from "../grpc.ts";
 import type { Http2Connection } from "../http2/connection.ts";
@@ -430,7 +431,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
       this.#finishWith(GrpcCode.deadlineExceeded);
       this.reset(ErrorCode.cancel);
     } else {
-      this.fail(new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded"));
+      this.fail(errors.contextDeadlineExceeded());
     }
     this.#cancel();
   }

@@ -2,7 +2,9 @@
  * An in-process gRPC call. JSON, gRPC-web, Connect, the library client and internal services use it to reach
  * the same handlers as gRPC clients. As elsewhere in the transport, messages are bytes.
  */
+
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer } from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
@@ -157,8 +159,7 @@ export class LocalCall implements GrpcCall {
    * Otherwise the status is Canceled.
    */
   cancel(reason?: unknown): void {
-    const status =
-      reason instanceof EtcdError ? reason : new EtcdError(GrpcCode.canceled, "context canceled");
+    const status = reason instanceof EtcdError ? reason : errors.contextCanceled();
     if (this.#status === undefined) this.#cancelWith(status);
     this.release();
   }
@@ -190,7 +191,7 @@ export class LocalCall implements GrpcCall {
 
   #expire(): void {
     if (this.#status !== undefined) return;
-    this.#cancelWith(new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded"));
+    this.#cancelWith(errors.contextDeadlineExceeded());
   }
 
   #cancelWith(status: EtcdError): void {

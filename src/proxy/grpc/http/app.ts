@@ -1,10 +1,10 @@
 /** The proxy's HTTP endpoints: health checks and metrics, for both the proxy and its upstream servers. */
+
 import { Hono } from "hono";
 import type { Client } from "../../../client/client.ts";
-import { ClientError } from "../../../client/client-error.ts";
 import { range } from "../../../client/methods/kv.ts";
 import { Watcher } from "../../../client/watcher.ts";
-import { errors } from "../../../errors/table.ts";
+import { hasReason } from "../../../errors/etcd-error.ts";
 import { addPprof, type Profiles } from "../../../http/debug/pprof.ts";
 import { rejectOtherMethods } from "../../../http/health.ts";
 import { httpError, redirectToCleanPath, textResponse } from "../../../http/text-response.ts";
@@ -69,7 +69,7 @@ async function checkRead(client: Client): Promise<string> {
     await client.unary(range, { key: probeKey }, { timeoutMs: readTimeoutMs });
     return "";
   } catch (error) {
-    const isDenied = error instanceof ClientError && error.text === errors.permissionDenied.text;
+    const isDenied = hasReason(error, "permissionDenied");
     return isDenied ? "" : `GET ERROR:${(error as Error).message}`;
   }
 }

@@ -3,7 +3,7 @@
  * keeps its own entry up to date. All of them are written to the audit log.
  */
 
-import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode, hasReason } from "../../../errors/etcd-error.ts";
 import { errors } from "../../../errors/table.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { noMember } from "../../../lib/ids.ts";
@@ -239,7 +239,7 @@ export class MembershipReconciler {
     try {
       await update(peerUrls);
     } catch (error) {
-      if (!(error instanceof EtcdError) || error.message !== errors.peerUrlExist.text) throw error;
+      if (!hasReason(error, "peerUrlExist")) throw error;
       const respelled = peerUrls.map((url) => url.replace(/:(\d+)$/, ":0$1"));
       if (!sameUrls(local.peerUrls, respelled)) await update(respelled);
     }
@@ -274,8 +274,7 @@ const callOf = ({ address, forwardedFor }: JoinOrigin): RequestOrigin => ({
 
 /** Whether `--strict-reconfig-check` requires more members to be connected, or for longer. */
 const isStrictCheckError = (error: unknown): boolean =>
-  error instanceof EtcdError &&
-  [errors.unhealthy, errors.memberNotEnoughStarted].some(({ text }) => text === error.message);
+  error instanceof EtcdError && hasReason(error, "unhealthy", "memberNotEnoughStarted");
 
 const rejected = (reason: string): JoinResponse => ({ kind: "rejected", reason });
 
