@@ -87,6 +87,7 @@ const unknownKind = (field: number): RequestKind<undefined, never> => ({
   name: "unknown",
   decode: () => undefined,
   touchesData: false,
+  audit: undefined,
   addedBytes: addsNothing,
   authorize: preauthorized,
   apply({ logger }, _request, { index }) {

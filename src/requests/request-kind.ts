@@ -5,7 +5,9 @@
  * This code must be deterministic (no clock, randomness, file or network access): the same entries must
  * produce the same state on every member.
  */
+
 import type { Caller } from "../auth/caller.ts";
+import type { DeleteRangeRequest, DeleteRangeResponse, TxnRequest, TxnResponse } from "../codec/kv.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { Steps } from "../lib/steps.ts";
@@ -61,6 +63,25 @@ export interface RequestKind<Request, Result, State = ApplyState> {
   trace(request: Request, requestBytes: number): SlowTrace | undefined;
   /** Returns the distributed tracing span, if etcd has one for this kind. */
   span(request: Request): RequestSpan | undefined;
+  /** What the audit log records. Undefined for reads and for requests between members, which it omits. */
+  readonly audit: RequestAudit<Request, Result> | undefined;
+}
+
+export interface RequestAudit<Request, Result> {
+  /** The `cause` that is recorded in place of a user if the member itself proposed the request. */
+  readonly cause?: string;
+  /** Whether the record includes the request's fields. A record without fields and changes is omitted. */
+  includesRequest?(request: Request): boolean;
+  /** Reports the keys that the request changed. */
+  listChanges?(changes: ChangeList, request: Request, result: Result): void;
+}
+
+export interface ChangeList {
+  put(key: Uint8Array): void;
+  deleteRange(request: DeleteRangeRequest, response: DeleteRangeResponse): void;
+  /** `keys` are binary strings. */
+  deleteAll(keys: readonly string[]): void;
+  txn(request: TxnRequest, response: TxnResponse): void;
 }
 
 export type EntryPosition = Pick<Entry, "index" | "term">;
@@ -121,6 +142,9 @@ export type ProposalDone<Result> = (error: EtcdError | undefined, result?: Resul
 
 /** For kinds that etcd neither counts nor traces. */
 export const untraced = { count() {}, trace: () => undefined, span: () => undefined } as const;
+
+/** For kinds whose audit record consists of the request's fields. */
+export const auditsRequest = { includesRequest: () => true } as const;
 
 /** For kinds that add no data to the store. */
 export const addsNothing = (): number => 0;

@@ -18,6 +18,7 @@ export const alarm = messageKind({
   name: "alarm",
   schema: AlarmRequestSchema,
   touchesData: false,
+  audit: { includesRequest: ({ action }) => action !== Action.GET },
   addedBytes: addsNothing,
   authorize: preauthorized,
   apply({ alarms, store, logger }, request, { index, term }): Outcome<AlarmMember[]> {

@@ -1,4 +1,5 @@
 /** Shared definitions for the requests that read or change users, roles and permissions. */
+
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { AuthState } from "../../auth/auth-state.ts";
 import type { MetaChange } from "../../backend/backend.ts";
@@ -6,7 +7,7 @@ import type { LogFields } from "../../lib/logger.ts";
 import type { ApplyState } from "../apply-state.ts";
 import { describesNothing } from "../describe.ts";
 import { type MessageKind, messageKind } from "../message-kind.ts";
-import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
+import { addsNothing, auditsRequest, type Outcome, untraced } from "../request-kind.ts";
 
 /** `describe` is empty so that passwords and password hashes never reach the server log. */
 const common = { touchesData: false, addedBytes: addsNothing, describe: describesNothing, ...untraced };
@@ -29,6 +30,7 @@ export function authRead<Desc extends DescMessage, Result>({
   return messageKind({
     ...common,
     ...definition,
+    audit: undefined,
     apply({ auth, store }, request: MessageShape<Desc>, { index, term }): Outcome<Result> {
       const result = read(auth.state, request);
       store.applyNothing(index, term);
@@ -63,6 +65,7 @@ export function authChange<Desc extends DescMessage>({
   return messageKind({
     ...common,
     ...definition,
+    audit: auditsRequest,
     apply({ auth, store, logger }, request: MessageShape<Desc>, { index, term }): Outcome<void> {
       const changes = change(auth.state, request);
       store.applyMeta(changes, index, term);

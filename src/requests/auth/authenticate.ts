@@ -16,6 +16,7 @@ export const authenticate = messageKind({
   schema: InternalAuthenticateRequestSchema,
   secretFields: ["password", "simpleToken"],
   touchesData: false,
+  audit: undefined,
   addedBytes: addsNothing,
   authorize: allowAnyone,
   apply({ auth, store }, { name, simpleToken }, { index, term }): Outcome<TokenGrant> {

@@ -10,6 +10,7 @@ export const downgradeVersionTest = messageKind({
   name: "downgradeVersionTest",
   schema: DowngradeVersionTestRequestSchema,
   touchesData: false,
+  audit: undefined,
   addedBytes: addsNothing,
   authorize: preauthorized,
   apply({ store }, _request, { index, term }): Outcome<void> {

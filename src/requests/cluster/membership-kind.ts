@@ -19,6 +19,7 @@ export function membershipKind<Desc extends DescMessage>({
   return messageKind({
     ...definition,
     touchesData: false,
+    audit: undefined,
     addedBytes: addsNothing,
     authorize: preauthorized,
     apply(state: MembershipState, request: MessageShape<Desc>, { index, term }): Outcome<void> {

@@ -3,13 +3,14 @@ import type { CompactionRequest } from "../../codec/kv.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { preauthorized } from "../authorize.ts";
 import { fieldsText } from "../describe.ts";
-import { addsNothing, type RequestKind } from "../request-kind.ts";
+import { addsNothing, auditsRequest, type RequestKind } from "../request-kind.ts";
 
 export const compaction: RequestKind<CompactionRequest, void> = {
   field: 7,
   name: "compaction",
   decode: decodeCompactionRequest,
   touchesData: true,
+  audit: { ...auditsRequest, cause: "automatic compaction" },
   addedBytes: addsNothing,
   authorize: preauthorized,
   apply({ store, onCompaction }, request, { index, term }) {

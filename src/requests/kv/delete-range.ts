@@ -11,6 +11,7 @@ export const deleteRange: RequestKind<DeleteRangeRequest, DeleteRangeResponse> =
   name: "deleteRange",
   decode: decodeDeleteRangeRequest,
   touchesData: true,
+  audit: { listChanges: (changes, request, response) => changes.deleteRange(request, response) },
   addedBytes: addsNothing,
   authorize({ auth }, request, caller) {
     checkDeleteRange(auth.state, caller, request);

@@ -14,6 +14,7 @@ export const put: RequestKind<PutRequest, PutResponse> = {
   name: "put",
   decode: decodePutRequest,
   touchesData: true,
+  audit: { listChanges: (changes, { key }) => changes.put(key) },
   addedBytes: putBytes,
   authorize(state, request, caller) {
     checkPut(state.auth.state, caller, request);

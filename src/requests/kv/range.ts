@@ -12,6 +12,7 @@ export const range: RequestKind<RangeRequest, RangeResponse> = {
   name: "range",
   decode: decodeRangeRequest,
   touchesData: true,
+  audit: undefined,
   addedBytes: addsNothing,
   authorize({ auth }, { key, rangeEnd }, caller) {
     checkRange(auth.state, caller, key, rangeEnd);

@@ -15,6 +15,7 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
   name: "txn",
   decode: decodeTxnRequest,
   touchesData: true,
+  audit: { listChanges: (changes, request, response) => changes.txn(request, response) },
   addedBytes: txnBytes,
   authorize(state, request, caller) {
     checkTxn(state.auth.state, caller, request);

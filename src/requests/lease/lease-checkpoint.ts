@@ -12,6 +12,7 @@ export const leaseCheckpoint: RequestKind<readonly LeaseCheckpoint[], void> = {
   name: "leaseCheckpoint",
   decode: decodeLeaseCheckpointRequest,
   touchesData: false,
+  audit: undefined,
   addedBytes: addsNothing,
   authorize: preauthorized,
   apply({ store, lessor }, checkpoints, { index, term }) {

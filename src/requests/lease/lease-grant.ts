@@ -3,6 +3,7 @@ import { errors } from "../../errors/table.ts";
 import { preauthorized } from "../authorize.ts";
 import { hexId } from "../describe.ts";
 import type { RequestKind } from "../request-kind.ts";
+import { auditsRequest } from "../request-kind.ts";
 
 /** etcd's estimate of the storage size of a lease. */
 const leaseBytes = 64;
@@ -13,6 +14,7 @@ export const leaseGrant: RequestKind<LeaseGrantRequest, LeaseGrantRequest> = {
   name: "leaseGrant",
   decode: decodeLeaseGrantRequest,
   touchesData: true,
+  audit: auditsRequest,
   addedBytes: () => leaseBytes,
   authorize: preauthorized,
   apply({ store, lessor, hasSpaceFor, leaseClockMs }, request, { index, term }) {

@@ -5,7 +5,7 @@ import type { Steps } from "../../lib/steps.ts";
 import type { ApplyState } from "../apply-state.ts";
 import { authorizeLeaseKeys } from "../authorize.ts";
 import { hexId } from "../describe.ts";
-import { addsNothing, type EntryPosition, type RequestKind } from "../request-kind.ts";
+import { addsNothing, auditsRequest, type EntryPosition, type RequestKind } from "../request-kind.ts";
 
 /** The result is the list of keys deleted with the lease, as binary strings. */
 export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
@@ -13,6 +13,11 @@ export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
   name: "leaseRevoke",
   decode: decodeLeaseId,
   touchesData: true,
+  audit: {
+    ...auditsRequest,
+    cause: "lease expired",
+    listChanges: (changes, _id, keys) => changes.deleteAll(keys),
+  },
   addedBytes: addsNothing,
   authorize: (state, id, caller) => authorizeLeaseKeys(state, caller, [id]),
   apply: (state, id, entry) => ({ steps: revoke(state, id, entry) }),

@@ -7,35 +7,13 @@
  * member that proposed them.
  */
 
-import type {
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  PutRequest,
-  TxnRequest,
-  TxnResponse,
-} from "../../codec/kv.ts";
 import { layoutOf, type MessageTable, methodsOf } from "../../codec/message-table.ts";
 import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { AlarmRequest } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { InternalRaftRequestSchema } from "../../gen/tables/etcdserverpb/raft_internal.ts";
-import {
-  AlarmRequest_AlarmAction,
-  Auth,
-  Cluster,
-  KV,
-  Lease,
-  Maintenance,
-  Watch,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
+import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { Explore } from "../../gen/tables/etclitepb/explore.ts";
-import { alarm } from "../../requests/alarm/alarm.ts";
-import { compaction } from "../../requests/kv/compaction.ts";
-import { deleteRange } from "../../requests/kv/delete-range.ts";
-import { put } from "../../requests/kv/put.ts";
-import { txn } from "../../requests/kv/txn.ts";
-import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposedRequest, RequestKind, RequestOrigin } from "../../requests/request-kind.ts";
-import { keyJson, textJson } from "./json-text.ts";
+import { textJson } from "./json-text.ts";
 import { KeyChanges } from "./key-changes.ts";
 import { requestJson } from "./request-json.ts";
 import { parseRecord, unknownStart } from "./timelines.ts";
@@ -62,27 +40,6 @@ export interface AuditLogOptions {
 export interface AuditedCall extends RequestOrigin {
   readonly request?: Uint8Array | undefined;
 }
-
-/** The `cause` recorded for internally proposed requests, keyed by request name. */
-const causes: Readonly<Record<string, string>> = {
-  [leaseRevoke.name]: "a lease ended",
-  [compaction.name]: "automatic compaction",
-};
-
-/** Read-only requests and requests between members, which are not recorded. */
-const unauditedKinds: ReadonlySet<string> = new Set([
-  "authenticate",
-  "authStatus",
-  "authUserGet",
-  "authUserList",
-  "authRoleGet",
-  "authRoleList",
-  "leaseCheckpoint",
-  "downgradeInfoSet",
-  "downgradeVersionTest",
-  "clusterMemberAttrSet",
-  "clusterVersionSet",
-]);
 
 /** The description of a denied request is omitted beyond this length: the caller chooses its size. */
 const deniedRequestCharsMax = 2048;
@@ -140,7 +97,7 @@ export class AuditLog {
     const { kind, origin } = proposal;
     // A request that was applied despite its error also has a result.
     if (error !== undefined && result === undefined) {
-      if (origin === undefined || !isUncertain(error) || unauditedKinds.has(kind.name)) return;
+      if (origin === undefined || !isUncertain(error) || kind.audit === undefined) return;
       const callerFields = this.#callerJson(origin, proposal.caller?.username);
       const request = requestText(schemaOf(kind), proposal.bytes);
       // The request may have been applied, or may still be.
@@ -153,7 +110,7 @@ export class AuditLog {
     if (change === undefined) return;
     const callerFields = origin
       ? this.#callerJson(origin, proposal.caller?.username)
-      : `"cause":"${causes[kind.name] ?? "the server"}"`;
+      : `"cause":"${kind.audit?.cause ?? "the server"}"`;
     this.#write(`${callerFields}${change},"revision":${revision}`);
   }
 
@@ -223,30 +180,15 @@ function callerJson(
 }
 
 /**
- * Returns `,"changes":[…]` or `,"request":{…}`, or undefined if the request made no change worth recording.
+ * Returns `,"request":{…}`, `,"changes":[…]` or both, or undefined if the request made no change worth recording.
  */
 function changeJson({ kind, request, bytes }: ProposedRequest, result: unknown): string | undefined {
-  if (unauditedKinds.has(kind.name)) return undefined;
-  // Fast path for the most frequent request.
-  if (kind.name === put.name) return `,"changes":[{"put":${keyJson((request as PutRequest).key)}}]`;
+  const { audit } = kind;
+  if (audit === undefined) return undefined;
   const changes = new KeyChanges();
-  switch (kind.name) {
-    case txn.name:
-      changes.txn(request as TxnRequest, result as TxnResponse);
-      break;
-    case deleteRange.name:
-      changes.deleteRange(request as DeleteRangeRequest, result as DeleteRangeResponse);
-      break;
-    case leaseRevoke.name:
-      changes.deleteAll(result as readonly string[]);
-      return requestText(schemaOf(kind), bytes) + (changes.isEmpty ? "" : `,"changes":${changes}`);
-    case alarm.name:
-      if ((request as AlarmRequest).action === AlarmRequest_AlarmAction.GET) return undefined;
-      return requestText(schemaOf(kind), bytes);
-    default:
-      return requestText(schemaOf(kind), bytes);
-  }
-  return changes.isEmpty ? undefined : `,"changes":${changes}`;
+  audit.listChanges?.(changes, request, result);
+  const listed = changes.isEmpty ? undefined : `,"changes":${changes}`;
+  return audit.includesRequest?.(request) ? requestText(schemaOf(kind), bytes) + (listed ?? "") : listed;
 }
 
 function requestText(schema: MessageTable | undefined, bytes: Uint8Array | undefined): string {

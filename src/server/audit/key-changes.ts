@@ -1,4 +1,5 @@
 /** Lists the keys that a request put or deleted, in audit log format. */
+
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -7,13 +8,14 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../codec/kv.ts";
+import type { ChangeList } from "../../requests/request-kind.ts";
 import { binaryKeyJson, keyJson } from "./json-text.ts";
 
 /** Maximum number of changes per line. The number of omitted changes is appended. */
 const changesMax = 100;
 
 /** `[{"put":"a"},{"delete":"b","range_end":"c","deleted":12},{"more":3}]`. */
-export class KeyChanges {
+export class KeyChanges implements ChangeList {
   readonly #texts: string[] = [];
   #count = 0;
 
@@ -32,7 +34,6 @@ export class KeyChanges {
     this.#texts.push(`{"delete":${keyJson(key)}${range}}`);
   }
 
-  /** `keys` are binary strings. */
   deleteAll(keys: readonly string[]): void {
     for (const key of keys.slice(0, changesMax)) this.#texts.push(`{"delete":${binaryKeyJson(key)}}`);
     this.#count += keys.length;

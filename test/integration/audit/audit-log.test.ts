@@ -129,7 +129,7 @@ describe("audit log", () => {
     while (texts.length === 0) await new Promise((resolve) => setTimeout(resolve, 20));
     const { time, ...line } = JSON.parse(texts[0]!) as Line;
     assert.deepEqual(line, {
-      cause: "a lease ended",
+      cause: "lease expired",
       request: { ID: "fe" },
       changes: [{ delete: "a9" }],
       revision: revision(),
