@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { freePorts } from "../../runtime/free-ports.ts";
-import { openBootstrapListener } from "./bootstrap-listener.ts";
+import { openBootstrapListener } from "./auto-host.ts";
 
 describe("a member that waits for its cluster", () => {
   it("is live but not ready, and releases its ports on close", { timeout: 60_000 }, async () => {
