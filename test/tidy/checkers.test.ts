@@ -24,7 +24,7 @@ describe("imports", () => {
 
   it("may target a lower layer", () => {
     const down = {
-      "src/server/a.ts": to("../raft/b.ts") + to("../lib/c.ts"),
+      "src/server/a.ts": to("../mvcc/b.ts") + to("../lib/c.ts"),
       "src/codec/k.ts": to("../lib/c.ts"),
     };
     assert.deepEqual(layerViolations(repo(down)), []);
@@ -54,6 +54,17 @@ describe("imports", () => {
   it("must not target the same layer, except from a test", () => {
     assertOneProblem(layerViolations(repo({ "src/raft/a.ts": to("../wal/b.ts") })), /same layer/);
     assert.deepEqual(layerViolations(repo({ "src/raft/a.test.ts": to("../wal/b.ts") })), []);
+  });
+  it("of raft, wal and utl must come from their listed users", () => {
+    assertOneProblem(
+      layerViolations(repo({ "src/embed/a.ts": to("../wal/b.ts") })),
+      /wal may be imported only/,
+    );
+    assertOneProblem(
+      layerViolations(repo({ "src/embed/a.ts": to("../utl/b.ts") })),
+      /utl may be imported only/,
+    );
+    assert.deepEqual(layerViolations(repo({ "src/datadir/a.ts": to("../wal/b.ts") })), []);
   });
   it("must not leave src, except from a test", () => {
     assertOneProblem(

@@ -1,5 +1,5 @@
 /** Checks the import graph of src/ against the layer table. Each check returns a list of problems. */
-import { cyclicDirs, layers, sideways } from "./layers.ts";
+import { cyclicDirs, importersOf, layers, sideways } from "./layers.ts";
 import { at, codeOf, inSrc, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
 
 export interface Import {
@@ -77,7 +77,12 @@ function layerViolation(source: Source, from: string, found: Import): string | u
     return allowed ? undefined : `src/ must not import ${found.specifier}`;
   }
   if (to === from) return undefined;
-  if (rankOf(from) < rankOf(to)) return undefined;
+  if (rankOf(from) < rankOf(to)) {
+    const importers = importersOf[to];
+    if (!importers || isTest(source) || importers.some((path) => source.path.startsWith(path)))
+      return undefined;
+    return `${to} may be imported only by ${importers.join(", ")}`;
+  }
   if (rankOf(from) > rankOf(to)) return `${from} must not import ${to}: it is in a higher layer`;
   if (isTest(source) || sideways.some((s) => s.from === from && s.to === to)) return undefined;
   return `${from} must not import ${to}: they are in the same layer`;

@@ -29,6 +29,15 @@ export const sideways: readonly { readonly from: string; readonly to: string; re
   { from: "gen", to: "codec", reason: "the generated message tables use the codec's table type" },
 ];
 
+const raftUsers = ["src/replication/raft/", "src/peers/", "src/datadir/", "src/utl/"];
+
+/** Directories whose code only the listed paths may import, whatever the layers allow. Tests are exempt. */
+export const importersOf: Readonly<Record<string, readonly string[]>> = {
+  raft: raftUsers,
+  wal: raftUsers,
+  utl: ["src/cmd/main.ts", "src/cmd/overview.ts"],
+};
+
 /**
  * The only directories whose files may form a cycle of type imports. In each, a few objects hold references
  * to one another: a connection, its streams and its frame handlers; the proxy's watches and their broadcasts.
