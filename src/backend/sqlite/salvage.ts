@@ -247,7 +247,7 @@ export class Salvage {
     return runs.map((run) => {
       const rows = run.slice(-keysListedMax).map((seq) => this.#logRow(seq));
       const keys = rows.flatMap((row) => (row ? [keyName(row.key)] : []));
-      return `history rows ${run[0]} to ${run.at(-1)}${keys.length > 0 ? `, whose keys now read ${keys.join(", ")}` : ""}`;
+      return `history rows ${run[0]} to ${run.at(-1)}${keys.length > 0 ? `, whose corrupt keys are ${keys.join(", ")}` : ""}`;
     });
   }
 

@@ -19,7 +19,7 @@ describe("a member that waits for its cluster", () => {
       assert.equal((await fetch(`${url}/livez`)).status, 200);
       const ready = await fetch(`${url}/readyz`);
       assert.equal(ready.status, 503);
-      assert.match(await ready.text(), /linearizable_read failed: waiting to be part of a cluster/);
+      assert.match(await ready.text(), /linearizable_read failed: waiting to join a cluster/);
       await assert.rejects(openBootstrapListener(config, silentLogger), { code: "EADDRINUSE" });
     } finally {
       await health.close();

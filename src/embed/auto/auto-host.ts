@@ -158,7 +158,7 @@ const health: HealthSource = {
   hasLeader: () => false,
   isLearner: () => false,
   tryRead: async (serializable) => {
-    if (!serializable) throw new Error("waiting to be part of a cluster");
+    if (!serializable) throw new Error("waiting to join a cluster");
   },
 };
 

@@ -326,7 +326,7 @@ describe("a single member", () => {
     await member.stop();
     assert.match(
       await member.repair(),
-      /lost key: "bad".*\nlost, keys unknown: history rows 3 to 3, whose keys now read "badÿ"/,
+      /lost key: "bad".*\nlost, keys unknown: history rows 3 to 3, whose corrupt keys are "badÿ"/,
     );
     assert.deepEqual(await (await member.start()).keys(), ["a@2", "c@7", "z@6"]);
     assert.deepEqual(member.fatal, []);

@@ -79,7 +79,7 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
     const outcome = (await tryJoinExisting(options, peers)) ?? (await tryJoin(options, peers));
     if (outcome !== undefined && "identity" in outcome) return outcome.identity;
     await pacer.wait(
-      "waiting to be part of a cluster",
+      "waiting to join a cluster",
       outcome?.wait ?? bootstrapWaitFields(options, peers, callers),
     );
   }
