@@ -73,7 +73,7 @@ export type Unjoined = Message<"etclitepb.Unjoined"> & {
   initialCluster: string;
 
   /**
-   * Random text that identifies its data directory.
+   * A random string that identifies its data directory.
    *
    * @generated from field: string nonce = 3;
    */
@@ -259,7 +259,7 @@ export type JoinRequest = Message<"etclitepb.JoinRequest"> & {
   peerUrls: string[];
 
   /**
-   * The cluster that the caller means to join.
+   * The cluster that the caller intends to join.
    *
    * @generated from field: uint64 cluster_id = 3;
    */
