@@ -3,17 +3,6 @@
 const magic = "!<arch>\n";
 const headerBytes = 60;
 
-export function writeAr(parts: ReadonlyMap<string, Uint8Array>, date: Date): Buffer {
-  const written: Uint8Array[] = [Buffer.from(magic)];
-  for (const [name, data] of parts) {
-    const seconds = Math.floor(date.getTime() / 1000);
-    const fields = [name.padEnd(16), `${seconds}`.padEnd(12), "0     ", "0     ", "100644  "];
-    written.push(Buffer.from(`${fields.join("")}${`${data.length}`.padEnd(10)}\`\n`), data);
-    if (data.length % 2 === 1) written.push(Buffer.from("\n"));
-  }
-  return Buffer.concat(written);
-}
-
 /**
  * Returns the archive's members by name.
  * @throws Error if it is not a valid ar file.

@@ -1,99 +1,61 @@
-/**
- * Builds packages for Debian and Ubuntu: an `ar` archive with one tar file of contents and one of dpkg
- * metadata (see deb(5)). The service is set up the way Debian's own packages do it.
- *
- * Only the user may delete the server's data, so it is kept even when the package is purged.
- */
-import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+/** Builds the Debian package that deploy/debian/nfpm.yaml describes. nfpm is built from the version pinned in nfpm/go.mod. */
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { gzipSync } from "node:zlib";
-import { writeAr } from "./ar.ts";
+import { extract } from "tar";
 import type { Architecture } from "./libc.ts";
 import { root } from "./paths.ts";
-import { type Entry, file, link, writeTar } from "./tar.ts";
 import type { Version } from "./version.ts";
 
-const documents = "usr/share/doc/etclite";
-
-/** `unpacked` holds the contents of the release archive for this architecture. */
+/**
+ * Converts the Linux release archive at `archive` to a package, and writes it to the absolute path `output`.
+ * @throws Error if Go is not installed or nfpm fails.
+ */
 export function buildDeb(
   version: Version,
   architecture: Architecture,
-  unpacked: ReadonlyMap<string, Entry>,
-): Buffer {
-  const installed = contents(unpacked);
-  const tar = (entries: readonly Entry[]) => gzipSync(writeTar(entries, version.date, "./"), { level: 9 });
-  const parts = {
-    "debian-binary": Buffer.from("2.0\n"),
-    "control.tar.gz": tar(control(version, architecture, installed)),
-    "data.tar.gz": tar(installed),
-  };
-  return writeAr(new Map(Object.entries(parts)), version.date);
-}
-
-function contents(unpacked: ReadonlyMap<string, Entry>): Entry[] {
-  const entries: Entry[] = [
-    file("etc/etclite/etclite.yml", settings),
-    link("usr/bin/etcdctl", "etclite"),
-    link("usr/bin/etcdutl", "etclite"),
-  ];
-  for (const entry of unpacked.values()) {
-    if (entry.data === undefined) continue;
-    const { path } = entry;
-    if (path === "etcd") entries.push({ ...entry, path: "usr/bin/etclite" });
-    else if (path === "etclite.service")
-      entries.push(file(`usr/lib/systemd/system/${path}`, unit(entry.data)));
-    else entries.push({ ...entry, path: `${documents}/${path === "LICENSE" ? "copyright" : path}` });
+  archive: string,
+  output: string,
+): void {
+  const cwd = mkdtempSync(join(tmpdir(), "etclite-deb-"));
+  try {
+    cpSync(join(root, "deploy", "debian"), cwd, { recursive: true });
+    stageArchive(archive, cwd);
+    const env = {
+      VERSION: version.name,
+      ARCHITECTURE: architecture,
+      SOURCE_DATE_EPOCH: `${version.date.getTime() / 1000}`,
+    };
+    execFileSync(nfpm(), ["package", "--packager=deb", `--target=${output}`], { cwd, env });
+  } finally {
+    rmSync(cwd, { recursive: true });
   }
-  return entries;
 }
 
-/** Adapts the archive's systemd unit: drops the manual installation notes and uses /usr/bin. */
-function unit(data: Uint8Array): string {
-  const text = Buffer.from(data).toString();
-  return text.slice(text.indexOf("[Unit]")).replace("/usr/local/bin/", "/usr/bin/");
-}
-
-const settings = `# Configuration of the etclite service. Restart the service after a change. For all settings, see
-# /${documents}/etcd-config.example.yml
-name: etclite
-data-dir: /var/lib/etclite/data
-
-# To serve clients on other hosts, use this host's address in both URLs.
-listen-client-urls: http://localhost:2379
-advertise-client-urls: http://localhost:2379
-`;
-
-function control(version: Version, architecture: Architecture, installed: readonly Entry[]): Entry[] {
-  const files = installed.flatMap(({ path, data }) => (data === undefined ? [] : [{ path, data }]));
-  const bytes = files.reduce((sum, { data }) => sum + data.length, 0);
-  const md5 = (data: Uint8Array) => createHash("md5").update(data).digest("hex");
-  const scripts = ["postinst", "prerm", "postrm"].map((name) =>
-    file(name, readFileSync(join(root, "deploy/debian", name)), 0o755),
+/** Extracts the binary and the systemd unit into `dir`, and all other files into `dir`/doc. */
+function stageArchive(archive: string, dir: string): void {
+  const doc = join(dir, "doc");
+  mkdirSync(doc);
+  extract({ file: archive, cwd: doc, strip: 1, sync: true });
+  renameSync(join(doc, "etcd"), join(dir, "etclite"));
+  renameSync(join(doc, "LICENSE"), join(doc, "copyright"));
+  // The archive's unit starts with notes on manual installation.
+  const unit = readFileSync(join(doc, "etclite.service"), "utf8");
+  writeFileSync(
+    join(dir, "etclite.service"),
+    unit.slice(unit.indexOf("[Unit]")).replace("/usr/local/bin/", "/usr/bin/"),
   );
-  return [
-    file("control", description(version, architecture, Math.ceil(bytes / 1024))),
-    file("conffiles", "/etc/etclite/etclite.yml\n"),
-    file("md5sums", files.map(({ path, data }) => `${md5(data)}  ${path}\n`).join("")),
-    ...scripts,
-  ];
+  for (const name of ["etclite.service", "etclite", "etcdctl", "etcdutl"])
+    rmSync(join(doc, name), { force: true });
 }
 
-const description = (version: Version, architecture: Architecture, kibibytes: number): string =>
-  // A tilde sorts before everything, which makes a release candidate older than the release.
-  `Package: etclite
-Version: ${version.name.replace("-", "~")}
-Architecture: ${architecture}
-Maintainer: The authors of etclite <etclite@localhost>
-Installed-Size: ${kibibytes}
-Depends: libc6 (>= 2.17), passwd, init-system-helpers
-Provides: etcd-client
-Conflicts: etcd-client
-Replaces: etcd-client
-Section: database
-Priority: optional
-Description: drop-in etcd v3 in one executable
- A distributed, consistent key-value store that speaks etcd's protocols, accepts
- its flags and stores its data in SQLite. It includes etcdctl and etcdutl.
-`;
+/** Returns the path of nfpm in Go's build cache, building it if necessary. */
+function nfpm(): string {
+  try {
+    const cwd = join(import.meta.dirname, "nfpm");
+    return execFileSync("go", ["tool", "-n", "nfpm"], { cwd, encoding: "utf8" }).trim();
+  } catch (cause) {
+    throw new Error("cannot build nfpm: Debian packages require Go on PATH", { cause });
+  }
+}

@@ -4,7 +4,7 @@
  * tar file and one tar file per architecture; `docker load` accepts the latter.
  *
  * The image is compatible with configurations written for etcd's: same binary path, no entry point, and data
- * in the working directory.
+ * in the working directory. deploy/Dockerfile repeats its layout and settings.
  */
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";

@@ -1,5 +1,5 @@
 /** Builds container images and Debian packages from the release archives. */
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildDeb } from "./deb.ts";
 import { buildImage, type Image, writeImages } from "./image.ts";
@@ -17,10 +17,9 @@ export async function buildPackages(dir: string, version: Version): Promise<stri
     const name = `etclite-v${version.name}-linux-${architecture}`;
     const archive = join(dir, `${name}.tar.gz`);
     if (!existsSync(archive)) continue;
-    const unpacked = await unpack(archive, name);
-    images.push(await buildImage(version, architecture, unpacked));
+    images.push(await buildImage(version, architecture, await unpack(archive, name)));
     const deb = `etclite_${version.name}_${architecture}.deb`;
-    writeFileSync(join(dir, deb), buildDeb(version, architecture, unpacked));
+    buildDeb(version, architecture, archive, join(dir, deb));
     packages.push(deb);
   }
   return [...packages, ...writeImages(dir, version, images)];

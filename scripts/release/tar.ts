@@ -1,7 +1,4 @@
-/**
- * In-memory tar files for images and Debian packages. All entries are owned by root and have the same
- * timestamp.
- */
+/** In-memory tar files for container images. All entries are owned by root and have the same timestamp. */
 import { posix } from "node:path";
 import { Header, Parser, type ReadEntry } from "tar";
 
@@ -24,24 +21,21 @@ export const link = (path: string, target: string): Entry => ({ path, mode: 0o77
 
 const blockBytes = 512;
 
-/**
- * Writes `entries` and their parent directories, sorted by path. `prefix` is prepended to each path; dpkg
- * requires `./`.
- */
-export function writeTar(entries: readonly Entry[], date: Date, prefix = ""): Buffer {
+/** Writes `entries` and their parent directories, sorted by path. */
+export function writeTar(entries: readonly Entry[], date: Date): Buffer {
   const all = new Map(entries.map((entry) => [entry.path, entry]));
   for (const { path } of entries)
     for (let parent = posix.dirname(path); parent !== "."; parent = posix.dirname(parent))
       if (!all.has(parent)) all.set(parent, dir(parent));
   const sorted = [...all.values()].sort((a, b) => (a.path < b.path ? -1 : 1));
-  const blocks = sorted.flatMap((entry) => [header(entry, date, prefix), ...content(entry)]);
+  const blocks = sorted.flatMap((entry) => [header(entry, date), ...content(entry)]);
   return Buffer.concat([...blocks, Buffer.alloc(2 * blockBytes)]);
 }
 
-function header({ path, mode, data, link: target }: Entry, date: Date, prefix: string): Buffer {
+function header({ path, mode, data, link: target }: Entry, date: Date): Buffer {
   const isDir = data === undefined && target === undefined;
   const block = new Header({
-    path: `${prefix}${path}${isDir ? "/" : ""}`,
+    path: `${path}${isDir ? "/" : ""}`,
     type: isDir ? "Directory" : target === undefined ? "File" : "SymbolicLink",
     mode,
     uid: 0,

@@ -49,6 +49,11 @@ await report.check("installs on a fresh Debian system", async () => {
   assert.equal(await debian.must(["dpkg", "--verify", "etclite"]), "");
   assert.match(await debian.must(["etclite", "--version"]), /^etclite Version: /m);
 });
+await report.check("lists its configuration file and the checksum of its binary", async () => {
+  const info = (name: string) => debian.must(["dpkg-deb", "--info", "/etclite.deb", name]);
+  assert.equal((await info("conffiles")).trim(), "/etc/etclite/etclite.yml");
+  assert.match(await info("md5sums"), /^[0-9a-f]{32} {2}(\.\/)?usr\/bin\/etclite$/m);
+});
 await report.check("the service is enabled at boot", () => {
   const wants = "etc/systemd/system/multi-user.target.wants/etclite.service";
   assert.ok(lstatSync(inside(wants)).isSymbolicLink());

@@ -1,0 +1,8 @@
+# Configuration of the etclite service. Restart the service after a change. For all settings, see
+# /usr/share/doc/etclite/etcd-config.example.yml
+name: etclite
+data-dir: /var/lib/etclite/data
+
+# To serve clients on other hosts, use this host's address in both URLs.
+listen-client-urls: http://localhost:2379
+advertise-client-urls: http://localhost:2379
