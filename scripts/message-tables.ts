@@ -115,13 +115,19 @@ function importsOf(file: DescFile, messages: readonly DescMessage[]): string[] {
   });
 }
 
+/**
+ * Omits a declaration from the npm package's types (`stripInternal`). Those that refer to `pb` would otherwise require
+ * @bufbuild/protobuf, which is not installed with the package.
+ */
+const internal = "/** @internal */ ";
+
 function enumText(desc: DescEnum): string {
   const name = shapeName(desc);
   const numbers = desc.values.map((value) => `${value.name}: ${value.number}`).join(", ");
   // The generated code strips a prefix that all value names share.
   const short = desc.values.map((value) => `${value.localName}: ${value.number}`).join(", ");
-  return `export const ${name}: typeof pb.${name} = { ${short} };
-export type ${name} = pb.${name};
+  return `${internal}export const ${name}: typeof pb.${name} = { ${short} };
+${internal}export type ${name} = pb.${name};
 export const ${tableName(desc)}: EnumTable = { kind: "enum", numbers: { ${numbers} } };
 `;
 }
@@ -132,7 +138,7 @@ function messageText(desc: DescMessage): string {
     .map((field) => `    ${rowText(field)},\n`)
     .join("");
   const types = `typeof pb.${tableName(desc)}, ${shapeName(desc)}`;
-  return `export const ${tableName(desc)}: MessageTable<${types}> = {
+  return `${internal}export const ${tableName(desc)}: MessageTable<${types}> = {
   kind: "message",
   typeName: "${desc.typeName}",
   rows: () => [${rows === "" ? "" : `\n${rows}  `}],

@@ -3,15 +3,15 @@
 import type { EnumTable, MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../authpb/auth_pb.ts";
 
-export const Permission_Type: typeof pb.Permission_Type = { READ: 0, WRITE: 1, READWRITE: 2 };
-export type Permission_Type = pb.Permission_Type;
+/** @internal */ export const Permission_Type: typeof pb.Permission_Type = { READ: 0, WRITE: 1, READWRITE: 2 };
+/** @internal */ export type Permission_Type = pb.Permission_Type;
 export const Permission_TypeSchema: EnumTable = { kind: "enum", numbers: { READ: 0, WRITE: 1, READWRITE: 2 } };
 
 export interface UserAddOptions {
   no_password: boolean;
 }
 
-export const UserAddOptionsSchema: MessageTable<typeof pb.UserAddOptionsSchema, UserAddOptions> = {
+/** @internal */ export const UserAddOptionsSchema: MessageTable<typeof pb.UserAddOptionsSchema, UserAddOptions> = {
   kind: "message",
   typeName: "authpb.UserAddOptions",
   rows: () => [
@@ -26,7 +26,7 @@ export interface User {
   options: UserAddOptions | undefined;
 }
 
-export const UserSchema: MessageTable<typeof pb.UserSchema, User> = {
+/** @internal */ export const UserSchema: MessageTable<typeof pb.UserSchema, User> = {
   kind: "message",
   typeName: "authpb.User",
   rows: () => [
@@ -43,7 +43,7 @@ export interface Permission {
   range_end: Uint8Array;
 }
 
-export const PermissionSchema: MessageTable<typeof pb.PermissionSchema, Permission> = {
+/** @internal */ export const PermissionSchema: MessageTable<typeof pb.PermissionSchema, Permission> = {
   kind: "message",
   typeName: "authpb.Permission",
   rows: () => [
@@ -58,7 +58,7 @@ export interface Role {
   keyPermission: Permission[];
 }
 
-export const RoleSchema: MessageTable<typeof pb.RoleSchema, Role> = {
+/** @internal */ export const RoleSchema: MessageTable<typeof pb.RoleSchema, Role> = {
   kind: "message",
   typeName: "authpb.Role",
   rows: () => [

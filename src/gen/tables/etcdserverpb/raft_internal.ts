@@ -11,7 +11,7 @@ export interface RequestHeader {
   auth_revision: bigint;
 }
 
-export const RequestHeaderSchema: MessageTable<typeof pb.RequestHeaderSchema, RequestHeader> = {
+/** @internal */ export const RequestHeaderSchema: MessageTable<typeof pb.RequestHeaderSchema, RequestHeader> = {
   kind: "message",
   typeName: "etcdserverpb.RequestHeader",
   rows: () => [
@@ -56,7 +56,7 @@ export interface InternalRaftRequest {
   downgrade_version_test: DowngradeVersionTestRequest | undefined;
 }
 
-export const InternalRaftRequestSchema: MessageTable<typeof pb.InternalRaftRequestSchema, InternalRaftRequest> = {
+/** @internal */ export const InternalRaftRequestSchema: MessageTable<typeof pb.InternalRaftRequestSchema, InternalRaftRequest> = {
   kind: "message",
   typeName: "etcdserverpb.InternalRaftRequest",
   rows: () => [
@@ -98,7 +98,7 @@ export const InternalRaftRequestSchema: MessageTable<typeof pb.InternalRaftReque
 export interface EmptyResponse {
 }
 
-export const EmptyResponseSchema: MessageTable<typeof pb.EmptyResponseSchema, EmptyResponse> = {
+/** @internal */ export const EmptyResponseSchema: MessageTable<typeof pb.EmptyResponseSchema, EmptyResponse> = {
   kind: "message",
   typeName: "etcdserverpb.EmptyResponse",
   rows: () => [],
@@ -110,7 +110,7 @@ export interface InternalAuthenticateRequest {
   simple_token: string;
 }
 
-export const InternalAuthenticateRequestSchema: MessageTable<typeof pb.InternalAuthenticateRequestSchema, InternalAuthenticateRequest> = {
+/** @internal */ export const InternalAuthenticateRequestSchema: MessageTable<typeof pb.InternalAuthenticateRequestSchema, InternalAuthenticateRequest> = {
   kind: "message",
   typeName: "etcdserverpb.InternalAuthenticateRequest",
   rows: () => [

@@ -5,36 +5,36 @@ import type * as pb from "../../etcdserverpb/rpc_pb.ts";
 import { type KeyValue, KeyValueSchema, type Event, EventSchema } from "../mvccpb/kv.ts";
 import { type UserAddOptions, UserAddOptionsSchema, type Permission, PermissionSchema } from "../authpb/auth.ts";
 
-export const AlarmType: typeof pb.AlarmType = { NONE: 0, NOSPACE: 1, CORRUPT: 2 };
-export type AlarmType = pb.AlarmType;
+/** @internal */ export const AlarmType: typeof pb.AlarmType = { NONE: 0, NOSPACE: 1, CORRUPT: 2 };
+/** @internal */ export type AlarmType = pb.AlarmType;
 export const AlarmTypeSchema: EnumTable = { kind: "enum", numbers: { NONE: 0, NOSPACE: 1, CORRUPT: 2 } };
 
-export const RangeRequest_SortOrder: typeof pb.RangeRequest_SortOrder = { NONE: 0, ASCEND: 1, DESCEND: 2 };
-export type RangeRequest_SortOrder = pb.RangeRequest_SortOrder;
+/** @internal */ export const RangeRequest_SortOrder: typeof pb.RangeRequest_SortOrder = { NONE: 0, ASCEND: 1, DESCEND: 2 };
+/** @internal */ export type RangeRequest_SortOrder = pb.RangeRequest_SortOrder;
 export const RangeRequest_SortOrderSchema: EnumTable = { kind: "enum", numbers: { NONE: 0, ASCEND: 1, DESCEND: 2 } };
 
-export const RangeRequest_SortTarget: typeof pb.RangeRequest_SortTarget = { KEY: 0, VERSION: 1, CREATE: 2, MOD: 3, VALUE: 4 };
-export type RangeRequest_SortTarget = pb.RangeRequest_SortTarget;
+/** @internal */ export const RangeRequest_SortTarget: typeof pb.RangeRequest_SortTarget = { KEY: 0, VERSION: 1, CREATE: 2, MOD: 3, VALUE: 4 };
+/** @internal */ export type RangeRequest_SortTarget = pb.RangeRequest_SortTarget;
 export const RangeRequest_SortTargetSchema: EnumTable = { kind: "enum", numbers: { KEY: 0, VERSION: 1, CREATE: 2, MOD: 3, VALUE: 4 } };
 
-export const Compare_CompareResult: typeof pb.Compare_CompareResult = { EQUAL: 0, GREATER: 1, LESS: 2, NOT_EQUAL: 3 };
-export type Compare_CompareResult = pb.Compare_CompareResult;
+/** @internal */ export const Compare_CompareResult: typeof pb.Compare_CompareResult = { EQUAL: 0, GREATER: 1, LESS: 2, NOT_EQUAL: 3 };
+/** @internal */ export type Compare_CompareResult = pb.Compare_CompareResult;
 export const Compare_CompareResultSchema: EnumTable = { kind: "enum", numbers: { EQUAL: 0, GREATER: 1, LESS: 2, NOT_EQUAL: 3 } };
 
-export const Compare_CompareTarget: typeof pb.Compare_CompareTarget = { VERSION: 0, CREATE: 1, MOD: 2, VALUE: 3, LEASE: 4 };
-export type Compare_CompareTarget = pb.Compare_CompareTarget;
+/** @internal */ export const Compare_CompareTarget: typeof pb.Compare_CompareTarget = { VERSION: 0, CREATE: 1, MOD: 2, VALUE: 3, LEASE: 4 };
+/** @internal */ export type Compare_CompareTarget = pb.Compare_CompareTarget;
 export const Compare_CompareTargetSchema: EnumTable = { kind: "enum", numbers: { VERSION: 0, CREATE: 1, MOD: 2, VALUE: 3, LEASE: 4 } };
 
-export const WatchCreateRequest_FilterType: typeof pb.WatchCreateRequest_FilterType = { NOPUT: 0, NODELETE: 1 };
-export type WatchCreateRequest_FilterType = pb.WatchCreateRequest_FilterType;
+/** @internal */ export const WatchCreateRequest_FilterType: typeof pb.WatchCreateRequest_FilterType = { NOPUT: 0, NODELETE: 1 };
+/** @internal */ export type WatchCreateRequest_FilterType = pb.WatchCreateRequest_FilterType;
 export const WatchCreateRequest_FilterTypeSchema: EnumTable = { kind: "enum", numbers: { NOPUT: 0, NODELETE: 1 } };
 
-export const AlarmRequest_AlarmAction: typeof pb.AlarmRequest_AlarmAction = { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 };
-export type AlarmRequest_AlarmAction = pb.AlarmRequest_AlarmAction;
+/** @internal */ export const AlarmRequest_AlarmAction: typeof pb.AlarmRequest_AlarmAction = { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 };
+/** @internal */ export type AlarmRequest_AlarmAction = pb.AlarmRequest_AlarmAction;
 export const AlarmRequest_AlarmActionSchema: EnumTable = { kind: "enum", numbers: { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 } };
 
-export const DowngradeRequest_DowngradeAction: typeof pb.DowngradeRequest_DowngradeAction = { VALIDATE: 0, ENABLE: 1, CANCEL: 2 };
-export type DowngradeRequest_DowngradeAction = pb.DowngradeRequest_DowngradeAction;
+/** @internal */ export const DowngradeRequest_DowngradeAction: typeof pb.DowngradeRequest_DowngradeAction = { VALIDATE: 0, ENABLE: 1, CANCEL: 2 };
+/** @internal */ export type DowngradeRequest_DowngradeAction = pb.DowngradeRequest_DowngradeAction;
 export const DowngradeRequest_DowngradeActionSchema: EnumTable = { kind: "enum", numbers: { VALIDATE: 0, ENABLE: 1, CANCEL: 2 } };
 
 export interface ResponseHeader {
@@ -44,7 +44,7 @@ export interface ResponseHeader {
   raft_term: bigint;
 }
 
-export const ResponseHeaderSchema: MessageTable<typeof pb.ResponseHeaderSchema, ResponseHeader> = {
+/** @internal */ export const ResponseHeaderSchema: MessageTable<typeof pb.ResponseHeaderSchema, ResponseHeader> = {
   kind: "message",
   typeName: "etcdserverpb.ResponseHeader",
   rows: () => [
@@ -71,7 +71,7 @@ export interface RangeRequest {
   max_create_revision: bigint;
 }
 
-export const RangeRequestSchema: MessageTable<typeof pb.RangeRequestSchema, RangeRequest> = {
+/** @internal */ export const RangeRequestSchema: MessageTable<typeof pb.RangeRequestSchema, RangeRequest> = {
   kind: "message",
   typeName: "etcdserverpb.RangeRequest",
   rows: () => [
@@ -98,7 +98,7 @@ export interface RangeResponse {
   count: bigint;
 }
 
-export const RangeResponseSchema: MessageTable<typeof pb.RangeResponseSchema, RangeResponse> = {
+/** @internal */ export const RangeResponseSchema: MessageTable<typeof pb.RangeResponseSchema, RangeResponse> = {
   kind: "message",
   typeName: "etcdserverpb.RangeResponse",
   rows: () => [
@@ -118,7 +118,7 @@ export interface PutRequest {
   ignore_lease: boolean;
 }
 
-export const PutRequestSchema: MessageTable<typeof pb.PutRequestSchema, PutRequest> = {
+/** @internal */ export const PutRequestSchema: MessageTable<typeof pb.PutRequestSchema, PutRequest> = {
   kind: "message",
   typeName: "etcdserverpb.PutRequest",
   rows: () => [
@@ -136,7 +136,7 @@ export interface PutResponse {
   prev_kv: KeyValue | undefined;
 }
 
-export const PutResponseSchema: MessageTable<typeof pb.PutResponseSchema, PutResponse> = {
+/** @internal */ export const PutResponseSchema: MessageTable<typeof pb.PutResponseSchema, PutResponse> = {
   kind: "message",
   typeName: "etcdserverpb.PutResponse",
   rows: () => [
@@ -151,7 +151,7 @@ export interface DeleteRangeRequest {
   prev_kv: boolean;
 }
 
-export const DeleteRangeRequestSchema: MessageTable<typeof pb.DeleteRangeRequestSchema, DeleteRangeRequest> = {
+/** @internal */ export const DeleteRangeRequestSchema: MessageTable<typeof pb.DeleteRangeRequestSchema, DeleteRangeRequest> = {
   kind: "message",
   typeName: "etcdserverpb.DeleteRangeRequest",
   rows: () => [
@@ -167,7 +167,7 @@ export interface DeleteRangeResponse {
   prev_kvs: KeyValue[];
 }
 
-export const DeleteRangeResponseSchema: MessageTable<typeof pb.DeleteRangeResponseSchema, DeleteRangeResponse> = {
+/** @internal */ export const DeleteRangeResponseSchema: MessageTable<typeof pb.DeleteRangeResponseSchema, DeleteRangeResponse> = {
   kind: "message",
   typeName: "etcdserverpb.DeleteRangeResponse",
   rows: () => [
@@ -184,7 +184,7 @@ export interface RequestOp {
   request_txn: TxnRequest | undefined;
 }
 
-export const RequestOpSchema: MessageTable<typeof pb.RequestOpSchema, RequestOp> = {
+/** @internal */ export const RequestOpSchema: MessageTable<typeof pb.RequestOpSchema, RequestOp> = {
   kind: "message",
   typeName: "etcdserverpb.RequestOp",
   rows: () => [
@@ -202,7 +202,7 @@ export interface ResponseOp {
   response_txn: TxnResponse | undefined;
 }
 
-export const ResponseOpSchema: MessageTable<typeof pb.ResponseOpSchema, ResponseOp> = {
+/** @internal */ export const ResponseOpSchema: MessageTable<typeof pb.ResponseOpSchema, ResponseOp> = {
   kind: "message",
   typeName: "etcdserverpb.ResponseOp",
   rows: () => [
@@ -225,7 +225,7 @@ export interface Compare {
   range_end: Uint8Array;
 }
 
-export const CompareSchema: MessageTable<typeof pb.CompareSchema, Compare> = {
+/** @internal */ export const CompareSchema: MessageTable<typeof pb.CompareSchema, Compare> = {
   kind: "message",
   typeName: "etcdserverpb.Compare",
   rows: () => [
@@ -247,7 +247,7 @@ export interface TxnRequest {
   failure: RequestOp[];
 }
 
-export const TxnRequestSchema: MessageTable<typeof pb.TxnRequestSchema, TxnRequest> = {
+/** @internal */ export const TxnRequestSchema: MessageTable<typeof pb.TxnRequestSchema, TxnRequest> = {
   kind: "message",
   typeName: "etcdserverpb.TxnRequest",
   rows: () => [
@@ -263,7 +263,7 @@ export interface TxnResponse {
   responses: ResponseOp[];
 }
 
-export const TxnResponseSchema: MessageTable<typeof pb.TxnResponseSchema, TxnResponse> = {
+/** @internal */ export const TxnResponseSchema: MessageTable<typeof pb.TxnResponseSchema, TxnResponse> = {
   kind: "message",
   typeName: "etcdserverpb.TxnResponse",
   rows: () => [
@@ -278,7 +278,7 @@ export interface CompactionRequest {
   physical: boolean;
 }
 
-export const CompactionRequestSchema: MessageTable<typeof pb.CompactionRequestSchema, CompactionRequest> = {
+/** @internal */ export const CompactionRequestSchema: MessageTable<typeof pb.CompactionRequestSchema, CompactionRequest> = {
   kind: "message",
   typeName: "etcdserverpb.CompactionRequest",
   rows: () => [
@@ -291,7 +291,7 @@ export interface CompactionResponse {
   header: ResponseHeader | undefined;
 }
 
-export const CompactionResponseSchema: MessageTable<typeof pb.CompactionResponseSchema, CompactionResponse> = {
+/** @internal */ export const CompactionResponseSchema: MessageTable<typeof pb.CompactionResponseSchema, CompactionResponse> = {
   kind: "message",
   typeName: "etcdserverpb.CompactionResponse",
   rows: () => [
@@ -302,7 +302,7 @@ export const CompactionResponseSchema: MessageTable<typeof pb.CompactionResponse
 export interface HashRequest {
 }
 
-export const HashRequestSchema: MessageTable<typeof pb.HashRequestSchema, HashRequest> = {
+/** @internal */ export const HashRequestSchema: MessageTable<typeof pb.HashRequestSchema, HashRequest> = {
   kind: "message",
   typeName: "etcdserverpb.HashRequest",
   rows: () => [],
@@ -312,7 +312,7 @@ export interface HashKVRequest {
   revision: bigint;
 }
 
-export const HashKVRequestSchema: MessageTable<typeof pb.HashKVRequestSchema, HashKVRequest> = {
+/** @internal */ export const HashKVRequestSchema: MessageTable<typeof pb.HashKVRequestSchema, HashKVRequest> = {
   kind: "message",
   typeName: "etcdserverpb.HashKVRequest",
   rows: () => [
@@ -327,7 +327,7 @@ export interface HashKVResponse {
   hash_revision: bigint;
 }
 
-export const HashKVResponseSchema: MessageTable<typeof pb.HashKVResponseSchema, HashKVResponse> = {
+/** @internal */ export const HashKVResponseSchema: MessageTable<typeof pb.HashKVResponseSchema, HashKVResponse> = {
   kind: "message",
   typeName: "etcdserverpb.HashKVResponse",
   rows: () => [
@@ -343,7 +343,7 @@ export interface HashResponse {
   hash: number;
 }
 
-export const HashResponseSchema: MessageTable<typeof pb.HashResponseSchema, HashResponse> = {
+/** @internal */ export const HashResponseSchema: MessageTable<typeof pb.HashResponseSchema, HashResponse> = {
   kind: "message",
   typeName: "etcdserverpb.HashResponse",
   rows: () => [
@@ -355,7 +355,7 @@ export const HashResponseSchema: MessageTable<typeof pb.HashResponseSchema, Hash
 export interface SnapshotRequest {
 }
 
-export const SnapshotRequestSchema: MessageTable<typeof pb.SnapshotRequestSchema, SnapshotRequest> = {
+/** @internal */ export const SnapshotRequestSchema: MessageTable<typeof pb.SnapshotRequestSchema, SnapshotRequest> = {
   kind: "message",
   typeName: "etcdserverpb.SnapshotRequest",
   rows: () => [],
@@ -368,7 +368,7 @@ export interface SnapshotResponse {
   version: string;
 }
 
-export const SnapshotResponseSchema: MessageTable<typeof pb.SnapshotResponseSchema, SnapshotResponse> = {
+/** @internal */ export const SnapshotResponseSchema: MessageTable<typeof pb.SnapshotResponseSchema, SnapshotResponse> = {
   kind: "message",
   typeName: "etcdserverpb.SnapshotResponse",
   rows: () => [
@@ -385,7 +385,7 @@ export interface WatchRequest {
   progress_request: WatchProgressRequest | undefined;
 }
 
-export const WatchRequestSchema: MessageTable<typeof pb.WatchRequestSchema, WatchRequest> = {
+/** @internal */ export const WatchRequestSchema: MessageTable<typeof pb.WatchRequestSchema, WatchRequest> = {
   kind: "message",
   typeName: "etcdserverpb.WatchRequest",
   rows: () => [
@@ -406,7 +406,7 @@ export interface WatchCreateRequest {
   fragment: boolean;
 }
 
-export const WatchCreateRequestSchema: MessageTable<typeof pb.WatchCreateRequestSchema, WatchCreateRequest> = {
+/** @internal */ export const WatchCreateRequestSchema: MessageTable<typeof pb.WatchCreateRequestSchema, WatchCreateRequest> = {
   kind: "message",
   typeName: "etcdserverpb.WatchCreateRequest",
   rows: () => [
@@ -425,7 +425,7 @@ export interface WatchCancelRequest {
   watch_id: bigint;
 }
 
-export const WatchCancelRequestSchema: MessageTable<typeof pb.WatchCancelRequestSchema, WatchCancelRequest> = {
+/** @internal */ export const WatchCancelRequestSchema: MessageTable<typeof pb.WatchCancelRequestSchema, WatchCancelRequest> = {
   kind: "message",
   typeName: "etcdserverpb.WatchCancelRequest",
   rows: () => [
@@ -436,7 +436,7 @@ export const WatchCancelRequestSchema: MessageTable<typeof pb.WatchCancelRequest
 export interface WatchProgressRequest {
 }
 
-export const WatchProgressRequestSchema: MessageTable<typeof pb.WatchProgressRequestSchema, WatchProgressRequest> = {
+/** @internal */ export const WatchProgressRequestSchema: MessageTable<typeof pb.WatchProgressRequestSchema, WatchProgressRequest> = {
   kind: "message",
   typeName: "etcdserverpb.WatchProgressRequest",
   rows: () => [],
@@ -453,7 +453,7 @@ export interface WatchResponse {
   events: Event[];
 }
 
-export const WatchResponseSchema: MessageTable<typeof pb.WatchResponseSchema, WatchResponse> = {
+/** @internal */ export const WatchResponseSchema: MessageTable<typeof pb.WatchResponseSchema, WatchResponse> = {
   kind: "message",
   typeName: "etcdserverpb.WatchResponse",
   rows: () => [
@@ -473,7 +473,7 @@ export interface LeaseGrantRequest {
   ID: bigint;
 }
 
-export const LeaseGrantRequestSchema: MessageTable<typeof pb.LeaseGrantRequestSchema, LeaseGrantRequest> = {
+/** @internal */ export const LeaseGrantRequestSchema: MessageTable<typeof pb.LeaseGrantRequestSchema, LeaseGrantRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseGrantRequest",
   rows: () => [
@@ -489,7 +489,7 @@ export interface LeaseGrantResponse {
   error: string;
 }
 
-export const LeaseGrantResponseSchema: MessageTable<typeof pb.LeaseGrantResponseSchema, LeaseGrantResponse> = {
+/** @internal */ export const LeaseGrantResponseSchema: MessageTable<typeof pb.LeaseGrantResponseSchema, LeaseGrantResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseGrantResponse",
   rows: () => [
@@ -504,7 +504,7 @@ export interface LeaseRevokeRequest {
   ID: bigint;
 }
 
-export const LeaseRevokeRequestSchema: MessageTable<typeof pb.LeaseRevokeRequestSchema, LeaseRevokeRequest> = {
+/** @internal */ export const LeaseRevokeRequestSchema: MessageTable<typeof pb.LeaseRevokeRequestSchema, LeaseRevokeRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseRevokeRequest",
   rows: () => [
@@ -516,7 +516,7 @@ export interface LeaseRevokeResponse {
   header: ResponseHeader | undefined;
 }
 
-export const LeaseRevokeResponseSchema: MessageTable<typeof pb.LeaseRevokeResponseSchema, LeaseRevokeResponse> = {
+/** @internal */ export const LeaseRevokeResponseSchema: MessageTable<typeof pb.LeaseRevokeResponseSchema, LeaseRevokeResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseRevokeResponse",
   rows: () => [
@@ -529,7 +529,7 @@ export interface LeaseCheckpoint {
   remaining_TTL: bigint;
 }
 
-export const LeaseCheckpointSchema: MessageTable<typeof pb.LeaseCheckpointSchema, LeaseCheckpoint> = {
+/** @internal */ export const LeaseCheckpointSchema: MessageTable<typeof pb.LeaseCheckpointSchema, LeaseCheckpoint> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseCheckpoint",
   rows: () => [
@@ -542,7 +542,7 @@ export interface LeaseCheckpointRequest {
   checkpoints: LeaseCheckpoint[];
 }
 
-export const LeaseCheckpointRequestSchema: MessageTable<typeof pb.LeaseCheckpointRequestSchema, LeaseCheckpointRequest> = {
+/** @internal */ export const LeaseCheckpointRequestSchema: MessageTable<typeof pb.LeaseCheckpointRequestSchema, LeaseCheckpointRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseCheckpointRequest",
   rows: () => [
@@ -554,7 +554,7 @@ export interface LeaseCheckpointResponse {
   header: ResponseHeader | undefined;
 }
 
-export const LeaseCheckpointResponseSchema: MessageTable<typeof pb.LeaseCheckpointResponseSchema, LeaseCheckpointResponse> = {
+/** @internal */ export const LeaseCheckpointResponseSchema: MessageTable<typeof pb.LeaseCheckpointResponseSchema, LeaseCheckpointResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseCheckpointResponse",
   rows: () => [
@@ -566,7 +566,7 @@ export interface LeaseKeepAliveRequest {
   ID: bigint;
 }
 
-export const LeaseKeepAliveRequestSchema: MessageTable<typeof pb.LeaseKeepAliveRequestSchema, LeaseKeepAliveRequest> = {
+/** @internal */ export const LeaseKeepAliveRequestSchema: MessageTable<typeof pb.LeaseKeepAliveRequestSchema, LeaseKeepAliveRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseKeepAliveRequest",
   rows: () => [
@@ -580,7 +580,7 @@ export interface LeaseKeepAliveResponse {
   TTL: bigint;
 }
 
-export const LeaseKeepAliveResponseSchema: MessageTable<typeof pb.LeaseKeepAliveResponseSchema, LeaseKeepAliveResponse> = {
+/** @internal */ export const LeaseKeepAliveResponseSchema: MessageTable<typeof pb.LeaseKeepAliveResponseSchema, LeaseKeepAliveResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseKeepAliveResponse",
   rows: () => [
@@ -595,7 +595,7 @@ export interface LeaseTimeToLiveRequest {
   keys: boolean;
 }
 
-export const LeaseTimeToLiveRequestSchema: MessageTable<typeof pb.LeaseTimeToLiveRequestSchema, LeaseTimeToLiveRequest> = {
+/** @internal */ export const LeaseTimeToLiveRequestSchema: MessageTable<typeof pb.LeaseTimeToLiveRequestSchema, LeaseTimeToLiveRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseTimeToLiveRequest",
   rows: () => [
@@ -612,7 +612,7 @@ export interface LeaseTimeToLiveResponse {
   keys: Uint8Array[];
 }
 
-export const LeaseTimeToLiveResponseSchema: MessageTable<typeof pb.LeaseTimeToLiveResponseSchema, LeaseTimeToLiveResponse> = {
+/** @internal */ export const LeaseTimeToLiveResponseSchema: MessageTable<typeof pb.LeaseTimeToLiveResponseSchema, LeaseTimeToLiveResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseTimeToLiveResponse",
   rows: () => [
@@ -627,7 +627,7 @@ export const LeaseTimeToLiveResponseSchema: MessageTable<typeof pb.LeaseTimeToLi
 export interface LeaseLeasesRequest {
 }
 
-export const LeaseLeasesRequestSchema: MessageTable<typeof pb.LeaseLeasesRequestSchema, LeaseLeasesRequest> = {
+/** @internal */ export const LeaseLeasesRequestSchema: MessageTable<typeof pb.LeaseLeasesRequestSchema, LeaseLeasesRequest> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseLeasesRequest",
   rows: () => [],
@@ -637,7 +637,7 @@ export interface LeaseStatus {
   ID: bigint;
 }
 
-export const LeaseStatusSchema: MessageTable<typeof pb.LeaseStatusSchema, LeaseStatus> = {
+/** @internal */ export const LeaseStatusSchema: MessageTable<typeof pb.LeaseStatusSchema, LeaseStatus> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseStatus",
   rows: () => [
@@ -650,7 +650,7 @@ export interface LeaseLeasesResponse {
   leases: LeaseStatus[];
 }
 
-export const LeaseLeasesResponseSchema: MessageTable<typeof pb.LeaseLeasesResponseSchema, LeaseLeasesResponse> = {
+/** @internal */ export const LeaseLeasesResponseSchema: MessageTable<typeof pb.LeaseLeasesResponseSchema, LeaseLeasesResponse> = {
   kind: "message",
   typeName: "etcdserverpb.LeaseLeasesResponse",
   rows: () => [
@@ -667,7 +667,7 @@ export interface Member {
   isLearner: boolean;
 }
 
-export const MemberSchema: MessageTable<typeof pb.MemberSchema, Member> = {
+/** @internal */ export const MemberSchema: MessageTable<typeof pb.MemberSchema, Member> = {
   kind: "message",
   typeName: "etcdserverpb.Member",
   rows: () => [
@@ -684,7 +684,7 @@ export interface MemberAddRequest {
   isLearner: boolean;
 }
 
-export const MemberAddRequestSchema: MessageTable<typeof pb.MemberAddRequestSchema, MemberAddRequest> = {
+/** @internal */ export const MemberAddRequestSchema: MessageTable<typeof pb.MemberAddRequestSchema, MemberAddRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberAddRequest",
   rows: () => [
@@ -699,7 +699,7 @@ export interface MemberAddResponse {
   members: Member[];
 }
 
-export const MemberAddResponseSchema: MessageTable<typeof pb.MemberAddResponseSchema, MemberAddResponse> = {
+/** @internal */ export const MemberAddResponseSchema: MessageTable<typeof pb.MemberAddResponseSchema, MemberAddResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberAddResponse",
   rows: () => [
@@ -713,7 +713,7 @@ export interface MemberRemoveRequest {
   ID: bigint;
 }
 
-export const MemberRemoveRequestSchema: MessageTable<typeof pb.MemberRemoveRequestSchema, MemberRemoveRequest> = {
+/** @internal */ export const MemberRemoveRequestSchema: MessageTable<typeof pb.MemberRemoveRequestSchema, MemberRemoveRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberRemoveRequest",
   rows: () => [
@@ -726,7 +726,7 @@ export interface MemberRemoveResponse {
   members: Member[];
 }
 
-export const MemberRemoveResponseSchema: MessageTable<typeof pb.MemberRemoveResponseSchema, MemberRemoveResponse> = {
+/** @internal */ export const MemberRemoveResponseSchema: MessageTable<typeof pb.MemberRemoveResponseSchema, MemberRemoveResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberRemoveResponse",
   rows: () => [
@@ -740,7 +740,7 @@ export interface MemberUpdateRequest {
   peerURLs: string[];
 }
 
-export const MemberUpdateRequestSchema: MessageTable<typeof pb.MemberUpdateRequestSchema, MemberUpdateRequest> = {
+/** @internal */ export const MemberUpdateRequestSchema: MessageTable<typeof pb.MemberUpdateRequestSchema, MemberUpdateRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberUpdateRequest",
   rows: () => [
@@ -754,7 +754,7 @@ export interface MemberUpdateResponse {
   members: Member[];
 }
 
-export const MemberUpdateResponseSchema: MessageTable<typeof pb.MemberUpdateResponseSchema, MemberUpdateResponse> = {
+/** @internal */ export const MemberUpdateResponseSchema: MessageTable<typeof pb.MemberUpdateResponseSchema, MemberUpdateResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberUpdateResponse",
   rows: () => [
@@ -767,7 +767,7 @@ export interface MemberListRequest {
   linearizable: boolean;
 }
 
-export const MemberListRequestSchema: MessageTable<typeof pb.MemberListRequestSchema, MemberListRequest> = {
+/** @internal */ export const MemberListRequestSchema: MessageTable<typeof pb.MemberListRequestSchema, MemberListRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberListRequest",
   rows: () => [
@@ -780,7 +780,7 @@ export interface MemberListResponse {
   members: Member[];
 }
 
-export const MemberListResponseSchema: MessageTable<typeof pb.MemberListResponseSchema, MemberListResponse> = {
+/** @internal */ export const MemberListResponseSchema: MessageTable<typeof pb.MemberListResponseSchema, MemberListResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberListResponse",
   rows: () => [
@@ -793,7 +793,7 @@ export interface MemberPromoteRequest {
   ID: bigint;
 }
 
-export const MemberPromoteRequestSchema: MessageTable<typeof pb.MemberPromoteRequestSchema, MemberPromoteRequest> = {
+/** @internal */ export const MemberPromoteRequestSchema: MessageTable<typeof pb.MemberPromoteRequestSchema, MemberPromoteRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MemberPromoteRequest",
   rows: () => [
@@ -806,7 +806,7 @@ export interface MemberPromoteResponse {
   members: Member[];
 }
 
-export const MemberPromoteResponseSchema: MessageTable<typeof pb.MemberPromoteResponseSchema, MemberPromoteResponse> = {
+/** @internal */ export const MemberPromoteResponseSchema: MessageTable<typeof pb.MemberPromoteResponseSchema, MemberPromoteResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MemberPromoteResponse",
   rows: () => [
@@ -818,7 +818,7 @@ export const MemberPromoteResponseSchema: MessageTable<typeof pb.MemberPromoteRe
 export interface DefragmentRequest {
 }
 
-export const DefragmentRequestSchema: MessageTable<typeof pb.DefragmentRequestSchema, DefragmentRequest> = {
+/** @internal */ export const DefragmentRequestSchema: MessageTable<typeof pb.DefragmentRequestSchema, DefragmentRequest> = {
   kind: "message",
   typeName: "etcdserverpb.DefragmentRequest",
   rows: () => [],
@@ -828,7 +828,7 @@ export interface DefragmentResponse {
   header: ResponseHeader | undefined;
 }
 
-export const DefragmentResponseSchema: MessageTable<typeof pb.DefragmentResponseSchema, DefragmentResponse> = {
+/** @internal */ export const DefragmentResponseSchema: MessageTable<typeof pb.DefragmentResponseSchema, DefragmentResponse> = {
   kind: "message",
   typeName: "etcdserverpb.DefragmentResponse",
   rows: () => [
@@ -840,7 +840,7 @@ export interface MoveLeaderRequest {
   targetID: bigint;
 }
 
-export const MoveLeaderRequestSchema: MessageTable<typeof pb.MoveLeaderRequestSchema, MoveLeaderRequest> = {
+/** @internal */ export const MoveLeaderRequestSchema: MessageTable<typeof pb.MoveLeaderRequestSchema, MoveLeaderRequest> = {
   kind: "message",
   typeName: "etcdserverpb.MoveLeaderRequest",
   rows: () => [
@@ -852,7 +852,7 @@ export interface MoveLeaderResponse {
   header: ResponseHeader | undefined;
 }
 
-export const MoveLeaderResponseSchema: MessageTable<typeof pb.MoveLeaderResponseSchema, MoveLeaderResponse> = {
+/** @internal */ export const MoveLeaderResponseSchema: MessageTable<typeof pb.MoveLeaderResponseSchema, MoveLeaderResponse> = {
   kind: "message",
   typeName: "etcdserverpb.MoveLeaderResponse",
   rows: () => [
@@ -866,7 +866,7 @@ export interface AlarmRequest {
   alarm: number;
 }
 
-export const AlarmRequestSchema: MessageTable<typeof pb.AlarmRequestSchema, AlarmRequest> = {
+/** @internal */ export const AlarmRequestSchema: MessageTable<typeof pb.AlarmRequestSchema, AlarmRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AlarmRequest",
   rows: () => [
@@ -881,7 +881,7 @@ export interface AlarmMember {
   alarm: number;
 }
 
-export const AlarmMemberSchema: MessageTable<typeof pb.AlarmMemberSchema, AlarmMember> = {
+/** @internal */ export const AlarmMemberSchema: MessageTable<typeof pb.AlarmMemberSchema, AlarmMember> = {
   kind: "message",
   typeName: "etcdserverpb.AlarmMember",
   rows: () => [
@@ -895,7 +895,7 @@ export interface AlarmResponse {
   alarms: AlarmMember[];
 }
 
-export const AlarmResponseSchema: MessageTable<typeof pb.AlarmResponseSchema, AlarmResponse> = {
+/** @internal */ export const AlarmResponseSchema: MessageTable<typeof pb.AlarmResponseSchema, AlarmResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AlarmResponse",
   rows: () => [
@@ -909,7 +909,7 @@ export interface DowngradeRequest {
   version: string;
 }
 
-export const DowngradeRequestSchema: MessageTable<typeof pb.DowngradeRequestSchema, DowngradeRequest> = {
+/** @internal */ export const DowngradeRequestSchema: MessageTable<typeof pb.DowngradeRequestSchema, DowngradeRequest> = {
   kind: "message",
   typeName: "etcdserverpb.DowngradeRequest",
   rows: () => [
@@ -923,7 +923,7 @@ export interface DowngradeResponse {
   version: string;
 }
 
-export const DowngradeResponseSchema: MessageTable<typeof pb.DowngradeResponseSchema, DowngradeResponse> = {
+/** @internal */ export const DowngradeResponseSchema: MessageTable<typeof pb.DowngradeResponseSchema, DowngradeResponse> = {
   kind: "message",
   typeName: "etcdserverpb.DowngradeResponse",
   rows: () => [
@@ -936,7 +936,7 @@ export interface DowngradeVersionTestRequest {
   ver: string;
 }
 
-export const DowngradeVersionTestRequestSchema: MessageTable<typeof pb.DowngradeVersionTestRequestSchema, DowngradeVersionTestRequest> = {
+/** @internal */ export const DowngradeVersionTestRequestSchema: MessageTable<typeof pb.DowngradeVersionTestRequestSchema, DowngradeVersionTestRequest> = {
   kind: "message",
   typeName: "etcdserverpb.DowngradeVersionTestRequest",
   rows: () => [
@@ -947,7 +947,7 @@ export const DowngradeVersionTestRequestSchema: MessageTable<typeof pb.Downgrade
 export interface StatusRequest {
 }
 
-export const StatusRequestSchema: MessageTable<typeof pb.StatusRequestSchema, StatusRequest> = {
+/** @internal */ export const StatusRequestSchema: MessageTable<typeof pb.StatusRequestSchema, StatusRequest> = {
   kind: "message",
   typeName: "etcdserverpb.StatusRequest",
   rows: () => [],
@@ -969,7 +969,7 @@ export interface StatusResponse {
   downgradeInfo: DowngradeInfo | undefined;
 }
 
-export const StatusResponseSchema: MessageTable<typeof pb.StatusResponseSchema, StatusResponse> = {
+/** @internal */ export const StatusResponseSchema: MessageTable<typeof pb.StatusResponseSchema, StatusResponse> = {
   kind: "message",
   typeName: "etcdserverpb.StatusResponse",
   rows: () => [
@@ -994,7 +994,7 @@ export interface DowngradeInfo {
   targetVersion: string;
 }
 
-export const DowngradeInfoSchema: MessageTable<typeof pb.DowngradeInfoSchema, DowngradeInfo> = {
+/** @internal */ export const DowngradeInfoSchema: MessageTable<typeof pb.DowngradeInfoSchema, DowngradeInfo> = {
   kind: "message",
   typeName: "etcdserverpb.DowngradeInfo",
   rows: () => [
@@ -1006,7 +1006,7 @@ export const DowngradeInfoSchema: MessageTable<typeof pb.DowngradeInfoSchema, Do
 export interface AuthEnableRequest {
 }
 
-export const AuthEnableRequestSchema: MessageTable<typeof pb.AuthEnableRequestSchema, AuthEnableRequest> = {
+/** @internal */ export const AuthEnableRequestSchema: MessageTable<typeof pb.AuthEnableRequestSchema, AuthEnableRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthEnableRequest",
   rows: () => [],
@@ -1015,7 +1015,7 @@ export const AuthEnableRequestSchema: MessageTable<typeof pb.AuthEnableRequestSc
 export interface AuthDisableRequest {
 }
 
-export const AuthDisableRequestSchema: MessageTable<typeof pb.AuthDisableRequestSchema, AuthDisableRequest> = {
+/** @internal */ export const AuthDisableRequestSchema: MessageTable<typeof pb.AuthDisableRequestSchema, AuthDisableRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthDisableRequest",
   rows: () => [],
@@ -1024,7 +1024,7 @@ export const AuthDisableRequestSchema: MessageTable<typeof pb.AuthDisableRequest
 export interface AuthStatusRequest {
 }
 
-export const AuthStatusRequestSchema: MessageTable<typeof pb.AuthStatusRequestSchema, AuthStatusRequest> = {
+/** @internal */ export const AuthStatusRequestSchema: MessageTable<typeof pb.AuthStatusRequestSchema, AuthStatusRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthStatusRequest",
   rows: () => [],
@@ -1035,7 +1035,7 @@ export interface AuthenticateRequest {
   password: string;
 }
 
-export const AuthenticateRequestSchema: MessageTable<typeof pb.AuthenticateRequestSchema, AuthenticateRequest> = {
+/** @internal */ export const AuthenticateRequestSchema: MessageTable<typeof pb.AuthenticateRequestSchema, AuthenticateRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthenticateRequest",
   rows: () => [
@@ -1051,7 +1051,7 @@ export interface AuthUserAddRequest {
   hashedPassword: string;
 }
 
-export const AuthUserAddRequestSchema: MessageTable<typeof pb.AuthUserAddRequestSchema, AuthUserAddRequest> = {
+/** @internal */ export const AuthUserAddRequestSchema: MessageTable<typeof pb.AuthUserAddRequestSchema, AuthUserAddRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserAddRequest",
   rows: () => [
@@ -1066,7 +1066,7 @@ export interface AuthUserGetRequest {
   name: string;
 }
 
-export const AuthUserGetRequestSchema: MessageTable<typeof pb.AuthUserGetRequestSchema, AuthUserGetRequest> = {
+/** @internal */ export const AuthUserGetRequestSchema: MessageTable<typeof pb.AuthUserGetRequestSchema, AuthUserGetRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserGetRequest",
   rows: () => [
@@ -1078,7 +1078,7 @@ export interface AuthUserDeleteRequest {
   name: string;
 }
 
-export const AuthUserDeleteRequestSchema: MessageTable<typeof pb.AuthUserDeleteRequestSchema, AuthUserDeleteRequest> = {
+/** @internal */ export const AuthUserDeleteRequestSchema: MessageTable<typeof pb.AuthUserDeleteRequestSchema, AuthUserDeleteRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserDeleteRequest",
   rows: () => [
@@ -1092,7 +1092,7 @@ export interface AuthUserChangePasswordRequest {
   hashedPassword: string;
 }
 
-export const AuthUserChangePasswordRequestSchema: MessageTable<typeof pb.AuthUserChangePasswordRequestSchema, AuthUserChangePasswordRequest> = {
+/** @internal */ export const AuthUserChangePasswordRequestSchema: MessageTable<typeof pb.AuthUserChangePasswordRequestSchema, AuthUserChangePasswordRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserChangePasswordRequest",
   rows: () => [
@@ -1107,7 +1107,7 @@ export interface AuthUserGrantRoleRequest {
   role: string;
 }
 
-export const AuthUserGrantRoleRequestSchema: MessageTable<typeof pb.AuthUserGrantRoleRequestSchema, AuthUserGrantRoleRequest> = {
+/** @internal */ export const AuthUserGrantRoleRequestSchema: MessageTable<typeof pb.AuthUserGrantRoleRequestSchema, AuthUserGrantRoleRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserGrantRoleRequest",
   rows: () => [
@@ -1121,7 +1121,7 @@ export interface AuthUserRevokeRoleRequest {
   role: string;
 }
 
-export const AuthUserRevokeRoleRequestSchema: MessageTable<typeof pb.AuthUserRevokeRoleRequestSchema, AuthUserRevokeRoleRequest> = {
+/** @internal */ export const AuthUserRevokeRoleRequestSchema: MessageTable<typeof pb.AuthUserRevokeRoleRequestSchema, AuthUserRevokeRoleRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserRevokeRoleRequest",
   rows: () => [
@@ -1134,7 +1134,7 @@ export interface AuthRoleAddRequest {
   name: string;
 }
 
-export const AuthRoleAddRequestSchema: MessageTable<typeof pb.AuthRoleAddRequestSchema, AuthRoleAddRequest> = {
+/** @internal */ export const AuthRoleAddRequestSchema: MessageTable<typeof pb.AuthRoleAddRequestSchema, AuthRoleAddRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleAddRequest",
   rows: () => [
@@ -1146,7 +1146,7 @@ export interface AuthRoleGetRequest {
   role: string;
 }
 
-export const AuthRoleGetRequestSchema: MessageTable<typeof pb.AuthRoleGetRequestSchema, AuthRoleGetRequest> = {
+/** @internal */ export const AuthRoleGetRequestSchema: MessageTable<typeof pb.AuthRoleGetRequestSchema, AuthRoleGetRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleGetRequest",
   rows: () => [
@@ -1157,7 +1157,7 @@ export const AuthRoleGetRequestSchema: MessageTable<typeof pb.AuthRoleGetRequest
 export interface AuthUserListRequest {
 }
 
-export const AuthUserListRequestSchema: MessageTable<typeof pb.AuthUserListRequestSchema, AuthUserListRequest> = {
+/** @internal */ export const AuthUserListRequestSchema: MessageTable<typeof pb.AuthUserListRequestSchema, AuthUserListRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserListRequest",
   rows: () => [],
@@ -1166,7 +1166,7 @@ export const AuthUserListRequestSchema: MessageTable<typeof pb.AuthUserListReque
 export interface AuthRoleListRequest {
 }
 
-export const AuthRoleListRequestSchema: MessageTable<typeof pb.AuthRoleListRequestSchema, AuthRoleListRequest> = {
+/** @internal */ export const AuthRoleListRequestSchema: MessageTable<typeof pb.AuthRoleListRequestSchema, AuthRoleListRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleListRequest",
   rows: () => [],
@@ -1176,7 +1176,7 @@ export interface AuthRoleDeleteRequest {
   role: string;
 }
 
-export const AuthRoleDeleteRequestSchema: MessageTable<typeof pb.AuthRoleDeleteRequestSchema, AuthRoleDeleteRequest> = {
+/** @internal */ export const AuthRoleDeleteRequestSchema: MessageTable<typeof pb.AuthRoleDeleteRequestSchema, AuthRoleDeleteRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleDeleteRequest",
   rows: () => [
@@ -1189,7 +1189,7 @@ export interface AuthRoleGrantPermissionRequest {
   perm: Permission | undefined;
 }
 
-export const AuthRoleGrantPermissionRequestSchema: MessageTable<typeof pb.AuthRoleGrantPermissionRequestSchema, AuthRoleGrantPermissionRequest> = {
+/** @internal */ export const AuthRoleGrantPermissionRequestSchema: MessageTable<typeof pb.AuthRoleGrantPermissionRequestSchema, AuthRoleGrantPermissionRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleGrantPermissionRequest",
   rows: () => [
@@ -1204,7 +1204,7 @@ export interface AuthRoleRevokePermissionRequest {
   range_end: Uint8Array;
 }
 
-export const AuthRoleRevokePermissionRequestSchema: MessageTable<typeof pb.AuthRoleRevokePermissionRequestSchema, AuthRoleRevokePermissionRequest> = {
+/** @internal */ export const AuthRoleRevokePermissionRequestSchema: MessageTable<typeof pb.AuthRoleRevokePermissionRequestSchema, AuthRoleRevokePermissionRequest> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleRevokePermissionRequest",
   rows: () => [
@@ -1218,7 +1218,7 @@ export interface AuthEnableResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthEnableResponseSchema: MessageTable<typeof pb.AuthEnableResponseSchema, AuthEnableResponse> = {
+/** @internal */ export const AuthEnableResponseSchema: MessageTable<typeof pb.AuthEnableResponseSchema, AuthEnableResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthEnableResponse",
   rows: () => [
@@ -1230,7 +1230,7 @@ export interface AuthDisableResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthDisableResponseSchema: MessageTable<typeof pb.AuthDisableResponseSchema, AuthDisableResponse> = {
+/** @internal */ export const AuthDisableResponseSchema: MessageTable<typeof pb.AuthDisableResponseSchema, AuthDisableResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthDisableResponse",
   rows: () => [
@@ -1244,7 +1244,7 @@ export interface AuthStatusResponse {
   authRevision: bigint;
 }
 
-export const AuthStatusResponseSchema: MessageTable<typeof pb.AuthStatusResponseSchema, AuthStatusResponse> = {
+/** @internal */ export const AuthStatusResponseSchema: MessageTable<typeof pb.AuthStatusResponseSchema, AuthStatusResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthStatusResponse",
   rows: () => [
@@ -1259,7 +1259,7 @@ export interface AuthenticateResponse {
   token: string;
 }
 
-export const AuthenticateResponseSchema: MessageTable<typeof pb.AuthenticateResponseSchema, AuthenticateResponse> = {
+/** @internal */ export const AuthenticateResponseSchema: MessageTable<typeof pb.AuthenticateResponseSchema, AuthenticateResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthenticateResponse",
   rows: () => [
@@ -1272,7 +1272,7 @@ export interface AuthUserAddResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthUserAddResponseSchema: MessageTable<typeof pb.AuthUserAddResponseSchema, AuthUserAddResponse> = {
+/** @internal */ export const AuthUserAddResponseSchema: MessageTable<typeof pb.AuthUserAddResponseSchema, AuthUserAddResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserAddResponse",
   rows: () => [
@@ -1285,7 +1285,7 @@ export interface AuthUserGetResponse {
   roles: string[];
 }
 
-export const AuthUserGetResponseSchema: MessageTable<typeof pb.AuthUserGetResponseSchema, AuthUserGetResponse> = {
+/** @internal */ export const AuthUserGetResponseSchema: MessageTable<typeof pb.AuthUserGetResponseSchema, AuthUserGetResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserGetResponse",
   rows: () => [
@@ -1298,7 +1298,7 @@ export interface AuthUserDeleteResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthUserDeleteResponseSchema: MessageTable<typeof pb.AuthUserDeleteResponseSchema, AuthUserDeleteResponse> = {
+/** @internal */ export const AuthUserDeleteResponseSchema: MessageTable<typeof pb.AuthUserDeleteResponseSchema, AuthUserDeleteResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserDeleteResponse",
   rows: () => [
@@ -1310,7 +1310,7 @@ export interface AuthUserChangePasswordResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthUserChangePasswordResponseSchema: MessageTable<typeof pb.AuthUserChangePasswordResponseSchema, AuthUserChangePasswordResponse> = {
+/** @internal */ export const AuthUserChangePasswordResponseSchema: MessageTable<typeof pb.AuthUserChangePasswordResponseSchema, AuthUserChangePasswordResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserChangePasswordResponse",
   rows: () => [
@@ -1322,7 +1322,7 @@ export interface AuthUserGrantRoleResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthUserGrantRoleResponseSchema: MessageTable<typeof pb.AuthUserGrantRoleResponseSchema, AuthUserGrantRoleResponse> = {
+/** @internal */ export const AuthUserGrantRoleResponseSchema: MessageTable<typeof pb.AuthUserGrantRoleResponseSchema, AuthUserGrantRoleResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserGrantRoleResponse",
   rows: () => [
@@ -1334,7 +1334,7 @@ export interface AuthUserRevokeRoleResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthUserRevokeRoleResponseSchema: MessageTable<typeof pb.AuthUserRevokeRoleResponseSchema, AuthUserRevokeRoleResponse> = {
+/** @internal */ export const AuthUserRevokeRoleResponseSchema: MessageTable<typeof pb.AuthUserRevokeRoleResponseSchema, AuthUserRevokeRoleResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserRevokeRoleResponse",
   rows: () => [
@@ -1346,7 +1346,7 @@ export interface AuthRoleAddResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthRoleAddResponseSchema: MessageTable<typeof pb.AuthRoleAddResponseSchema, AuthRoleAddResponse> = {
+/** @internal */ export const AuthRoleAddResponseSchema: MessageTable<typeof pb.AuthRoleAddResponseSchema, AuthRoleAddResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleAddResponse",
   rows: () => [
@@ -1359,7 +1359,7 @@ export interface AuthRoleGetResponse {
   perm: Permission[];
 }
 
-export const AuthRoleGetResponseSchema: MessageTable<typeof pb.AuthRoleGetResponseSchema, AuthRoleGetResponse> = {
+/** @internal */ export const AuthRoleGetResponseSchema: MessageTable<typeof pb.AuthRoleGetResponseSchema, AuthRoleGetResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleGetResponse",
   rows: () => [
@@ -1373,7 +1373,7 @@ export interface AuthRoleListResponse {
   roles: string[];
 }
 
-export const AuthRoleListResponseSchema: MessageTable<typeof pb.AuthRoleListResponseSchema, AuthRoleListResponse> = {
+/** @internal */ export const AuthRoleListResponseSchema: MessageTable<typeof pb.AuthRoleListResponseSchema, AuthRoleListResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleListResponse",
   rows: () => [
@@ -1387,7 +1387,7 @@ export interface AuthUserListResponse {
   users: string[];
 }
 
-export const AuthUserListResponseSchema: MessageTable<typeof pb.AuthUserListResponseSchema, AuthUserListResponse> = {
+/** @internal */ export const AuthUserListResponseSchema: MessageTable<typeof pb.AuthUserListResponseSchema, AuthUserListResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthUserListResponse",
   rows: () => [
@@ -1400,7 +1400,7 @@ export interface AuthRoleDeleteResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthRoleDeleteResponseSchema: MessageTable<typeof pb.AuthRoleDeleteResponseSchema, AuthRoleDeleteResponse> = {
+/** @internal */ export const AuthRoleDeleteResponseSchema: MessageTable<typeof pb.AuthRoleDeleteResponseSchema, AuthRoleDeleteResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleDeleteResponse",
   rows: () => [
@@ -1412,7 +1412,7 @@ export interface AuthRoleGrantPermissionResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthRoleGrantPermissionResponseSchema: MessageTable<typeof pb.AuthRoleGrantPermissionResponseSchema, AuthRoleGrantPermissionResponse> = {
+/** @internal */ export const AuthRoleGrantPermissionResponseSchema: MessageTable<typeof pb.AuthRoleGrantPermissionResponseSchema, AuthRoleGrantPermissionResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleGrantPermissionResponse",
   rows: () => [
@@ -1424,7 +1424,7 @@ export interface AuthRoleRevokePermissionResponse {
   header: ResponseHeader | undefined;
 }
 
-export const AuthRoleRevokePermissionResponseSchema: MessageTable<typeof pb.AuthRoleRevokePermissionResponseSchema, AuthRoleRevokePermissionResponse> = {
+/** @internal */ export const AuthRoleRevokePermissionResponseSchema: MessageTable<typeof pb.AuthRoleRevokePermissionResponseSchema, AuthRoleRevokePermissionResponse> = {
   kind: "message",
   typeName: "etcdserverpb.AuthRoleRevokePermissionResponse",
   rows: () => [
@@ -1436,7 +1436,7 @@ export interface RangeStreamResponse {
   range_response: RangeResponse | undefined;
 }
 
-export const RangeStreamResponseSchema: MessageTable<typeof pb.RangeStreamResponseSchema, RangeStreamResponse> = {
+/** @internal */ export const RangeStreamResponseSchema: MessageTable<typeof pb.RangeStreamResponseSchema, RangeStreamResponse> = {
   kind: "message",
   typeName: "etcdserverpb.RangeStreamResponse",
   rows: () => [

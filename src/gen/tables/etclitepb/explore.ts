@@ -15,7 +15,7 @@ export interface ListLevelRequest {
   count: boolean;
 }
 
-export const ListLevelRequestSchema: MessageTable<typeof pb.ListLevelRequestSchema, ListLevelRequest> = {
+/** @internal */ export const ListLevelRequestSchema: MessageTable<typeof pb.ListLevelRequestSchema, ListLevelRequest> = {
   kind: "message",
   typeName: "etclitepb.ListLevelRequest",
   rows: () => [
@@ -36,7 +36,7 @@ export interface LevelEntry {
   count: bigint;
 }
 
-export const LevelEntrySchema: MessageTable<typeof pb.LevelEntrySchema, LevelEntry> = {
+/** @internal */ export const LevelEntrySchema: MessageTable<typeof pb.LevelEntrySchema, LevelEntry> = {
   kind: "message",
   typeName: "etclitepb.LevelEntry",
   rows: () => [
@@ -52,7 +52,7 @@ export interface ListLevelResponse {
   next: Uint8Array;
 }
 
-export const ListLevelResponseSchema: MessageTable<typeof pb.ListLevelResponseSchema, ListLevelResponse> = {
+/** @internal */ export const ListLevelResponseSchema: MessageTable<typeof pb.ListLevelResponseSchema, ListLevelResponse> = {
   kind: "message",
   typeName: "etclitepb.ListLevelResponse",
   rows: () => [
@@ -66,7 +66,7 @@ export interface RevisionAtRequest {
   time_ms: bigint;
 }
 
-export const RevisionAtRequestSchema: MessageTable<typeof pb.RevisionAtRequestSchema, RevisionAtRequest> = {
+/** @internal */ export const RevisionAtRequestSchema: MessageTable<typeof pb.RevisionAtRequestSchema, RevisionAtRequest> = {
   kind: "message",
   typeName: "etclitepb.RevisionAtRequest",
   rows: () => [
@@ -81,7 +81,7 @@ export interface RevisionAtResponse {
   is_uncertain: boolean;
 }
 
-export const RevisionAtResponseSchema: MessageTable<typeof pb.RevisionAtResponseSchema, RevisionAtResponse> = {
+/** @internal */ export const RevisionAtResponseSchema: MessageTable<typeof pb.RevisionAtResponseSchema, RevisionAtResponse> = {
   kind: "message",
   typeName: "etclitepb.RevisionAtResponse",
   rows: () => [
@@ -97,7 +97,7 @@ export interface TimesOfRequest {
   serializable: boolean;
 }
 
-export const TimesOfRequestSchema: MessageTable<typeof pb.TimesOfRequestSchema, TimesOfRequest> = {
+/** @internal */ export const TimesOfRequestSchema: MessageTable<typeof pb.TimesOfRequestSchema, TimesOfRequest> = {
   kind: "message",
   typeName: "etclitepb.TimesOfRequest",
   rows: () => [
@@ -112,7 +112,7 @@ export interface RevisionTime {
   is_uncertain: boolean;
 }
 
-export const RevisionTimeSchema: MessageTable<typeof pb.RevisionTimeSchema, RevisionTime> = {
+/** @internal */ export const RevisionTimeSchema: MessageTable<typeof pb.RevisionTimeSchema, RevisionTime> = {
   kind: "message",
   typeName: "etclitepb.RevisionTime",
   rows: () => [
@@ -127,7 +127,7 @@ export interface TimesOfResponse {
   times: RevisionTime[];
 }
 
-export const TimesOfResponseSchema: MessageTable<typeof pb.TimesOfResponseSchema, TimesOfResponse> = {
+/** @internal */ export const TimesOfResponseSchema: MessageTable<typeof pb.TimesOfResponseSchema, TimesOfResponse> = {
   kind: "message",
   typeName: "etclitepb.TimesOfResponse",
   rows: () => [
@@ -140,7 +140,7 @@ export interface AuditLinesRequest {
   revisions: bigint[];
 }
 
-export const AuditLinesRequestSchema: MessageTable<typeof pb.AuditLinesRequestSchema, AuditLinesRequest> = {
+/** @internal */ export const AuditLinesRequestSchema: MessageTable<typeof pb.AuditLinesRequestSchema, AuditLinesRequest> = {
   kind: "message",
   typeName: "etclitepb.AuditLinesRequest",
   rows: () => [
@@ -152,7 +152,7 @@ export interface AuditLinesResponse {
   lines: string[];
 }
 
-export const AuditLinesResponseSchema: MessageTable<typeof pb.AuditLinesResponseSchema, AuditLinesResponse> = {
+/** @internal */ export const AuditLinesResponseSchema: MessageTable<typeof pb.AuditLinesResponseSchema, AuditLinesResponse> = {
   kind: "message",
   typeName: "etclitepb.AuditLinesResponse",
   rows: () => [
@@ -164,7 +164,7 @@ export interface ClusterStateRequest {
   alone: boolean;
 }
 
-export const ClusterStateRequestSchema: MessageTable<typeof pb.ClusterStateRequestSchema, ClusterStateRequest> = {
+/** @internal */ export const ClusterStateRequestSchema: MessageTable<typeof pb.ClusterStateRequestSchema, ClusterStateRequest> = {
   kind: "message",
   typeName: "etclitepb.ClusterStateRequest",
   rows: () => [
@@ -181,7 +181,7 @@ export interface ClusterStateResponse {
   alarms: AlarmMember[];
 }
 
-export const ClusterStateResponseSchema: MessageTable<typeof pb.ClusterStateResponseSchema, ClusterStateResponse> = {
+/** @internal */ export const ClusterStateResponseSchema: MessageTable<typeof pb.ClusterStateResponseSchema, ClusterStateResponse> = {
   kind: "message",
   typeName: "etclitepb.ClusterStateResponse",
   rows: () => [
@@ -201,7 +201,7 @@ export interface MemberState {
   metrics: string;
 }
 
-export const MemberStateSchema: MessageTable<typeof pb.MemberStateSchema, MemberState> = {
+/** @internal */ export const MemberStateSchema: MessageTable<typeof pb.MemberStateSchema, MemberState> = {
   kind: "message",
   typeName: "etclitepb.MemberState",
   rows: () => [
@@ -220,7 +220,7 @@ export interface FindKeysRequest {
   serializable: boolean;
 }
 
-export const FindKeysRequestSchema: MessageTable<typeof pb.FindKeysRequestSchema, FindKeysRequest> = {
+/** @internal */ export const FindKeysRequestSchema: MessageTable<typeof pb.FindKeysRequestSchema, FindKeysRequest> = {
   kind: "message",
   typeName: "etclitepb.FindKeysRequest",
   rows: () => [
@@ -239,7 +239,7 @@ export interface FindKeysResponse {
   looked_at: bigint;
 }
 
-export const FindKeysResponseSchema: MessageTable<typeof pb.FindKeysResponseSchema, FindKeysResponse> = {
+/** @internal */ export const FindKeysResponseSchema: MessageTable<typeof pb.FindKeysResponseSchema, FindKeysResponse> = {
   kind: "message",
   typeName: "etclitepb.FindKeysResponse",
   rows: () => [
@@ -253,7 +253,7 @@ export const FindKeysResponseSchema: MessageTable<typeof pb.FindKeysResponseSche
 export interface BackupStateRequest {
 }
 
-export const BackupStateRequestSchema: MessageTable<typeof pb.BackupStateRequestSchema, BackupStateRequest> = {
+/** @internal */ export const BackupStateRequestSchema: MessageTable<typeof pb.BackupStateRequestSchema, BackupStateRequest> = {
   kind: "message",
   typeName: "etclitepb.BackupStateRequest",
   rows: () => [],
@@ -266,7 +266,7 @@ export interface BackupStateResponse {
   waiting_entries: bigint;
 }
 
-export const BackupStateResponseSchema: MessageTable<typeof pb.BackupStateResponseSchema, BackupStateResponse> = {
+/** @internal */ export const BackupStateResponseSchema: MessageTable<typeof pb.BackupStateResponseSchema, BackupStateResponse> = {
   kind: "message",
   typeName: "etclitepb.BackupStateResponse",
   rows: () => [

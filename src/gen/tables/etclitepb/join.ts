@@ -11,7 +11,7 @@ export interface BootstrapStatus {
   token_digest: string;
 }
 
-export const BootstrapStatusSchema: MessageTable<typeof pb.BootstrapStatusSchema, BootstrapStatus> = {
+/** @internal */ export const BootstrapStatusSchema: MessageTable<typeof pb.BootstrapStatusSchema, BootstrapStatus> = {
   kind: "message",
   typeName: "etclitepb.BootstrapStatus",
   rows: () => [
@@ -30,7 +30,7 @@ export interface Unjoined {
   claim: Claim | undefined;
 }
 
-export const UnjoinedSchema: MessageTable<typeof pb.UnjoinedSchema, Unjoined> = {
+/** @internal */ export const UnjoinedSchema: MessageTable<typeof pb.UnjoinedSchema, Unjoined> = {
   kind: "message",
   typeName: "etclitepb.Unjoined",
   rows: () => [
@@ -49,7 +49,7 @@ export interface Claim {
   last_index: bigint;
 }
 
-export const ClaimSchema: MessageTable<typeof pb.ClaimSchema, Claim> = {
+/** @internal */ export const ClaimSchema: MessageTable<typeof pb.ClaimSchema, Claim> = {
   kind: "message",
   typeName: "etclitepb.Claim",
   rows: () => [
@@ -66,7 +66,7 @@ export interface InitialMember {
   peer_urls: string[];
 }
 
-export const InitialMemberSchema: MessageTable<typeof pb.InitialMemberSchema, InitialMember> = {
+/** @internal */ export const InitialMemberSchema: MessageTable<typeof pb.InitialMemberSchema, InitialMember> = {
   kind: "message",
   typeName: "etclitepb.InitialMember",
   rows: () => [
@@ -91,7 +91,7 @@ export interface Joined {
   leader_id: bigint;
 }
 
-export const JoinedSchema: MessageTable<typeof pb.JoinedSchema, Joined> = {
+/** @internal */ export const JoinedSchema: MessageTable<typeof pb.JoinedSchema, Joined> = {
   kind: "message",
   typeName: "etclitepb.Joined",
   rows: () => [
@@ -117,7 +117,7 @@ export interface JoinRequest {
   token_digest: string;
 }
 
-export const JoinRequestSchema: MessageTable<typeof pb.JoinRequestSchema, JoinRequest> = {
+/** @internal */ export const JoinRequestSchema: MessageTable<typeof pb.JoinRequestSchema, JoinRequest> = {
   kind: "message",
   typeName: "etclitepb.JoinRequest",
   rows: () => [
@@ -135,7 +135,7 @@ export interface JoinResponse {
   members: Member[];
 }
 
-export const JoinResponseSchema: MessageTable<typeof pb.JoinResponseSchema, JoinResponse> = {
+/** @internal */ export const JoinResponseSchema: MessageTable<typeof pb.JoinResponseSchema, JoinResponse> = {
   kind: "message",
   typeName: "etclitepb.JoinResponse",
   rows: () => [

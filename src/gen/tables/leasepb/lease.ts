@@ -10,7 +10,7 @@ export interface Lease {
   RemainingTTL: bigint;
 }
 
-export const LeaseSchema: MessageTable<typeof pb.LeaseSchema, Lease> = {
+/** @internal */ export const LeaseSchema: MessageTable<typeof pb.LeaseSchema, Lease> = {
   kind: "message",
   typeName: "leasepb.Lease",
   rows: () => [
@@ -24,7 +24,7 @@ export interface LeaseInternalRequest {
   LeaseTimeToLiveRequest: LeaseTimeToLiveRequest | undefined;
 }
 
-export const LeaseInternalRequestSchema: MessageTable<typeof pb.LeaseInternalRequestSchema, LeaseInternalRequest> = {
+/** @internal */ export const LeaseInternalRequestSchema: MessageTable<typeof pb.LeaseInternalRequestSchema, LeaseInternalRequest> = {
   kind: "message",
   typeName: "leasepb.LeaseInternalRequest",
   rows: () => [
@@ -36,7 +36,7 @@ export interface LeaseInternalResponse {
   LeaseTimeToLiveResponse: LeaseTimeToLiveResponse | undefined;
 }
 
-export const LeaseInternalResponseSchema: MessageTable<typeof pb.LeaseInternalResponseSchema, LeaseInternalResponse> = {
+/** @internal */ export const LeaseInternalResponseSchema: MessageTable<typeof pb.LeaseInternalResponseSchema, LeaseInternalResponse> = {
   kind: "message",
   typeName: "leasepb.LeaseInternalResponse",
   rows: () => [

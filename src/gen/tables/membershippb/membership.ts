@@ -8,7 +8,7 @@ export interface RaftAttributes {
   is_learner: boolean;
 }
 
-export const RaftAttributesSchema: MessageTable<typeof pb.RaftAttributesSchema, RaftAttributes> = {
+/** @internal */ export const RaftAttributesSchema: MessageTable<typeof pb.RaftAttributesSchema, RaftAttributes> = {
   kind: "message",
   typeName: "membershippb.RaftAttributes",
   rows: () => [
@@ -22,7 +22,7 @@ export interface Attributes {
   client_urls: string[];
 }
 
-export const AttributesSchema: MessageTable<typeof pb.AttributesSchema, Attributes> = {
+/** @internal */ export const AttributesSchema: MessageTable<typeof pb.AttributesSchema, Attributes> = {
   kind: "message",
   typeName: "membershippb.Attributes",
   rows: () => [
@@ -37,7 +37,7 @@ export interface Member {
   member_attributes: Attributes | undefined;
 }
 
-export const MemberSchema: MessageTable<typeof pb.MemberSchema, Member> = {
+/** @internal */ export const MemberSchema: MessageTable<typeof pb.MemberSchema, Member> = {
   kind: "message",
   typeName: "membershippb.Member",
   rows: () => [
@@ -51,7 +51,7 @@ export interface ClusterVersionSetRequest {
   ver: string;
 }
 
-export const ClusterVersionSetRequestSchema: MessageTable<typeof pb.ClusterVersionSetRequestSchema, ClusterVersionSetRequest> = {
+/** @internal */ export const ClusterVersionSetRequestSchema: MessageTable<typeof pb.ClusterVersionSetRequestSchema, ClusterVersionSetRequest> = {
   kind: "message",
   typeName: "membershippb.ClusterVersionSetRequest",
   rows: () => [
@@ -64,7 +64,7 @@ export interface ClusterMemberAttrSetRequest {
   member_attributes: Attributes | undefined;
 }
 
-export const ClusterMemberAttrSetRequestSchema: MessageTable<typeof pb.ClusterMemberAttrSetRequestSchema, ClusterMemberAttrSetRequest> = {
+/** @internal */ export const ClusterMemberAttrSetRequestSchema: MessageTable<typeof pb.ClusterMemberAttrSetRequestSchema, ClusterMemberAttrSetRequest> = {
   kind: "message",
   typeName: "membershippb.ClusterMemberAttrSetRequest",
   rows: () => [
@@ -78,7 +78,7 @@ export interface DowngradeInfoSetRequest {
   ver: string;
 }
 
-export const DowngradeInfoSetRequestSchema: MessageTable<typeof pb.DowngradeInfoSetRequestSchema, DowngradeInfoSetRequest> = {
+/** @internal */ export const DowngradeInfoSetRequestSchema: MessageTable<typeof pb.DowngradeInfoSetRequestSchema, DowngradeInfoSetRequest> = {
   kind: "message",
   typeName: "membershippb.DowngradeInfoSetRequest",
   rows: () => [

@@ -3,8 +3,8 @@
 import type { EnumTable, MessageTable } from "../../../codec/message-table.ts";
 import type * as pb from "../../mvccpb/kv_pb.ts";
 
-export const Event_EventType: typeof pb.Event_EventType = { PUT: 0, DELETE: 1 };
-export type Event_EventType = pb.Event_EventType;
+/** @internal */ export const Event_EventType: typeof pb.Event_EventType = { PUT: 0, DELETE: 1 };
+/** @internal */ export type Event_EventType = pb.Event_EventType;
 export const Event_EventTypeSchema: EnumTable = { kind: "enum", numbers: { PUT: 0, DELETE: 1 } };
 
 export interface KeyValue {
@@ -16,7 +16,7 @@ export interface KeyValue {
   lease: bigint;
 }
 
-export const KeyValueSchema: MessageTable<typeof pb.KeyValueSchema, KeyValue> = {
+/** @internal */ export const KeyValueSchema: MessageTable<typeof pb.KeyValueSchema, KeyValue> = {
   kind: "message",
   typeName: "mvccpb.KeyValue",
   rows: () => [
@@ -35,7 +35,7 @@ export interface Event {
   prev_kv: KeyValue | undefined;
 }
 
-export const EventSchema: MessageTable<typeof pb.EventSchema, Event> = {
+/** @internal */ export const EventSchema: MessageTable<typeof pb.EventSchema, Event> = {
   kind: "message",
   typeName: "mvccpb.Event",
   rows: () => [

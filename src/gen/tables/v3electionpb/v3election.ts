@@ -11,7 +11,7 @@ export interface CampaignRequest {
   value: Uint8Array;
 }
 
-export const CampaignRequestSchema: MessageTable<typeof pb.CampaignRequestSchema, CampaignRequest> = {
+/** @internal */ export const CampaignRequestSchema: MessageTable<typeof pb.CampaignRequestSchema, CampaignRequest> = {
   kind: "message",
   typeName: "v3electionpb.CampaignRequest",
   rows: () => [
@@ -26,7 +26,7 @@ export interface CampaignResponse {
   leader: LeaderKey | undefined;
 }
 
-export const CampaignResponseSchema: MessageTable<typeof pb.CampaignResponseSchema, CampaignResponse> = {
+/** @internal */ export const CampaignResponseSchema: MessageTable<typeof pb.CampaignResponseSchema, CampaignResponse> = {
   kind: "message",
   typeName: "v3electionpb.CampaignResponse",
   rows: () => [
@@ -42,7 +42,7 @@ export interface LeaderKey {
   lease: bigint;
 }
 
-export const LeaderKeySchema: MessageTable<typeof pb.LeaderKeySchema, LeaderKey> = {
+/** @internal */ export const LeaderKeySchema: MessageTable<typeof pb.LeaderKeySchema, LeaderKey> = {
   kind: "message",
   typeName: "v3electionpb.LeaderKey",
   rows: () => [
@@ -57,7 +57,7 @@ export interface LeaderRequest {
   name: Uint8Array;
 }
 
-export const LeaderRequestSchema: MessageTable<typeof pb.LeaderRequestSchema, LeaderRequest> = {
+/** @internal */ export const LeaderRequestSchema: MessageTable<typeof pb.LeaderRequestSchema, LeaderRequest> = {
   kind: "message",
   typeName: "v3electionpb.LeaderRequest",
   rows: () => [
@@ -70,7 +70,7 @@ export interface LeaderResponse {
   kv: KeyValue | undefined;
 }
 
-export const LeaderResponseSchema: MessageTable<typeof pb.LeaderResponseSchema, LeaderResponse> = {
+/** @internal */ export const LeaderResponseSchema: MessageTable<typeof pb.LeaderResponseSchema, LeaderResponse> = {
   kind: "message",
   typeName: "v3electionpb.LeaderResponse",
   rows: () => [
@@ -83,7 +83,7 @@ export interface ResignRequest {
   leader: LeaderKey | undefined;
 }
 
-export const ResignRequestSchema: MessageTable<typeof pb.ResignRequestSchema, ResignRequest> = {
+/** @internal */ export const ResignRequestSchema: MessageTable<typeof pb.ResignRequestSchema, ResignRequest> = {
   kind: "message",
   typeName: "v3electionpb.ResignRequest",
   rows: () => [
@@ -95,7 +95,7 @@ export interface ResignResponse {
   header: ResponseHeader | undefined;
 }
 
-export const ResignResponseSchema: MessageTable<typeof pb.ResignResponseSchema, ResignResponse> = {
+/** @internal */ export const ResignResponseSchema: MessageTable<typeof pb.ResignResponseSchema, ResignResponse> = {
   kind: "message",
   typeName: "v3electionpb.ResignResponse",
   rows: () => [
@@ -108,7 +108,7 @@ export interface ProclaimRequest {
   value: Uint8Array;
 }
 
-export const ProclaimRequestSchema: MessageTable<typeof pb.ProclaimRequestSchema, ProclaimRequest> = {
+/** @internal */ export const ProclaimRequestSchema: MessageTable<typeof pb.ProclaimRequestSchema, ProclaimRequest> = {
   kind: "message",
   typeName: "v3electionpb.ProclaimRequest",
   rows: () => [
@@ -121,7 +121,7 @@ export interface ProclaimResponse {
   header: ResponseHeader | undefined;
 }
 
-export const ProclaimResponseSchema: MessageTable<typeof pb.ProclaimResponseSchema, ProclaimResponse> = {
+/** @internal */ export const ProclaimResponseSchema: MessageTable<typeof pb.ProclaimResponseSchema, ProclaimResponse> = {
   kind: "message",
   typeName: "v3electionpb.ProclaimResponse",
   rows: () => [

@@ -9,7 +9,7 @@ export interface LockRequest {
   lease: bigint;
 }
 
-export const LockRequestSchema: MessageTable<typeof pb.LockRequestSchema, LockRequest> = {
+/** @internal */ export const LockRequestSchema: MessageTable<typeof pb.LockRequestSchema, LockRequest> = {
   kind: "message",
   typeName: "v3lockpb.LockRequest",
   rows: () => [
@@ -23,7 +23,7 @@ export interface LockResponse {
   key: Uint8Array;
 }
 
-export const LockResponseSchema: MessageTable<typeof pb.LockResponseSchema, LockResponse> = {
+/** @internal */ export const LockResponseSchema: MessageTable<typeof pb.LockResponseSchema, LockResponse> = {
   kind: "message",
   typeName: "v3lockpb.LockResponse",
   rows: () => [
@@ -36,7 +36,7 @@ export interface UnlockRequest {
   key: Uint8Array;
 }
 
-export const UnlockRequestSchema: MessageTable<typeof pb.UnlockRequestSchema, UnlockRequest> = {
+/** @internal */ export const UnlockRequestSchema: MessageTable<typeof pb.UnlockRequestSchema, UnlockRequest> = {
   kind: "message",
   typeName: "v3lockpb.UnlockRequest",
   rows: () => [
@@ -48,7 +48,7 @@ export interface UnlockResponse {
   header: ResponseHeader | undefined;
 }
 
-export const UnlockResponseSchema: MessageTable<typeof pb.UnlockResponseSchema, UnlockResponse> = {
+/** @internal */ export const UnlockResponseSchema: MessageTable<typeof pb.UnlockResponseSchema, UnlockResponse> = {
   kind: "message",
   typeName: "v3lockpb.UnlockResponse",
   rows: () => [

@@ -3,15 +3,15 @@
 import type { EnumTable, MessageTable, ServiceTable } from "../../../../../codec/message-table.ts";
 import type * as pb from "../../../../grpc/health/v1/health_pb.ts";
 
-export const HealthCheckResponse_ServingStatus: typeof pb.HealthCheckResponse_ServingStatus = { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 };
-export type HealthCheckResponse_ServingStatus = pb.HealthCheckResponse_ServingStatus;
+/** @internal */ export const HealthCheckResponse_ServingStatus: typeof pb.HealthCheckResponse_ServingStatus = { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 };
+/** @internal */ export type HealthCheckResponse_ServingStatus = pb.HealthCheckResponse_ServingStatus;
 export const HealthCheckResponse_ServingStatusSchema: EnumTable = { kind: "enum", numbers: { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } };
 
 export interface HealthCheckRequest {
   service: string;
 }
 
-export const HealthCheckRequestSchema: MessageTable<typeof pb.HealthCheckRequestSchema, HealthCheckRequest> = {
+/** @internal */ export const HealthCheckRequestSchema: MessageTable<typeof pb.HealthCheckRequestSchema, HealthCheckRequest> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthCheckRequest",
   rows: () => [
@@ -23,7 +23,7 @@ export interface HealthCheckResponse {
   status: number;
 }
 
-export const HealthCheckResponseSchema: MessageTable<typeof pb.HealthCheckResponseSchema, HealthCheckResponse> = {
+/** @internal */ export const HealthCheckResponseSchema: MessageTable<typeof pb.HealthCheckResponseSchema, HealthCheckResponse> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthCheckResponse",
   rows: () => [
@@ -34,7 +34,7 @@ export const HealthCheckResponseSchema: MessageTable<typeof pb.HealthCheckRespon
 export interface HealthListRequest {
 }
 
-export const HealthListRequestSchema: MessageTable<typeof pb.HealthListRequestSchema, HealthListRequest> = {
+/** @internal */ export const HealthListRequestSchema: MessageTable<typeof pb.HealthListRequestSchema, HealthListRequest> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthListRequest",
   rows: () => [],
@@ -43,7 +43,7 @@ export const HealthListRequestSchema: MessageTable<typeof pb.HealthListRequestSc
 export interface HealthListResponse {
 }
 
-export const HealthListResponseSchema: MessageTable<typeof pb.HealthListResponseSchema, HealthListResponse> = {
+/** @internal */ export const HealthListResponseSchema: MessageTable<typeof pb.HealthListResponseSchema, HealthListResponse> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthListResponse",
   rows: () => [
