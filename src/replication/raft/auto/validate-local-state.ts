@@ -159,7 +159,7 @@ export async function validateLocalState(local: LocalState, options: ValidateOpt
     }
     await options.publish(claimOf(local, flags, hasYielded));
     const fields = { "member-id": formatId(local.localId), reason: verdict.reason, ...verdict.fields };
-    await pacer.wait("waiting to take part in the cluster", fields);
+    await pacer.wait("waiting to rejoin the cluster", fields);
   }
   throw new ShutdownRequestedError();
 }
