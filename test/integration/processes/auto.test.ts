@@ -54,7 +54,9 @@ it("hosts cloned from one image form one cluster", { timeout: 180_000 }, async (
     for (const copy of [two, three]) cpSync(one.dataDir, copy.dataDir, { recursive: true });
     const flags = flagsOf(members, auto);
     two.start(flags);
-    await until("the copy waits", () => two.log().includes("this data is one's, which does not respond"));
+    await until("the copy waits", () =>
+      two.log().includes("the data directory belongs to member one, which does not respond"),
+    );
     three.start(flags);
     one.start(flags);
     await Promise.all(members.map((member) => member.ready()));

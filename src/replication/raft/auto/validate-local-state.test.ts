@@ -192,7 +192,10 @@ describe("a single member whose flags list a peer", () => {
   });
 
   it("replaces data from before the peer joined, even if no leader knows how far its log reached", async () => {
-    assert.match(await outcome(single("b"), joined({})), /^this data is from before a joined the cluster/);
+    assert.match(
+      await outcome(single("b"), joined({})),
+      /^the data directory dates from before a joined the cluster/,
+    );
   });
 
   it("waits for a peer that does not respond, unless it has removed members or is forced", async () => {
@@ -214,13 +217,13 @@ describe("a single member whose flags list a peer", () => {
   });
 
   it("replaces a copy of the peer's data once that peer runs", async () => {
-    const isCopy = /^this data is a copy of a's, which is running$/;
+    const isCopy = /^the data directory is a copy from member a, which is running$/;
     assert.match(await outcome(single("a"), twin), isCopy);
     assert.match(await outcome({ ...single("default"), isUnusedRestore: true }, twin), isCopy);
     assert.match(await outcome({ ...own, cluster: single("a").cluster }, joined({})), isCopy);
     assert.match(
       await outcome(single("a"), undefined),
-      /^this data is a's, which does not respond; remove a /,
+      /^the data directory belongs to member a, which does not respond; remove a /,
     );
     // The data was moved to this host, and the old host starts empty.
     assert.equal(await outcome(single("a"), empty), "starts");

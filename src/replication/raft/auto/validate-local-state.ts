@@ -204,17 +204,22 @@ function checkCopy(local: LocalState, flags: AutoFlags, peers: readonly PolledPe
   for (const { name, status } of joinedPeers(peers)) {
     if (status.clusterId !== local.clusterId) continue;
     if (name === origin || (local.isUnusedRestore && status.memberId === local.localId)) {
-      return { kind: "replace", reason: `this data is a copy of ${name}'s, which is running` };
+      return {
+        kind: "replace",
+        reason: `the data directory is a copy from member ${name}, which is running`,
+      };
     }
   }
   if (origin === undefined) return undefined;
   const status = peers.find(({ name }) => name === origin)?.status;
   if (status === undefined) {
-    const reason = `this data is ${origin}'s, which does not respond; remove ${origin} from --initial-cluster if it is gone`;
+    const reason = `the data directory belongs to member ${origin}, which does not respond; remove ${origin} from --initial-cluster if it is gone`;
     return { kind: "wait", reason };
   }
   const isStarting = status.kind === "unjoined" && status.claim?.clusterId === local.clusterId;
-  return isStarting ? { kind: "wait", reason: `this data is ${origin}'s, which is starting` } : undefined;
+  return isStarting
+    ? { kind: "wait", reason: `the data directory belongs to member ${origin}, which is starting` }
+    : undefined;
 }
 
 /** Checks that the cluster still counts on this member, and on no entry that it lacks. */
@@ -274,7 +279,7 @@ function checkExclusive(
 function checkOutgrown(local: LocalState, peers: readonly PolledPeer[]): Verdict | undefined {
   const [peer] = sameCluster(local.clusterId, peers);
   if (peer === undefined || !local.isSingleMember || local.hasRemovedMembers) return undefined;
-  const reason = `this data is from before ${peer.name} joined the cluster: its disk was rolled back`;
+  const reason = `the data directory dates from before ${peer.name} joined the cluster: its disk was rolled back`;
   return { kind: "replace", reason, isPermanent: true };
 }
 
