@@ -80,7 +80,8 @@ export class AuthState {
     return sortedByBytes([...this.#roles.keys()]);
   }
 
-  // Each mutator returns the row to store. `commit` completes a group of related changes.
+  // This mutator and the following ones each return the row to store. `commit` completes a group of related
+  // changes.
 
   setEnabled(enabled: boolean): MetaChange {
     this.#enabled = enabled;
@@ -107,7 +108,10 @@ export class AuthState {
     return { bucket: authBuckets.roles, key: rowKey(name), value: undefined };
   }
 
-  /** Increments the auth revision, which makes previously identified callers stale. */
+  /**
+   * Increments the auth revision, which makes previously authenticated callers stale. Returns `changes` plus
+   * the new revision row.
+   */
   commit(...changes: MetaChange[]): MetaChange[] {
     this.#revision++;
     return [...changes, authRevisionRow(this.#revision)];

@@ -186,7 +186,7 @@ function visit(node: Node | undefined, query: Interval, onOverlap: (interval: In
   const side = compare(query, node);
   if (side < 0) return visit(before, query, onOverlap);
   if (side > 0) {
-    // The subtree may contain longer intervals.
+    // `query` starts after this interval, but the subtree may contain longer intervals that reach it.
     if (compare({ from: node.from, to: node.lastTo }, query) !== 0) return true;
     return visit(before, query, onOverlap) && visit(after, query, onOverlap);
   }

@@ -33,6 +33,10 @@ export function checkUser(state: AuthState, caller: Caller | undefined): void {
   if (state.enabled && caller === undefined) throw errors.userEmpty();
 }
 
+/**
+ * Requires read permission on the entire range.
+ * @throws EtcdError `userEmpty`, `authOldRevision` or `permissionDenied`.
+ */
 export function checkRange(
   state: AuthState,
   caller: Caller | undefined,
@@ -47,16 +51,21 @@ export function mayRead(state: AuthState, caller: Caller, key: Uint8Array, range
   return isAdmin(state, caller) || allowedTo(state, caller.username)?.read.covers(key, rangeEnd) === true;
 }
 
+/** Requires write permission on a single key. Throws the same errors as `checkRange`. */
 export function checkWrite(state: AuthState, caller: Caller | undefined, key: Uint8Array): void {
   checkAccess(state, caller, "write", key, oneKey);
 }
 
-/** Does not check the lease that the put attaches its key to; see `leasesOfPuts`. */
+/**
+ * Requires write permission on the key, and read permission if `prevKv` is set. Does not check the put's
+ * lease; see `leasesOfPuts`.
+ */
 export function checkPut(state: AuthState, caller: Caller | undefined, request: PutRequest): void {
   checkWrite(state, caller, request.key);
   if (request.prevKv) checkRange(state, caller, request.key, oneKey);
 }
 
+/** Requires write permission on the range, and read permission if `prevKv` is set. */
 export function checkDeleteRange(
   state: AuthState,
   caller: Caller | undefined,

@@ -7,7 +7,7 @@ import { addSorted } from "./add-sorted.ts";
 import type { AuthState } from "./auth-state.ts";
 import { rootName } from "./caller.ts";
 
-/** The permission of the root role, regardless of its stored row. */
+/** The permission that is reported for the root role, regardless of its stored row. */
 const rootPermission: KeyPermission = {
   type: PermissionType.readWrite,
   key: new Uint8Array(0),

@@ -51,6 +51,10 @@ export function revokeRole(state: AuthState, name: string, role: string): MetaCh
   return state.commit(state.putUser({ ...user, roles: user.roles.filter((other) => other !== role) }));
 }
 
+/**
+ * Returns the named user.
+ * @throws EtcdError `userNotFound`.
+ */
 export function userOf(state: AuthState, name: string): UserRow {
   const user = state.user(name);
   if (!user) throw errors.userNotFound();

@@ -33,7 +33,7 @@ export interface VersionHead {
   readonly sub: number;
   /** 0 for a tombstone, like `version` and `lease`. */
   readonly createRevision: Revision;
-  /** 1 for a key's first put since it was created; 0 marks a deletion (a tombstone). */
+  /** 1 for the put that creates the key, incremented by each later put; 0 marks a deletion (a tombstone). */
   readonly version: number;
   readonly lease: LeaseId;
 }
@@ -148,7 +148,7 @@ export interface HistoryPrefetcher {
 export interface CompactionPace {
   /** Versions to remove between pauses. A backend may also count versions that it only scans. */
   readonly batchRows: number;
-  /** Not called after the last batch. */
+  /** Awaited between batches, but not after the last one. */
   readonly pause: () => Promise<void>;
 }
 
@@ -180,7 +180,10 @@ export interface Backend {
   readonly name: string;
   /** Undefined for a backend that cannot become corrupt. */
   readonly corruptionJournal?: CorruptionJournal | undefined;
-  /** Sets the function that receives every corruption error before the caller does, including the last one so far. */
+  /**
+   * Sets the listener that receives every corruption error before it is thrown. If corruption was already
+   * detected, the listener is called at once with the latest error.
+   */
   onCorruption?(listener: (error: BackendCorruptError) => void): void;
   /** The position that is guaranteed to be readable. */
   readonly position: BackendPosition;

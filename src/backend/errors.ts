@@ -17,7 +17,10 @@ export class BackendCorruptError extends CorruptionError {
 /** The database is an inconsistent copy of a running one. Its rows may all be intact. */
 export class BackendCopyError extends BackendCorruptError {}
 
-/** Returns undefined if `read` encounters corruption. For optional data: the backend has already reported the error. */
+/**
+ * Returns the result of `read`, or undefined if it encounters corruption. Use it for optional data; the
+ * backend has already reported the error.
+ */
 export function unlessCorrupt<T>(read: () => T): T | undefined {
   try {
     return read();

@@ -19,7 +19,7 @@ export interface FileCheck {
   readonly count: number;
 }
 
-/** Reports corruption in the result. Rejects only on I/O errors. */
+/** Checks the file and returns any corruption as problems. Rejects only on I/O errors. */
 export async function checkFile(file: DatabaseFile): Promise<FileCheck> {
   const checker = new Checker(file);
   await checker.run();

@@ -255,7 +255,10 @@ export class MemoryBackend implements Backend {
     this.#leases.set(to, keys);
   }
 
-  /** See sqlite/compactor.ts: each version at or before `revision` has superseded the one before it. */
+  /**
+   * Uses the same algorithm as sqlite/compactor.ts: each version at or before `revision` makes its
+   * predecessor obsolete.
+   */
   async #compact(
     revision: Revision,
     signal?: { readonly aborted: boolean },

@@ -14,8 +14,8 @@ export class BulkLoadSyncer {
   readonly #sleeper = new Int32Array(new SharedArrayBuffer(4));
 
   /**
-   * `sync` false disables fsync. The descriptor stays open until SQLite has closed the file, because closing
-   * it would release SQLite's locks.
+   * If `sync` is false, nothing is synced. The descriptor stays open until SQLite has closed the file,
+   * because closing it would release SQLite's locks.
    */
   constructor(file: string, sync: boolean) {
     this.#descriptor = sync ? openSync(file, "r+") : undefined;

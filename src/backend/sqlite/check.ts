@@ -29,7 +29,10 @@ import { keyName } from "./verify-row.ts";
 export interface StoreReport {
   /** Up to 100 problem descriptions; empty if the store is intact. */
   readonly problems: readonly string[];
-  /** Whether rows that fail their checksums explain the problems. A mix of pages from different times has no such rows. */
+  /**
+   * Whether the problems can be attributed to rows that fail their checksums. A copy that mixes pages from
+   * different times has no such rows.
+   */
   readonly hasOnlyCorruptRows?: boolean;
   readonly versions: number;
   readonly keys: number;
@@ -50,6 +53,10 @@ export type OnCheckProgress = (what: string, done: number, total: number) => voi
 
 const rowsPerReport = 4096;
 
+/**
+ * Checks the store in `dir` without modifying it. Corruption and I/O errors during the check are returned as
+ * problems.
+ */
 export async function checkStore(
   dir: string,
   driver?: SqliteDriverName,
@@ -80,9 +87,10 @@ export async function checkStore(
 }
 
 /**
- * Runs `checkStore` on a database that was not closed and has been copied since. A copy made after a crash, or from a file
- * system snapshot, passes, and so does a database with corrupt rows, which reads detect by themselves.
- * Call it before the database is opened for writing: that would merge the two files.
+ * Runs `checkStore` if the database appears to have been copied while it was open. A copy made after a crash
+ * or from a file system snapshot passes. So does a database whose only problems are corrupt rows, because
+ * reads detect those. Call this before opening the database for writing, which would checkpoint the -wal file
+ * into it.
  * @throws BackendCorruptError if the files are inconsistent.
  */
 export async function verifyIfCopied(file: string, driver: SqliteDriverName | undefined): Promise<void> {
@@ -110,7 +118,8 @@ async function verifyCopy(
     if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return;
     if (isOtherFile(db, file)) ErrorType = BackendCopyError;
   } catch (error) {
-    // The writer reports I/O errors, and a closed database that it cannot open.
+    // Leave the error to the writer if it is an I/O error or if the database was closed cleanly (it has no
+    // -wal file).
     if (walBytes === undefined || !(toBackendError(error, file) instanceof BackendCorruptError)) return;
   } finally {
     db?.close();
@@ -138,7 +147,10 @@ class StoreCheck {
   keys = 0;
   /** Rows of `log` that another row references as `prev`. */
   #linked = 0;
-  /** Sum, modulo 2^32, of the seqs in `log` less those that `cur` or a link refers to. Each row has exactly one reference. */
+  /**
+   * Sum, modulo 2^32, of the seqs in `log` minus the seqs that `cur` and the `prev` links refer to. It ends
+   * at 0 if each row has exactly one reference.
+   */
   #unreferenced = 0;
   #milestones = 0;
   /** Keys attached to a lease. */
@@ -196,14 +208,14 @@ class StoreCheck {
     if (this.#problems.length >= problemsMax) throw new ProblemLimitReached();
   }
 
-  /** Also checks the index against its table. */
+  /** Runs SQLite's integrity check, which also compares the index with its table. */
   #checkStructure(): void {
     const rows = this.#db
       .prepare<{ integrity_check: string }>(`PRAGMA integrity_check(${problemsMax})`)
       .all();
     for (const { integrity_check: problem } of rows) {
       if (problem === "ok") continue;
-      // A corrupt key is out of order, or missing from its index.
+      // Key order and index errors can be caused by one corrupt key. Any other error means a corrupt page.
       this.#hasCorruptPages ||= !/PRIMARY KEY order|index cur_tombstone/.test(problem);
       this.#report(`sqlite: ${problem}`);
     }

@@ -76,7 +76,10 @@ export function valueCheck(value: Uint8Array, head: number): number {
   return crc32(value, head >>> 0) | 0;
 }
 
-/** The lease must be eight bytes long, so that a shifted boundary between lease and key is detected. */
+/**
+ * Returns the checksum of a `leased` row. The lease must be eight bytes long, so that a shifted boundary
+ * between lease and key is detected.
+ */
 export function leasedCheck(lease: Uint8Array, key: Uint8Array): number {
   if (!(lease instanceof Uint8Array) || lease.length !== 8 || !(key instanceof Uint8Array)) return noCheck;
   return crc32(key, crc32(lease)) | 0;

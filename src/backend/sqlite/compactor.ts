@@ -65,7 +65,7 @@ export class Compactor {
   readonly #deleteLog: SqliteStatement;
   readonly #deleteCur: SqliteStatement;
   readonly #deleteMilestone: SqliteStatement;
-  /** Variants for an unknown key. They scan the entire table. */
+  /** Statements for a row whose key is corrupt. They match by seq and scan the entire table. */
   readonly #deleteCurOf: SqliteStatement;
   readonly #deleteMilestoneOf: SqliteStatement;
 

@@ -42,7 +42,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   try {
     const pragma = (text: string) => pragmaValue(db, text);
     pragma("busy_timeout = 10000");
-    // Both only take effect in an empty file.
+    // These two pragmas take effect only in an empty file.
     pragma(`page_size = ${options.pageSize}`);
     pragma("auto_vacuum = INCREMENTAL");
     assert(isNew || !options.isBulkLoad, "sqlite: bulk load requires a new database");
@@ -70,9 +70,16 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   }
 }
 
-/** SQLite memory-maps the -shm file. If the disk has no space for it, the first access kills the process. */
+/**
+ * Free disk space required to create the -shm file. SQLite memory-maps that file; if the disk has no space
+ * for it, the first access kills the process.
+ */
 const sharedBytesMin = 128 * 1024;
 
+/**
+ * Checks that the disk has space for the database's -shm file, unless that file already exists.
+ * @throws BackendIoError with `diskFull` set if it does not.
+ */
 export function requireDiskSpace(file: string): void {
   const shmExists = (statSync(`${file}-shm`, { throwIfNoEntry: false })?.size ?? 0) > 0;
   const freeBytes = shmExists ? undefined : availableBytes(file);

@@ -10,7 +10,11 @@ import { BackendCorruptError } from "../errors.ts";
 
 const fileName = "corruption.jsonl";
 
-/** @throws BackendCorruptError if a complete line is invalid. A crash may leave an incomplete last line, which is overwritten. */
+/**
+ * Opens the journal in `dir` and reads its records. An incomplete last line, left by a crash, is ignored and
+ * later overwritten.
+ * @throws BackendCorruptError if a complete line is invalid.
+ */
 export async function openCorruptionJournal(dir: string): Promise<CorruptionJournal> {
   const file = join(dir, fileName);
   const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) => {

@@ -145,7 +145,8 @@ function prepare(db: SqliteDatabase, span: string): SpanStatements {
     boundary: db.prepare(boundary),
     // A live key has existed without interruption since its create revision.
     old: db.prepare(`SELECT count(*) AS live FROM cur WHERE ${span} AND version > 0 AND create_rev <= +?`),
-    // A key whose only version is newer did not exist yet. Tombstones and re-created keys remain undecided.
+    // Selects the keys that need a history lookup: those deleted or re-created after the revision. A key
+    // whose only version is newer did not exist yet and is excluded.
     newer: db.prepare(`SELECT ${curColumns} FROM cur WHERE ${span} AND main > +? AND chain > 0
       AND (version = 0 OR create_rev > +?)
       ORDER BY key LIMIT ${pastVisitsMax + 1}`),

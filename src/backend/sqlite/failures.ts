@@ -3,7 +3,7 @@ import { diagnoseDatabaseAccess } from "../../runtime/access-error.ts";
 import { SqliteCode, sqliteCodeOf } from "../../runtime/sqlite.ts";
 import { BackendClosedError, BackendCopyError, BackendCorruptError, BackendIoError } from "../errors.ts";
 
-/** SQLite's messages for an unrecognized header, which has no error code. */
+/** Matches SQLite's messages for an unrecognized header, for which there is no specific error code. */
 const unsupported = /^(unsupported file format|.*malformed database schema)/;
 
 /** Whether SQLite reported a full disk. This excludes a failed fsync, after which data may be lost. */
@@ -15,7 +15,7 @@ export function toBackendError(error: unknown, file: string): Error {
   switch (sqliteCodeOf(error)) {
     case SqliteCode.corrupt:
       return new BackendCorruptError(file, error.message, "the database is corrupt", error);
-    // The backend inserts only rows that an intact database does not have.
+    // The backend's inserts cannot violate a constraint unless the database is corrupt.
     case SqliteCode.constraint:
       return new BackendCorruptError(file, error.message, "a table has an unexpected row", error);
     case SqliteCode.notADatabase:

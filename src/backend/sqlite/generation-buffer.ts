@@ -155,13 +155,13 @@ export class GenerationReader {
     return this.#bytes.toString("latin1", at, at + this.#word(row, 1));
   }
 
-  /** A view of the buffer. */
+  /** Returns a view into the buffer, not a copy. */
   key(row: number): Uint8Array {
     const at = this.#keyAt[row]!;
     return this.#bytes.subarray(at, at + this.#word(row, 1));
   }
 
-  /** A view of the buffer. */
+  /** Returns a view into the buffer, not a copy. */
   value(row: number): Uint8Array {
     const at = this.#keyAt[row]! + this.#word(row, 1);
     return this.#bytes.subarray(at, at + this.#word(row, 2));

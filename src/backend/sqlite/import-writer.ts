@@ -55,7 +55,7 @@ export class ImportWriter {
   readonly #replaced = new Map<number, Uint8Array>();
   #milestones: { readonly key: string; readonly seq: number }[] = [];
   #keyBytes = 0;
-  /** The keys in `cur`, once there are any. */
+  /** Bloom filter of the keys in `cur`; undefined until the first flush. */
   #known: KeyFilter | undefined;
 
   constructor(db: SqliteDatabase, file: string, keysMax: number) {

@@ -64,8 +64,8 @@ const missesMin = 5_000;
 const keyBytesMin = 128;
 const bitsPerKey = 16;
 /**
- * The minimum size holds a million keys, because rebuilding a larger filter takes minutes under heavy write
- * load.
+ * The smallest filter is sized for a million keys, because replacing it with a larger one takes minutes under
+ * heavy write load.
  */
 const [filterBytesMin, filterBytesMax] = [1024 * 1024, 4 * 1024 * 1024];
 /** Above this many keys, the largest filter has a false positive rate of about 10%. */
@@ -95,8 +95,8 @@ export class KnownKeys {
   }
 
   /**
-   * Whether a filter should be built. An existing filter is rebuilt after many false positives, once the
-   * database has doubled in size.
+   * Whether a filter should be built. An existing filter is rebuilt only if it has had many false positives
+   * and the database has doubled in size.
    */
   isDue(bytesInUse: number): boolean {
     const isWorthIt = this.#misses >= this.#missesMin && bytesInUse >= 2 * this.#bytesInUse;

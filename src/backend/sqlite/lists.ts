@@ -136,8 +136,8 @@ export class ListReader {
   }
 
   /**
-   * Skips the search when the caller resumes after the last row. In a `log` with gaps, the search reads rows
-   * from across the table.
+   * Returns the seq of a history position. Skips the search when the caller resumes after the last row,
+   * because in a `log` with gaps the search reads rows from across the table.
    */
   #seqOf({ revision, sub }: { revision: number; sub: number }, last: LogPosition | undefined): number {
     if (last?.main === revision && last.sub === sub) return last.seq;

@@ -14,7 +14,7 @@ import { keyName, verifyLogHead, verifyLogRow } from "./verify-row.ts";
 
 const headColumns = "seq, main, sub, create_rev, version, lease, prev, chain, head_check, key";
 
-/** Above every sub-revision. */
+/** A sub-revision greater than any real one. */
 export const lastSub = Number.POSITIVE_INFINITY;
 
 export class PastReader {
@@ -112,7 +112,7 @@ export class PastReader {
     } while (seq > targetSeq);
     const row = this.#row.get(seq);
     if (!row) {
-      // A key's first version can only follow a tombstone, which compaction may have removed.
+      // If the successor created the key, the missing row was a tombstone, which compaction may have removed.
       return successor.version === 1 ? undefined : this.#missing(seq, key, at);
     }
     verifyLogRow(row, this.#file);

@@ -7,8 +7,8 @@ import type { HistoryPosition, HistoryPrefetcher } from "../backend.ts";
 import { pragmaValue } from "./connection.ts";
 
 /**
- * Maximum rows between clock checks; fewer if values are large. A caller must not read more history than this
- * at once.
+ * Maximum rows between clock checks; fewer if values are large. The main thread must not read more history
+ * rows than this in one call.
  */
 const batchRowsMax = 512;
 /** Maximum bytes per prefetch, unless a single value is larger. */
@@ -65,7 +65,8 @@ export class LogPrefetchReader {
       const from = last?.seq ?? seq;
       const batch = this.#nextBatch(from, bytesMax);
       bytes += batch.bytes;
-      // Defer the entire batch to the next window: a reader that resumes at its start relies on its length.
+      // Defer the entire batch to the next window: a read that starts at a batch boundary relies on that
+      // batch being fully prefetched.
       if (last !== undefined && bytes > bytesMax) break;
       if (withValues && batch.longValues > 0) this.#loadValues.get(from, batch.seq);
       if (batch.rows < this.#batchRows) return undefined;

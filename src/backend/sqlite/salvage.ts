@@ -47,7 +47,8 @@ export class Salvage {
 
   private constructor(db: SqliteDatabase, file: string) {
     verify(db, file);
-    // That check fails only the first access to a cached page, and both passes over `log` must see the same rows.
+    // `cell_size_check` fails only on the first access to a cached page, but both passes over `log` must see
+    // the same rows.
     pragmaValue(db, "cell_size_check = OFF");
     this.#db = db;
     this.#file = file;
@@ -55,7 +56,10 @@ export class Salvage {
     this.position = toPosition(this.#state);
   }
 
-  /** Opens the database read-only. @throws BackendCorruptError if its header, schema or position is unreadable. */
+  /**
+   * Opens the database read-only.
+   * @throws BackendCorruptError if its header, schema or position is unreadable.
+   */
   static async open(dir: string): Promise<Salvage> {
     const file = join(dir, fileName);
     let db: SqliteDatabase | undefined;
@@ -72,7 +76,10 @@ export class Salvage {
     this.#db.close();
   }
 
-  /** Holds every key in memory, but no values. @throws BackendCorruptError for a corrupt row that is not expendable. */
+  /**
+   * Copies the intact data into `target`. Holds every key in memory, but no values.
+   * @throws BackendCorruptError for a corrupt row in a bucket that is not expendable.
+   */
   async copyTo(target: Pick<Backend, "write">, options: SalvageOptions): Promise<Salvaged> {
     const { meta, incompleteBuckets } = this.#readMeta(options);
     const { replacements, unconfirmed, isIndexIntact, unexplained, hasLostRows, rowCount } = this.#survey();
@@ -89,7 +96,7 @@ export class Salvage {
         [versions, sizeBytes] = [[], 0];
       }
       const version = versionFrom(row, toBinaryKey(row.key), value ?? noBytes);
-      // Without its row in `cur`, nothing proves that a lost row did not supersede this one.
+      // If the key's row in `cur` is lost too, a lost row of `log` may have superseded this version.
       const mayBeStale = unconfirmed.get(version.key) === row.seq && row.seq < lastUnexplained;
       if (row.version !== 0 && (value === undefined || mayBeStale)) placeholders.push(version);
       versions.push(version);
@@ -153,7 +160,10 @@ export class Salvage {
     for (const row of replacements.slice(next)) yield this.#recover(row);
   }
 
-  /** The value of a row with a corrupt head is intact if the head from `cur` makes its checksum valid. */
+  /**
+   * Recovers the value of a `log` row whose head is corrupt. The value is intact if its checksum is valid
+   * with the head from `cur`.
+   */
   #recover(row: CurRow): { row: CurRow; value: Uint8Array | undefined } {
     const stored = this.#logRow(row.seq);
     const isIntact =

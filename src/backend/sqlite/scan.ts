@@ -39,7 +39,10 @@ interface Walk {
   /** Bytes of keys and values. */
   size: number;
   last: Uint8Array | undefined;
-  /** Deleted keys seen since `visited` was `visitedBefore`. Only used while `sparse` is true. */
+  /**
+   * Number of deleted keys seen since `visited` was equal to `visitedBefore`. Used only while `sparse` is
+   * true.
+   */
   dead: number;
   visitedBefore: number;
   sparse: boolean;

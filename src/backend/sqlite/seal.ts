@@ -30,11 +30,13 @@ interface Seal extends Totals {
   readonly fileId: string;
   /** Modification time of the database file. Absent if a checkpoint, which changes it, follows. */
   readonly mtimeNs?: string;
-  /** The writer closed the database, and the file was complete before this seal reached it. */
+  /**
+   * Set if the writer closed the database. All other changes were checkpointed before this seal was written.
+   */
   readonly isClosed?: true;
 }
 
-/** What follows the transaction that writes a seal. */
+/** Why a seal is written: as part of a regular transaction, before a checkpoint, or before closing. */
 export type SealOccasion = "transaction" | "checkpoint" | "close";
 
 export class SealWriter {
@@ -97,15 +99,20 @@ export function isCopy(db: SqliteDatabase, file: string, walBytes: number | unde
   const seal = readSeal(db);
   const hasFrames = (walBytes ?? 0) > 0;
   if (seal?.isClosed && !hasFrames) return false;
-  // Only closing removes the -wal file. Older etclite releases wrote no seal.
+  // There is no -wal file although the seal is not marked closed, so this is a copy. A database without a
+  // seal is from an older etclite release.
   if (walBytes === undefined) return seal !== undefined;
   const { fileId, mtimeNs } = identify(file);
   if (seal?.fileId !== fileId) return true;
-  // Overwritten in place. Without frames in the -wal file, the seal predates the checkpoint at the last start.
+  // A different modification time means that the file was overwritten in place. If the -wal file has no
+  // frames, the times cannot be compared, because the seal predates the checkpoint at the last start.
   return hasFrames && seal.mtimeNs !== undefined && seal.mtimeNs !== mtimeNs;
 }
 
-/** Whether an intact seal names another file, as opposed to this file before it was modified in place. */
+/**
+ * Whether the seal is intact and was written to a different file. False if this file was only modified in
+ * place.
+ */
 export function isOtherFile(db: SqliteDatabase, file: string): boolean {
   const seal = readSeal(db);
   return seal !== undefined && seal.fileId !== identify(file).fileId;

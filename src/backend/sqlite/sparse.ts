@@ -2,11 +2,11 @@
  * Scans ranges in which most keys are uncompacted tombstones. SQLite filters these out ten times faster than
  * they can be fetched and verified.
  *
- * Skipped rows are not checksummed, so each reason for skipping is confirmed by redundant data. That a key is
- * deleted: by `version`, `create_rev` and the number of entries in `cur_tombstone`. That it was deleted at
- * the requested revision: by `main` and `seq`, which increase together. If one of these is corrupt, either
- * the row is returned or the counts disagree. The caller then falls back to a row-by-row scan, which finds
- * the bad checksum.
+ * The checksums of skipped rows are not verified, so redundant data confirms each skip. `version`,
+ * `create_rev` and the number of entries in `cur_tombstone` must agree that the key is deleted. `main` and
+ * `seq`, which increase together, must agree that it was already deleted at the requested revision. If one of
+ * these is corrupt, either the row is returned or the counts disagree. The caller then falls back to a
+ * row-by-row scan, which finds the bad checksum.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { lastSub, type PastReader } from "./past.ts";

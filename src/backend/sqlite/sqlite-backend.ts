@@ -70,6 +70,10 @@ export interface SqliteBackendOptions {
 /** Maximum time for which one slice of background work delays queued writes. */
 const sliceMs = 10;
 
+/**
+ * Opens or creates the database in `options.dir` and starts the writer thread.
+ * @throws BackendCorruptError or BackendIoError if the database cannot be opened.
+ */
 export async function openSqliteBackend(options: SqliteBackendOptions): Promise<SqliteBackend> {
   const pageSize = options.pageSize ?? 4096;
   assertPageSize(pageSize);
@@ -115,7 +119,10 @@ export class SqliteBackend implements Backend {
   #lastCorruption: BackendCorruptError | undefined;
   #position: BackendPosition;
   #durable: BackendPosition;
-  /** Without a journal, the reader and the writer would block each other. */
+  /**
+   * True during a bulk load, when reads are not allowed: without a journal, the reader and the writer would
+   * block each other.
+   */
   #isBulkLoad: boolean;
   #closed = false;
   /** Serializes compaction and defragmentation. */
@@ -321,7 +328,8 @@ export class SqliteBackend implements Backend {
     const error = toBackendError(cause, this.file);
     if (!(error instanceof BackendCorruptError)) return error;
     this.#lastCorruption = error;
-    // The filter would hide corrupt rows from lookups that find them after a restart.
+    // Stop using the Bloom filter. It would let lookups bypass corrupt rows that the same lookups encounter
+    // after a restart.
     this.#keys.discard();
     this.#onCorruption?.(error);
     return error;

@@ -42,6 +42,10 @@ export function values(state: State): number[] {
   ];
 }
 
+/**
+ * Reads the `state` row.
+ * @throws BackendCorruptError if it is missing or fails its checksum.
+ */
 export function readState(db: SqliteDatabase, file: string): State {
   const row = db.prepare<StateRow>("SELECT * FROM state WHERE id = 0").get();
   if (!row) throw new BackendCorruptError(file, "state", "the state row is missing");

@@ -57,7 +57,7 @@ function handle(request: Request): void {
   idleTimer = setTimeout(() => runMaintenance(() => writer?.onIdle()), idleAfterMs);
 }
 
-/** Syncs in small increments, because one large fsync would delay the Raft WAL's. */
+/** Syncs in small increments, because one large fsync would delay the fsyncs of the Raft WAL. */
 function syncAfter(writtenBytes: number): void {
   unsyncedBytes += writtenBytes;
   if (unsyncedBytes < syncBytes) return;

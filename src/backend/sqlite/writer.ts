@@ -58,7 +58,9 @@ export class SqliteWriter {
   #bulkLoad: BulkLoadSyncer | undefined;
   #state: State;
   #durable: State;
-  /** The generation that failed. Others are rejected until it is written, to preserve their order. */
+  /**
+   * The generation that failed. Other generations are rejected until it is written, to preserve their order.
+   */
   #failedWrite: { readonly appliedIndex: number; readonly error: unknown } | undefined;
   /** The fatal error that stopped all writes, if any. */
   #fatalError: Error | undefined;
@@ -159,7 +161,7 @@ export class SqliteWriter {
     let pages = 16;
     while (performance.now() - start < budgetMs) {
       if (this.#freePages() === 0) return true;
-      // The -wal file starts with a seal, which names the database file that it applies to.
+      // Start the -wal file with a seal, which identifies the database file that it belongs to.
       if (this.#walBytes() === 0) this.#transaction(() => this.#state);
       const before = performance.now();
       this.#movePages(pages);
@@ -224,7 +226,10 @@ export class SqliteWriter {
     this.#db.exec("PRAGMA shrink_memory");
   }
 
-  /** The last connection to close also removes the -wal file. */
+  /**
+   * Checkpoints, marks the seal as closed and closes the connection. The last connection to close also
+   * removes the -wal file.
+   */
   close(): void {
     try {
       this.checkpoint();
@@ -241,8 +246,8 @@ export class SqliteWriter {
   }
 
   /**
-   * Without this, a restart after a crash during the checkpoint would mistake the modified file for a copy
-   * and check all of it.
+   * Writes a seal that announces a checkpoint. Otherwise a restart after a crash during the checkpoint would
+   * mistake the modified file for a copy and check all of it.
    */
   #announceCheckpoint(occasion: SealOccasion): void {
     try {
@@ -289,7 +294,7 @@ export class SqliteWriter {
 
   #transaction(change: () => State): void {
     this.#throwIfFailed();
-    // The database file must stop claiming to be closed before a checkpoint changes any other page of it.
+    // Clear the seal's closed flag in the database file before a checkpoint changes any other page.
     if (this.#seal.isClosed) this.#sealAndCheckpoint("checkpoint");
     try {
       this.#begin.run();
@@ -306,13 +311,16 @@ export class SqliteWriter {
         throw this.#fatalError;
       }
       this.#compactor.resetRound();
-      // The WAL may be using the space for old versions of the same pages.
+      // A checkpoint may free space, because the WAL can hold several versions of the same page.
       if (isDiskFull(error)) this.checkpoint();
       throw toBackendError(error, this.file);
     }
   }
 
-  /** After a full disk or a corrupt row, the rollback leaves the database as it was. Other transactions may still succeed. */
+  /**
+   * Whether writes can continue after `error`. After a full disk or a corrupt row, the rollback leaves the
+   * database unchanged, so other transactions may still succeed.
+   */
   #canContinueAfter(error: unknown): boolean {
     return isDiskFull(error) || toBackendError(error, this.file) instanceof BackendCorruptError;
   }
