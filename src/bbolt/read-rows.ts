@@ -5,7 +5,10 @@ import type { BucketRoot, DatabaseFile } from "./database-file.ts";
 import type { Row } from "./database-source.ts";
 import type { NodePage } from "./node-page.ts";
 
-/** Even with only two children per branch, a deeper tree would need more pages than a file can have. */
+/**
+ * Maximum tree depth. Even with only two children per branch, a deeper tree would need more pages than a file
+ * can have.
+ */
 const depthMax = 64;
 
 /** A row of a leaf page, which may be a nested bucket. */
@@ -79,5 +82,5 @@ export async function readBuckets(file: DatabaseFile): Promise<Map<string, Bucke
   return buckets;
 }
 
-/** etcd uses ten buckets. */
+/** Maximum number of buckets in a file. etcd uses ten. */
 const bucketsMax = 10_000;

@@ -26,7 +26,7 @@ const caller = "config/assemble.ts";
 export interface AssembleOptions {
   /** Final values (see `finishValue`) of the explicitly set options. */
   readonly values: ReadonlyMap<FieldName, unknown>;
-  /** Names of the explicitly set flags. Unlike `values`, includes flags whose value was empty. */
+  /** Names of the explicitly set flags. Unlike `values`, this includes flags whose value was empty. */
   readonly explicit: ReadonlySet<string>;
   readonly configFile?: string;
   readonly locations?: SettingLocations;

@@ -46,7 +46,8 @@ export function formatInitialCluster(cluster: InitialCluster): string {
 
 /**
  * Validates the settings of a member that bootstraps a new cluster.
- * @throws ConfigError
+ * @throws ConfigError if `--initial-cluster` is malformed, lacks this member, has a duplicate URL or does not
+ *   match the advertised peer URLs.
  */
 export async function checkNewCluster(config: ClusterSettings, names: HostNames): Promise<InitialCluster> {
   const cluster = parseInitialCluster(config.initialCluster);
@@ -58,7 +59,8 @@ export async function checkNewCluster(config: ClusterSettings, names: HostNames)
 
 /**
  * Validates the settings of a member that joins an existing cluster.
- * @throws ConfigError
+ * @throws ConfigError if `--initial-cluster` is malformed, lacks this member or has a duplicate URL, or if
+ *   discovery is configured.
  */
 export function checkExistingCluster(
   config: ClusterSettings & Pick<Config, "discoveryEndpoints">,

@@ -10,6 +10,10 @@ const caller = "config/check-logging.ts";
 const journal = "systemd/journal";
 const streams = ["default", "stderr", "stdout"];
 
+/**
+ * Returns the resolved logging settings and the notices to log.
+ * @throws ConfigError if a logging setting is invalid.
+ */
 export function checkLogging(settings: Settings): { logging: LoggingSettings; notices: Notice[] } {
   if (settings.logger === "capnslog") throw configError("logger", "--logger=capnslog is removed in v3.5");
   if (settings.logger !== "zap")

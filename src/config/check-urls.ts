@@ -6,6 +6,10 @@ import { ConfigError, type FieldName, type Settings } from "./config.ts";
 
 const isSocket = (url: EtcdUrl): boolean => url.scheme === "unix" || url.scheme === "unixs";
 
+/**
+ * Validates all listen URLs and advertise URLs.
+ * @throws ConfigError if a listen URL cannot be bound or an advertise URL has no host.
+ */
 export function checkUrls(settings: Settings): void {
   for (const field of [
     "listenPeerUrls",

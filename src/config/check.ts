@@ -20,7 +20,10 @@ import { toSafe } from "./parse-value.ts";
 const caller = "config/check.ts";
 const electionTimeoutMsMax = 50_000;
 const recommendedRequestBytes = 10 * 1024 * 1024;
-/** The length of a gRPC message is a 32-bit integer, and etcd allows 512 KiB of overhead. */
+/**
+ * Upper limit of `--max-request-bytes`. The length of a gRPC message is a 32-bit integer, and etcd allows 512
+ * KiB of overhead.
+ */
 export const maxRequestBytesMax = 2 ** 31 - 1 - 512 * 1024;
 
 export interface CheckContext {
@@ -29,7 +32,7 @@ export interface CheckContext {
 }
 
 /**
- * Returns the warnings to log.
+ * Validates the settings and returns the warnings to log.
  * @throws ConfigError if the settings are invalid.
  */
 export function checkSettings(settings: Settings, context: CheckContext): Notice[] {

@@ -24,7 +24,7 @@ const switchKind: Kind = { type: "bool" };
 
 /**
  * Parses the arguments.
- * @throws UsageError, for which `adviceOn` may provide a hint.
+ * @throws UsageError if a flag is unknown or has an invalid value. `adviceOn` may provide a hint.
  */
 export function readCommandLine(args: readonly string[]): CommandLine {
   const values = new Map<FieldName, Plain>();

@@ -27,7 +27,7 @@ export interface GoFlags {
 export class UsageError extends Error {
   /** The offending flag without its dashes, if any. */
   readonly flag: string | undefined;
-  /** Whether the flag is undefined. */
+  /** Whether the error is an unknown flag. */
   readonly unknown: boolean;
 
   constructor(message: string, flag?: string, unknown = false) {

@@ -1,6 +1,6 @@
 /**
  * Loads a `Config` from arguments, environment and configuration file. Flags take precedence over the
- * environment, and a file relocations both. This module neither reads a clock nor prints: messages are returned
+ * environment, and a file replaces both. This module neither reads a clock nor prints: messages are returned
  * as notices.
  */
 
@@ -31,10 +31,10 @@ import { redactArgs, redactMessage } from "./redact.ts";
 import { currentFlagName, type LegacySetting, replacedFlags, replacedMessage } from "./removed-flags.ts";
 
 export interface ConfigSources {
-  /** Excludes the executable's name. */
+  /** The command-line arguments, without the executable's name. */
   readonly args: readonly string[];
   readonly env: Environment;
-  /** Throws what `fs.readFileSync` throws. */
+  /** Reads a file as text. Throws the same errors as `fs.readFileSync`. */
   readonly readFile: (path: string) => string;
   readonly defaultHost?: () => string | undefined;
 }
@@ -55,6 +55,9 @@ export type Loaded =
 
 const caller = "config/load.ts";
 
+/**
+ * Loads the configuration. Usage errors and invalid settings are returned as a `Loaded` variant, not thrown.
+ */
 export async function loadConfig(sources: ConfigSources): Promise<Loaded> {
   let line: CommandLine;
   try {
@@ -124,7 +127,7 @@ async function fromSources(
 }
 
 /**
- * Legacy flags are applied first, so that a current flag overrides the one it relocations. Feature gates
+ * Legacy flags are applied first, so that a current flag overrides the one it replaces. Feature gates
  * accumulate.
  */
 function withLegacy(
@@ -150,7 +153,10 @@ function readConfigFile({ readFile }: ConfigSources, path: string): string {
   }
 }
 
-/** Lists the flags and variables that the file causes to be ignored, because that is easy to overlook. */
+/**
+ * Returns the notices about the configuration file, with a warning that lists the flags and variables that
+ * are now ignored, because that is easy to overlook.
+ */
 function configFileNotices(path: string, line: CommandLine, env: Environment): Notice[] {
   const message =
     "loaded server configuration, other configuration command line flags and environment variables " +

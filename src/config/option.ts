@@ -44,7 +44,10 @@ export interface Option<Value = unknown> {
   readonly flag: string;
   /** The YAML key, with dots between sections. Undefined if the option has none. */
   readonly yaml: string | undefined;
-  /** Whether the YAML key is an etclite extension for a flag that etcd accepts only outside the file. */
+  /**
+   * Whether the YAML key is an etclite extension: etcd has the flag, but no key for it in its configuration
+   * file.
+   */
   readonly yamlIsExtension: boolean;
   readonly kind: Kind;
   readonly default: Value;
@@ -107,7 +110,7 @@ export const bool = (flag: string, spec: Spec<boolean>): Option<boolean> =>
 export const integer = (flag: string, go: GoInteger, spec: Spec<number>): Option<number> =>
   option(flag, { type: "integer", go }, spec, String(spec.default));
 
-/** Milliseconds; `spec.defaultText` is the default in Go's syntax. */
+/** A duration option, stored in milliseconds. `spec.defaultText` is the default in Go's duration syntax. */
 export const duration = (flag: string, spec: Spec<number> & { defaultText: string }): Option<number> =>
   option(flag, { type: "duration" }, spec, spec.defaultText);
 

@@ -1,7 +1,7 @@
 /**
  * Flags of older etcd versions that 3.7 has removed. A flag with an equivalent replacement is accepted with a
  * warning, because operators replace an older etcd with etclite without changing its flags. The others come
- * with migration advice. On the command line they are rejected, as in etcd. In a file or the environment,
+ * with migration advice: on the command line they are rejected, as in etcd; in a file or the environment,
  * where etcd ignores them silently, etclite logs the advice.
  */
 import { type FieldName, options } from "./config.ts";

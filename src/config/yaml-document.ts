@@ -71,7 +71,7 @@ const tooDeep = `values are nested more than ${depthMax} levels deep`;
 
 /**
  * Parses the first document in `text`.
- * @throws YamlError
+ * @throws YamlError if it is malformed, nested too deeply or has too many values.
  */
 export function parseYaml(text: string): YamlDocument {
   const lines = new LineCounter();

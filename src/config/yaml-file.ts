@@ -58,7 +58,8 @@ export function readYamlSettings(text: string, name: string): FromFile {
     if (root) reader.root(root);
   } catch (cause) {
     if (!(cause instanceof YamlError)) throw cause;
-    // The parser's messages can quote the source, and a value can start on a line after its key.
+    // The parser's message can quote the source, so hide it for a secret key. Search backwards for the key,
+    // because a value can start on a later line.
     const lines = text.split("\n").slice(0, cause.at.line);
     const line = lines.findLast((candidate) => /^[^#]*[\w-]:/.test(candidate)) ?? "";
     const secret = secretKeys.find((key) => line.includes(`${key.split(".").at(-1)}:`));
@@ -177,7 +178,7 @@ function canonical(key: string): string {
   return !isKnown(key) && isKnown(lower) ? lower : key;
 }
 
-/** Orders legacy keys first, so that a current key overrides the one it relocations. */
+/** Orders legacy keys first, so that a current key overrides the one it replaces. */
 function legacyFirst(pairs: readonly YamlPair[]): YamlPair[] {
   const isLegacy = ({ key }: YamlPair): boolean => replacementOf(canonical(key)) !== undefined;
   return [...pairs.filter(isLegacy), ...pairs.filter((pair) => !isLegacy(pair))];

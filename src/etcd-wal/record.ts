@@ -32,7 +32,10 @@ export function readFrameLength(view: DataView, at: number): FrameLength | undef
   return { recordBytes: low + (high & 0xffffff) * 2 ** 32, paddingBytes: top & 0x80 ? top & 7 : 0 };
 }
 
-/** @throws DecodeError if the record is malformed or has an unknown type. */
+/**
+ * Decodes a walpb.Record.
+ * @throws DecodeError if the record is malformed or has an unknown type.
+ */
 export function decodeRecord(bytes: Uint8Array): WalRecord {
   const reader = new Reader(bytes);
   let [type, crc] = [0, 0];

@@ -9,7 +9,10 @@ import { decodeConfState, encodeConfState } from "../codec/raft-log.ts";
 import { emptyConfState, type SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 
-/** @throws DecodeError if `bytes` is malformed. */
+/**
+ * Decodes a walpb.Snapshot.
+ * @throws DecodeError if `bytes` is malformed.
+ */
 export function decodeSnapshotRecord(bytes: Uint8Array): SnapshotMetadata {
   const reader = new Reader(bytes);
   let [index, term] = [0, 0];

@@ -17,7 +17,7 @@ import { type DueCheckpoints, type ExpiredLeases, Primary, type PrimaryOptions }
 
 /** The bucket that holds the lease rows. */
 export const leaseBucket = "lease";
-/** About 285 years. */
+/** The maximum lease TTL: about 285 years. */
 export const maxLeaseTtlSeconds = 9_000_000_000;
 /** Leases processed between two yields. */
 const leasesPerStep = 1000;
@@ -221,6 +221,10 @@ export class Lessor {
     this.#primary = undefined;
   }
 
+  /**
+   * Resets a lease to its full TTL if this member is the leader and the lease has not expired. `Renewal`
+   * describes what the caller must do next.
+   */
   renew(id: LeaseId, nowMs: number): Renewal {
     if (this.#primary === undefined) return { kind: "notPrimary" };
     const lease = this.#leases.get(id);

@@ -173,7 +173,8 @@ export class Primary {
       return;
     }
     lease.nextCheckpointMs = nowMs + Math.min(remainingMs / 2, this.#options.checkpointMaxMs);
-    // An existing entry has an earlier key or is at the head, so it will be examined again.
+    // An existing heap entry need not be moved: it has an earlier key or is at the head, so it will be
+    // examined again.
     lease.checkpoint ??= this.#checkpoints.add(lease.nextCheckpointMs, lease);
   }
 

@@ -71,8 +71,8 @@ export class Cluster {
     this.#removed.clear();
     for (const key of removed.keys()) {
       const id = BigInt(`0x${key}`) as MemberId;
-      // etcd 3.7 turns stale rows of removed members back into voters. It must be possible to remove those
-      // again.
+      // etcd 3.7 turns stale rows of removed members back into voters. An ID that Raft still knows is
+      // therefore not treated as removed, so that it can be removed again.
       if (confState === undefined || roleInRaft(id, confState) === undefined) this.#removed.add(id);
     }
     this.#loadMembers(members, confState);
@@ -139,7 +139,10 @@ export class Cluster {
     return this.#downgrade;
   }
 
-  /** @throws EtcdError if `change` is invalid for the current membership. */
+  /**
+   * Checks a change against the current membership.
+   * @throws EtcdError if `change` is invalid.
+   */
   validate(change: MemberChange): void {
     const { nodeId } = change;
     if (this.#removed.has(nodeId)) throw errors.memberNotFound();

@@ -1,7 +1,7 @@
 /** Client and peer TLS, and HTTP access control. */
 import { bool, integer, list, type OptionTable, origins, set, text } from "../option.ts";
 
-/** `client-transport-security.cert-file` and so on. */
+/** Returns the YAML key of a client TLS setting, such as `client-transport-security.cert-file`. */
 const client = (key: string): string => `client-transport-security.${key}`;
 const peer = (key: string): string => `peer-transport-security.${key}`;
 

@@ -8,7 +8,10 @@ import { noLease } from "../../lib/ids.ts";
 const lastSortOrder = SortOrder.descend;
 const lastSortTarget = SortTarget.value;
 
-/** @throws EtcdError ErrEmptyKey or ErrInvalidSortOption. */
+/**
+ * Validates a range request.
+ * @throws EtcdError ErrEmptyKey or ErrInvalidSortOption.
+ */
 export function checkRange(request: RangeRequest): void {
   if (request.key.length === 0) throw errors.emptyKey();
   const { sortOrder, sortTarget } = request;
@@ -31,14 +34,20 @@ export function checkRangeStream(request: RangeRequest): void {
   }
 }
 
-/** @throws EtcdError ErrEmptyKey, ErrValueProvided or ErrLeaseProvided. */
+/**
+ * Validates a put request.
+ * @throws EtcdError ErrEmptyKey, ErrValueProvided or ErrLeaseProvided.
+ */
 export function checkPutRequest(request: PutRequest): void {
   if (request.key.length === 0) throw errors.emptyKey();
   if (request.ignoreValue && request.value.length !== 0) throw errors.valueProvided();
   if (request.ignoreLease && request.lease !== noLease) throw errors.leaseProvided();
 }
 
-/** @throws EtcdError ErrEmptyKey. */
+/**
+ * Validates a delete request.
+ * @throws EtcdError ErrEmptyKey.
+ */
 export function checkDeleteRange(request: DeleteRangeRequest): void {
   if (request.key.length === 0) throw errors.emptyKey();
 }

@@ -65,8 +65,8 @@ export class HotCache {
   }
 
   /**
-   * Second-chance eviction: evicts the oldest entries, but spares once those that were read. This is nearly
-   * as effective as strict LRU, and a hit only sets a flag instead of moving an entry.
+   * Second-chance eviction: evicts the oldest entries, but an entry that was read is spared once. This is
+   * nearly as effective as strict LRU, and a hit only sets a flag instead of moving an entry.
    */
   #evict(): void {
     for (const [key, entry] of this.#entries) {

@@ -2,8 +2,8 @@
  * The store's state: an active generation that receives changes, at most one sealed generation that is being
  * flushed, and the backend below them. The topmost layer that contains a key wins.
  *
- * One transaction is written at a time. Its versions go directly into the active generation at `revision +
- * 1`, so readers at `revision` do not see them. `commit` makes them visible by incrementing `revision`.
+ * One transaction is written at a time. Its versions go directly into the active generation at the next
+ * revision, so readers at `revision` do not see them. `commit` makes them visible by incrementing `revision`.
  */
 
 import type { Backend, BinaryKey, Version, VersionHead } from "../../backend/backend.ts";
@@ -67,9 +67,9 @@ export class Layers {
   /** Keys created minus keys deleted by the transaction in progress. */
   #pendingKeys = 0;
   /**
-   * No key greater than this one is live in the backend; undefined if unknown. Ascending keys, as in a bulk
-   * load or with timestamps in keys, are thus known to be new without a backend lookup, which is most of the
-   * cost of their put.
+   * No key greater than this one is live in the backend; undefined if unknown. Keys written in ascending
+   * order (a bulk load, or keys with timestamps) are thus known to be new without a backend lookup, which
+   * would be most of the cost of the put.
    */
   #lastKey: BinaryKey | undefined;
   /** A transaction was aborted after making some of its changes, so the state is inconsistent. */
