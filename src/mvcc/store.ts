@@ -215,7 +215,7 @@ export class MvccStore implements KeyValueStore {
       const plan = yield* planTxn(view, request);
       return yield* read(view, plan, TxnReads.rejecting(compactRevision, meter), compactRevision);
     }
-    // Its ranges may read any revision that is not compacted now.
+    // Pin the compact revision, because the transaction's ranges may read any revision from there on.
     return yield* whilePinned(this.#pins, Math.max(compactRevision, 0) as Revision, steps());
   }
 
@@ -272,7 +272,8 @@ export class MvccStore implements KeyValueStore {
     const layers = this.#layers;
     const keys = yield* leaseKeys(new ReadView(layers, layers.revision), lease);
     for (let i = 0; i < keys.length; i++) {
-      // A corrupt index row must fail this entry, and not the write of the whole generation.
+      // Verify the key's row now, so that corruption fails this entry instead of the write of the entire
+      // generation.
       layers.headWritten(keys[i]!);
       layers.remove(keys[i]!, fromBinaryKey(keys[i]!));
       if (i % 256 === 255) yield;

@@ -52,8 +52,8 @@ export interface StoreEvent {
 }
 
 /**
- * A Range response with its header revision: the store's revision when the read started, not the requested
- * one.
+ * A Range response with its header revision, which is the store's revision when the read started, not the
+ * requested one.
  */
 export interface RangeResult extends RangeResponse {
   readonly revision: Revision;
@@ -70,7 +70,10 @@ export interface RevisionHash {
 
 /** Changes in order. Contains only complete revisions. */
 export interface ChangeSlice {
-  /** Set if the revision `upTo` is unreadable; `versions` is then empty. A corrupt value alone yields a `CorruptVersion`. */
+  /**
+   * Set if the revision `upTo` is unreadable; `versions` is then empty. If only a value is corrupt, this is
+   * not set and `versions` contains a `CorruptVersion`.
+   */
   readonly corruption?: BackendCorruptError;
   readonly versions: readonly Version[];
   /** All changes up to and including this revision are in this slice or precede it. */
@@ -186,8 +189,11 @@ export interface KeyValueStore {
   /** Applies one request as one revision. `index` and `term` are those of its log entry. */
   applyPut(request: PutRequest, index: RaftIndex, term: Term): PutResponse;
   applyDeleteRange(request: DeleteRangeRequest, index: RaftIndex, term: Term): Steps<DeleteRangeResponse>;
-  /** With `skipRanges` (InternalRaftRequest's skip_range_execution) ranges, and the previous values of deletes, are
-   * returned empty: only the member that responds to the client needs them. */
+  /**
+   * Applies a transaction. With `skipRanges` (InternalRaftRequest's skip_range_execution), ranges return no
+   * rows and puts and deletes return no previous values, because only the member that responds to the client
+   * needs them.
+   */
   applyTxn(request: TxnRequest, index: RaftIndex, term: Term, skipRanges?: boolean): Steps<TxnResponse>;
   /**
    * Runs a read-only transaction, which needs no log entry and creates no revision. It sees one revision

@@ -61,8 +61,9 @@ function campaign(raft: Raft, kind: CampaignKind): void {
     });
   }
   if (pre || tracker.size === 1) {
-    // A pre-vote is not binding, so it need not be persisted. A single member need not wait for its own vote
-    // either: its term, vote and first entry are persisted together before any of them is externally visible.
+    // Count this member's own vote immediately. A pre-vote is not binding, so it need not be persisted. A
+    // single member need not wait for the disk either: its term, vote and first entry are persisted together
+    // before any of them is externally visible.
     countVote(raft, raft.id, true);
   } else {
     raft.send({ type: MessageType.voteResp, to: raft.id });
@@ -118,9 +119,9 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
 }
 
 /**
- * Rejects a vote request and includes this member's commit index and its term (etcd leaves these fields empty
- * and ignores them). Otherwise, a candidate that does not know that a removal of voters is committed could
- * wait forever for their votes: they have longer logs, but cannot campaign themselves.
+ * Rejects a vote request and includes this member's commit index and the term at that index (etcd leaves
+ * these fields empty and ignores them). Otherwise, a candidate that does not know that a removal of voters is
+ * committed could wait forever for their votes: they have longer logs, but cannot campaign themselves.
  */
 export function rejectVote(raft: Raft, { type, from }: Message): void {
   const { log } = raft;

@@ -25,7 +25,10 @@ const response: ReadonlySet<MessageType> = new Set([
   MessageType.readIndexResp,
 ]);
 
-/** Client requests keep their original sender when forwarded, so they can return to that sender. */
+/**
+ * Client requests keep their original sender when forwarded, so a member can receive one that names itself as
+ * the sender.
+ */
 const forwardable: ReadonlySet<MessageType> = new Set([
   MessageType.prop,
   MessageType.readIndex,

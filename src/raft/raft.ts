@@ -66,8 +66,8 @@ export class Raft {
   /** The target of the leadership transfer in progress (dissertation 3.10). */
   leadTransferee: MemberId = noMember;
   /**
-   * Ticks left for a leader that is no longer a voter to transfer leadership before it steps down. 0 for a
-   * voter.
+   * Ticks left for a leader that is no longer a voter to transfer leadership before it steps down. 0 while it
+   * is a voter.
    */
   leavingTicks = 0;
   /** No configuration change is accepted until this index is applied (dissertation 4.1). */
@@ -200,7 +200,7 @@ export class Raft {
     else this.deferredMessages.push(message);
   }
 
-  /** Makes the state at `applied` available as a snapshot from startup. */
+  /** Makes the state at `applied` available as a snapshot immediately after startup. */
   #initSnapshotMeta(confState: ConfState): void {
     const { applied } = this.log;
     const term = this.log.term(applied);

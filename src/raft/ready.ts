@@ -40,7 +40,8 @@ export interface Ready {
   readonly readStates: readonly ReadState[];
   readonly logReads: readonly LogRead[];
   /**
-   * False if at most the commit index changed. It can then be written lazily, without calling `persisted`.
+   * False if nothing but the commit index changed. The hard state can then be written lazily, without calling
+   * `persisted`.
    */
   readonly mustSync: boolean;
   /** The argument for `persisted`, or 0 if no call is needed. Tokens increase monotonically. */

@@ -42,7 +42,7 @@ export function becomeLeader(raft: Raft): void {
   raft.reset(raft.term);
   raft.role = "leader";
   raft.leader = raft.id;
-  // Conservative: an uncommitted configuration change may be anywhere in the log.
+  // Assume that the log contains an uncommitted configuration change, which could be at any index.
   raft.pendingConfIndex = log.last;
   const self = tracker.progress.get(raft.id);
   assert(self !== undefined, "raft: a leader must be a member");

@@ -9,7 +9,10 @@
  */
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 
-/** A segment uses about 60 bytes plus its first key: 1 to 2 MB in total, regardless of the number of keys. */
+/**
+ * Default segment limit. A segment uses about 60 bytes plus its first key, so the cache takes 1 to 2 MB
+ * regardless of the number of keys.
+ */
 const segmentsMaxDefault = 16_384;
 /** Limit on the total size of the segments' first keys. */
 const keyBytesMax = 4 * 1024 * 1024;
@@ -108,7 +111,8 @@ export class LiveCounts {
       this.#insert(from, live);
     }
     if (!isToEnd) this.#insert(to!, rest);
-    // Two counts of the same keys can differ only if the backend's pages are corrupt.
+    // A negative remainder means that two counts of the same keys disagree, which only corrupt backend pages
+    // can cause.
     if (rest < 0 || this.#keyBytes > keyBytesMax) this.#reset();
     else if (this.#size > this.#segmentsMax) this.#merge();
   }

@@ -16,7 +16,7 @@ import type { RowBlock } from "./row-block.ts";
 /** Memory used by a block in addition to its rows: objects, and the first and last key. */
 const blockOverheadBytes = 600;
 const rowOverheadBytes = 12;
-/** Bounds the duration of a pass over all blocks. */
+/** Maximum number of blocks, which bounds the duration of a pass over all of them. */
 const blocksMax = 16_384;
 /**
  * A block with more pending changes than this is evicted, because it is written more often than it is read.
@@ -79,8 +79,8 @@ export class RowCache {
   }
 
   /**
-   * Starts recording changes. Call it before a read whose rows may be added. Changes up to revision `latest`
-   * may be unrecorded.
+   * Starts recording changes, unless already recording. Call it before a read whose rows may be passed to
+   * `add`. Changes up to revision `latest` may not have been recorded.
    */
   startTracking(latest: Revision): void {
     if (!this.#isIdle || this.#limitBytes === 0) return;

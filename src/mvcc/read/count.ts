@@ -33,8 +33,8 @@ export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
     const sum = layers.liveCounts.sum(span);
     if (typeof sum === "number") return sum - since;
     const isComplete = countAndRecord(layers, sum);
-    // A short count finishes in its first step, because a second step may have to wait for a client to read
-    // its large responses.
+    // Avoid yielding in a short count, because its next step could be delayed until a client has read its
+    // large responses.
     if (!isComplete || segments % segmentsPerStep === 0) yield;
   }
 }

@@ -99,9 +99,12 @@ class Hasher {
   #batch = new Uint8Array(batchBytes);
   #batchView = new DataView(this.#batch.buffer);
   #batchEnd = 0;
-  /** The view at the compact revision. Set only if no key is live at the view's revision. */
+  /** A view at the compact revision. Set only if no key is live at the revision being hashed. */
   #atCompaction: ReadView | undefined;
-  /** Keys with versions after the compact revision. If undefined, the backend is queried for each version. */
+  /**
+   * Keys with versions after the compact revision. If this is undefined, the backend is queried for each
+   * version.
+   */
   #changed: Set<BinaryKey> | undefined;
 
   readonly #isCompactionHash: boolean;
@@ -150,8 +153,8 @@ class Hasher {
   }
 
   /**
-   * Handles an exception in etcd's rule: if no key is live at all, changes after the compact revision
-   * supersede nothing.
+   * Reproduces a special case in etcd: if no key is live at all, changes after the compact revision do not
+   * supersede older versions.
    */
   *#checkForLiveKeys(): Steps<void> {
     if (this.#compactRevision <= 0) return;
@@ -167,7 +170,7 @@ class Hasher {
 
   /**
    * Whether the view's revision has a tombstone. etcd's compaction keeps the tombstones of its own revision,
-   * so the exception does not apply even though no key is live.
+   * so the special case in `#checkForLiveKeys` does not apply even though no key is live.
    */
   #endsWithTombstone(): boolean {
     const { backend, revision, sealed, active } = this.#view;
@@ -257,7 +260,7 @@ function bareKeyValue(key: Uint8Array) {
   return { key, createRevision: 0, modRevision: 0, version: 0, value: new Uint8Array(0), lease: noLease };
 }
 
-/** Includes the tombstone marker. */
+/** Maximum length of a revision key in etcd's bucket, including the tombstone marker. */
 const revisionBytesMax = 18;
 
 /** Writes the row's key in etcd's bucket at `at` and returns the offset after it. */

@@ -36,7 +36,10 @@ export interface Level {
   readonly next: BinaryKey | undefined;
 }
 
-/** A page of keys ends before it exceeds this size, unless it would be empty. With `next` it stays below gRPC's default 4 MiB. */
+/**
+ * Maximum bytes of keys in a page; only a page with a single key may be larger. Together with `next`, a page
+ * stays below gRPC's default limit of 4 MiB.
+ */
 export const pageBytesMax = 1024 * 1024;
 /** Rows per read. Kept small, because most of them may be skipped. */
 const rowsPerReadMin = 2;

@@ -105,7 +105,8 @@ export function heldBytesOf(request: RangeRequest, { key, value }: Pick<Version,
 
 /**
  * Returns the rows and totals of a request at `view`, whose revision was chosen with `readRevision`. A read
- * in key order stops early once its rows exceed `bytesMax` by `heldBytesOf`; the caller must check for that.
+ * in key order stops early once its rows, as measured by `heldBytesOf`, exceed `bytesMax`; the caller must
+ * check for that.
  */
 export function* rangeRows(
   view: ReadView,

@@ -50,7 +50,10 @@ export class ReadPins {
     for (const pin of this.#pins) if (pin.revision < before) this.#expire(pin);
   }
 
-  /** As `expire`, but only for reads that depend on a client: streams, and reads without a step since the previous call. */
+  /**
+   * Like `expire`, but only for reads that a client can delay: streamed reads, and reads that have not taken
+   * a step since the previous call.
+   */
   expireSlow(before: Revision): void {
     for (const pin of this.#pins) {
       if (pin.revision < before && (pin.isStreamed || !pin.hasAdvanced)) this.#expire(pin);
@@ -66,7 +69,8 @@ export class ReadPins {
 }
 
 /**
- * A read must call this after each pause, before it accesses the backend again.
+ * A read must call this after each pause, before it accesses the backend again. It also records that the read
+ * has advanced.
  * @throws EtcdError ErrCompacted if the pin has expired.
  */
 export function assertNotExpired(pin: ReadPin): void {

@@ -57,7 +57,10 @@ export class ReadView {
     return this.backend.versionAt(key, this.backendRevision);
   }
 
-  /** Like `versionAt`, but succeeds with an empty value if only the latest value is corrupt. */
+  /**
+   * Like `versionAt`, but for callers that do not need the value: if only the latest value is corrupt, it
+   * returns the version with an empty value.
+   */
   keyAt(key: BinaryKey): Version | undefined {
     try {
       // Reading the value too fills the cache for the operations that usually follow.

@@ -32,8 +32,9 @@ export class SharedHashes {
   }
 
   /**
-   * As `hashByRevision`. A call for the current revision (0) that finds a pass at an outdated one waits for it and shares the
-   * next, so a burst of calls costs at most two passes while the store is being written.
+   * Like `hashByRevision`, but shares a pass. If a call for the current revision (0) finds a pass at an older
+   * revision, it waits for that pass and shares the next one. A burst of calls therefore costs at most two
+   * passes while the store is being written.
    */
   *hash(requested: number): DiskSteps<RevisionHash> {
     const { revision, compactRevision } = this.#layers;

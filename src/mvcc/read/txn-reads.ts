@@ -37,12 +37,15 @@ export class TxnReads {
     this.#meter = meter;
   }
 
-  /** For reads outside apply: they throw ResourceExhausted at the limit. */
+  /** Creates a reader for use outside apply. Its reads throw ResourceExhausted at the limit. */
   static rejecting(compacted: Revision, meter?: Meter): TxnReads {
     return new TxnReads(compacted, txnResponseBytesMax, true, meter);
   }
 
-  /** For reads in apply, which must not fail: at twice the limit they omit the remaining pairs and set `more`. */
+  /**
+   * Creates a reader for apply, where reads must not fail. At twice the limit they omit the remaining pairs
+   * and set `more`.
+   */
   static truncating(compacted: Revision): TxnReads {
     return new TxnReads(compacted, 2 * txnResponseBytesMax, false);
   }
@@ -59,8 +62,9 @@ export class TxnReads {
   }
 
   /**
-   * Charges what `ops` would return without executing them. Reads see `view` and the earlier puts among `ops`. The result is an
-   * upper bound, because deletes and overwrites are not subtracted.
+   * Counts the estimated response of `ops` against the limit, without executing their writes. Reads see
+   * `view` and the earlier puts in `ops`. The estimate is an upper bound, because deletes and overwrites are
+   * not subtracted.
    */
   *estimate(view: ReadView, ops: Iterable<RequestOp>): Steps<void> {
     const puts: { readonly key: string; readonly value: Uint8Array }[] = [];

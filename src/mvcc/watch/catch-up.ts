@@ -6,10 +6,15 @@ import type { Revision } from "../../lib/ids.ts";
 import { Cursor } from "./cursor.ts";
 import type { Watcher } from "./watcher.ts";
 
-/** More cursors would read the same history more often; fewer would make a watcher that is slightly behind wait for one
- * that is far behind. */
+/**
+ * Maximum number of cursors. More would read the same history more often; fewer would make a watcher that is
+ * slightly behind wait for one that is far behind.
+ */
 const cursorsMax = 8;
-/** A watcher shares an idle cursor that is at most this many revisions before it, even if it could have its own. */
+/**
+ * A watcher shares an idle cursor that is at most this many revisions behind it, even if it could have its
+ * own.
+ */
 const joinDistance = 1024;
 
 export class CatchUps {

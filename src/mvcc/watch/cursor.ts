@@ -7,7 +7,7 @@ export class Cursor {
   readonly index = new WatcherIndex();
   /** Events up to this revision are delivered or being delivered. A watcher that joins must not need them. */
   position: Revision;
-  /** Has a watcher that fell behind on new events and whose client is reading again. */
+  /** True if one of its watchers fell behind on new events and that watcher's client is reading again. */
   isRecovering = false;
   /** The work in progress, and the position at which it started. */
   #work: { readonly steps: Steps<void>; readonly from: Revision } | undefined;

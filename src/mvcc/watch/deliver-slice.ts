@@ -15,11 +15,14 @@ import type { Watcher, WatcherGroup, WatcherStream } from "./watcher.ts";
 /** A slice ends at the first revision boundary after this many changes or bytes, previous values included. */
 const sliceRows = 512;
 const sliceBytes = 256 * 1024;
-/** One step does work of this weight. A match, and an event that is sent, weigh 1. */
+/** The amount of work per step, in units of weight. Matching a change and sending an event each weigh 1. */
 const stepWeight = 256;
 /** The weight of a previous value: a backend read, plus its size. */
 const prevKvWeight = (bytes: number) => 4 + bytes / 1024;
-/** The weight of the previous values that synced watchers wait for in one slice: about 2,000 values or 8 MiB. */
+/**
+ * Maximum weight of the previous values that the synced cursor reads for one slice: about 2,000 values or 8
+ * MiB.
+ */
 const syncedPrevKvWeightMax = 32 * stepWeight;
 
 export interface SliceDelivery {
@@ -28,7 +31,10 @@ export interface SliceDelivery {
   readonly isSynced: boolean;
   /** Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it missed. */
   readonly fallBehind: (watcher: Watcher) => void;
-  /** Moves a watcher whose previous values were not read to a catch-up cursor. `minRevision` is set likewise. */
+  /**
+   * Moves a watcher whose previous values were not read to a catch-up cursor. Its `minRevision` is the first
+   * revision that it missed.
+   */
   readonly defer: (watcher: Watcher) => void;
   /** Cancels a watcher that needs a corrupt row. */
   readonly cancel: (watcher: Watcher, error: BackendCorruptError) => void;
@@ -73,7 +79,10 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   }
 }
 
-/** Moves the cursor back if previous values fill the slice before its end. */
+/**
+ * Matches the changes of the slice with watcher groups. If previous values reach the size limit first, ends
+ * the slice early and moves the cursor back.
+ */
 function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherGroup, GroupMatch>> {
   const { source, cursor, isSynced } = delivery;
   const matches = new Map<WatcherGroup, GroupMatch>();
@@ -87,7 +96,7 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
       break;
     }
     revision = version.modRevision;
-    // A catch-up cursor cannot read a compacted revision, so that one is never deferred.
+    // Never defer a revision before the compact revision, because a catch-up cursor could not read it.
     const defers = isSynced && prevKvsWeight >= syncedPrevKvWeightMax && revision >= source.compactRevision;
     let event: StoreEvent | undefined;
     let needsPrevKv = false;
@@ -117,7 +126,10 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
   return matches;
 }
 
-/** Cancels the watcher if a value or a previous value that it needs is corrupt. */
+/**
+ * Encodes the batch for the watcher. Cancels the watcher if a value or a previous value that it needs is
+ * corrupt.
+ */
 function* encodeFor(delivery: SliceDelivery, watcher: Watcher, batch: EventBatch): Steps<void> {
   try {
     yield* batch.encode(watcher.prevKv);
@@ -143,7 +155,10 @@ function send({ cursor, sent }: SliceDelivery, watcher: Watcher, batch: EventBat
 /** The events of the slice in one group's range, and their subsets for watchers with filters. */
 class GroupMatch {
   readonly events: StoreEvent[] = [];
-  /** The revision from which previous values are read, by kind of event. None are read for a full stream. */
+  /**
+   * The first revision for which previous values are read, by kind of event. Watchers whose stream is full
+   * are not considered.
+   */
   readonly #prevKvsFrom = { put: Number.POSITIVE_INFINITY, delete: Number.POSITIVE_INFINITY };
   #all: EventBatch | undefined;
   /** `null` until needed; undefined if there are no such events. */
@@ -168,13 +183,16 @@ class GroupMatch {
     this.#prevKvsFrom.delete = Number.POSITIVE_INFINITY;
   }
 
-  /** Whether the previous values of all events of `watcher` were read, and so counted against the slice. */
+  /**
+   * Whether the previous values of all events for the watcher were read, and therefore counted toward the
+   * slice's size limit.
+   */
   hasPrevKvsOf({ noPut, noDelete, minRevision }: Watcher): boolean {
     const from = this.#prevKvsFrom;
     return (noPut || from.put <= minRevision) && (noDelete || from.delete <= minRevision);
   }
 
-  /** Undefined if the watcher needs none of the events. */
+  /** Returns the events that the watcher needs, or undefined if there are none. */
   batchFor(watcher: Watcher): EventBatch | undefined {
     if (watcher.minRevision > this.events.at(-1)!.modRevision) return undefined;
     if (watcher.minRevision > this.events[0]!.modRevision) return this.#only((event) => watcher.wants(event));

@@ -3,12 +3,12 @@ import { EncodedEvents } from "../../codec/watch-events.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { StoreEvent } from "../types.ts";
 
-/** Events, and bytes of events, that are encoded in one step. */
+/** Maximum number of events, and of bytes, encoded in one step. */
 const eventsPerStep = 256;
 const bytesPerStep = 256 * 1024;
 
 export class EventBatch {
-  /** At least one, in order. */
+  /** The events in order; never empty. */
   readonly events: readonly StoreEvent[];
   #plain: EncodedEvents | undefined;
   #withPrevKv: EncodedEvents | undefined;
@@ -17,7 +17,7 @@ export class EventBatch {
     this.events = events;
   }
 
-  /** Undefined until `encode` has completed with the same argument. */
+  /** Returns the encoded events, or undefined until `encode` has completed with the same argument. */
   encoded(withPrevKv: boolean): EncodedEvents | undefined {
     return withPrevKv ? this.#withPrevKv : this.#plain;
   }

@@ -28,7 +28,10 @@ export class VersionEvent implements StoreEvent {
     return this.#version.key;
   }
 
-  /** @throws BackendCorruptError if the value is corrupt. */
+  /**
+   * The new version as a KeyValue.
+   * @throws BackendCorruptError if the value is corrupt.
+   */
   get kv(): KeyValue {
     const { corruption } = this.#version as Partial<CorruptVersion>;
     if (corruption !== undefined) throw corruption;

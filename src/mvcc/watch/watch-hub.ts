@@ -15,9 +15,12 @@ import type { StreamOwner } from "./watch-stream.ts";
 import { WatchStream } from "./watch-stream.ts";
 import type { Watcher, WatcherStream } from "./watcher.ts";
 
-/** Responses without events that are sent in one step. */
+/** Maximum number of responses without events that are sent in one step. */
 const responsesPerStep = 128;
-/** A watcher that has waited this long for its client since it was last synced has a slow client, and never counts as recovering. */
+/**
+ * A watcher that has been blocked by backpressure for this long since it was last synced has a slow client,
+ * and does not count as recovering.
+ */
 const recoveringLagMaxMs = 500;
 
 export interface WatchCounts {
@@ -33,7 +36,7 @@ export class WatchHub implements StreamOwner {
   #source: WatchSource;
   readonly #nowMs: () => number;
   #pin: ReadPin;
-  /** Called when work arises that is not a new revision. Set by the driver. */
+  /** Called when there is new work for a reason other than a new revision. Set by the driver. */
   onWork: () => void = () => {};
   readonly #streams = new Set<WatchStream>();
   readonly #synced: Cursor;
@@ -109,7 +112,10 @@ export class WatchHub implements StreamOwner {
     return this.hasSyncedWork || this.hasCatchUpWork;
   }
 
-  /** No event is on its way to a synced watcher, so a progress notification cannot overtake one. */
+  /**
+   * Whether all events have been delivered to synced watchers, so that a progress notification cannot
+   * overtake one.
+   */
   get #isDelivered(): boolean {
     return this.#synced.delivered >= this.#source.revision;
   }
@@ -136,7 +142,10 @@ export class WatchHub implements StreamOwner {
     return this.#catchUps.recoveringCursors;
   }
 
-  /** Does one short step of sending history to unsynced watchers. Returns the revisions by which a recovering cursor advanced. */
+  /**
+   * Does one short step of sending history to unsynced watchers. Returns the number of revisions by which the
+   * cursor advanced if it is recovering, and otherwise 0.
+   */
   stepCatchUp(): number {
     const cursor = this.#catchUps.next();
     if (cursor === undefined) return 0;
@@ -145,7 +154,10 @@ export class WatchHub implements StreamOwner {
     return cursor.isRecovering ? cursor.delivered - before : 0;
   }
 
-  /** Without synced watchers there is nothing to deliver. */
+  /**
+   * Moves the synced cursor to the current revision. Used when there are no synced watchers, and so nothing
+   * to deliver.
+   */
   #skipAhead(): void {
     this.#synced.rewind();
     this.#synced.position = this.#source.revision;
@@ -155,7 +167,7 @@ export class WatchHub implements StreamOwner {
   *#catchUp(cursor: Cursor): Steps<void> {
     if (this.#source.compactRevision > cursor.position + 1) return yield* this.#cancelCompacted(cursor);
     if (cursor.position < this.#synced.position) yield* this.#deliverSlice(cursor);
-    // In the same step, because the synced cursor may have advanced again by the next one.
+    // Join in this step, because the synced cursor may have advanced again by the next one.
     if (cursor.position >= this.#synced.position) yield* this.#join(cursor);
   }
 
@@ -180,7 +192,9 @@ export class WatchHub implements StreamOwner {
     });
   }
 
-  /** Makes the watchers of `cursor` synced, for as long as the synced cursor is not ahead of it. */
+  /**
+   * Moves the watchers of `cursor` to the synced cursor. Stops if the synced cursor gets ahead of `cursor`.
+   */
   *#join(cursor: Cursor): Steps<void> {
     let moved = 0;
     for (const watcher of cursor.index.all()) {

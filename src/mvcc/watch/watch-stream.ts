@@ -156,7 +156,7 @@ export class WatchStream implements WatcherStream {
   }
 }
 
-/** Returns undefined if the range cannot contain any key. */
+/** Returns the span to watch, or undefined if the range cannot contain any key. */
 function watchedSpan(key: string, rangeEndBytes: Uint8Array | undefined): KeySpan | undefined {
   const rangeEnd = rangeEndBytes === undefined ? "" : toBinaryKey(rangeEndBytes);
   const from = key === "" ? firstKey : key;

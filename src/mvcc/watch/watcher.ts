@@ -53,10 +53,10 @@ export class Watcher implements WatcherInfo {
   /** Events were sent since the last tick, so no progress notification is due. */
   sentSinceTick = false;
   replayUpTo = 0;
-  /** When it last started lagging, and how long it has lagged in total since it was last synced. */
+  /** When the watcher last started lagging, and how long it has lagged in total since it was last synced. */
   laggingSinceMs = 0;
   laggedMs = 0;
-  /** Its catch-up cursor, if it has one. */
+  /** The watcher's catch-up cursor, if it has one. */
   cursor: { isRecovering: boolean } | undefined = undefined;
 
   constructor(stream: WatcherStream, id: bigint, span: KeySpan, options: WatchOptions) {

@@ -46,7 +46,10 @@ export function writePut(layers: Layers, request: PutRequest): PutResponse {
   return { prevKv: toKeyValue(previous, request.key) };
 }
 
-/** The same request for an entry whose response no client awaits: its outcome must not depend on reading previous values. */
+/**
+ * Returns the request without `prevKv`, for an entry whose response no client awaits. The outcome of such an
+ * entry must not depend on reading previous values.
+ */
 export function withoutPrevKv<T extends { readonly prevKv: boolean }>(request: T): T {
   return request.prevKv ? { ...request, prevKv: false } : request;
 }

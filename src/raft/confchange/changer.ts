@@ -146,7 +146,10 @@ class Draft {
   }
 }
 
-/** @throws ConfChangeError if `config` violates the invariants at the top of this file. */
+/**
+ * Validates a configuration.
+ * @throws ConfChangeError if `config` violates the invariants at the top of this file.
+ */
 export function checkConfig(config: ConfState): void {
   const outgoing = new Set(config.votersOutgoing);
   const voters = new Set([...config.voters, ...config.votersOutgoing]);

@@ -54,7 +54,8 @@ function forwardToLeader(raft: Raft, message: Message): void {
 }
 
 /**
- * Handles a heartbeat. The leader caps its commit index at this member's match index, so it is safe to adopt.
+ * Handles a heartbeat. The leader caps the heartbeat's commit index at this member's match index, so it is
+ * safe to adopt.
  */
 function handleHeartbeat(raft: Raft, message: Message): void {
   raft.log.commitTo(message.commit);

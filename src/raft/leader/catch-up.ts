@@ -48,7 +48,7 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
   return true;
 }
 
-/** The lowest index from which a follower starts to catch up from the log. */
+/** The lowest index from which a follower may start to catch up from the durable log. */
 export function catchUpFloor({ log, config }: Raft): number {
   return Math.max(log.applied - config.keepEntries, 0);
 }
