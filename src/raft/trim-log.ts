@@ -43,8 +43,8 @@ export function oldestNeededIndex(raft: Raft): number | undefined {
 }
 
 /**
- * `recentActive` alone is not enough: it is cleared by each quorum check, and a member that is receiving a
- * snapshot may be too busy to respond.
+ * Whether a follower counts as active for log retention. `recentActive` alone is not enough: it is cleared by
+ * each quorum check, and a member that is receiving a snapshot may be too busy to respond.
  */
 function isActive({ recentActive, wasActive, state }: Progress): boolean {
   return recentActive || wasActive || state === "snapshot";

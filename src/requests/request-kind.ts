@@ -29,7 +29,10 @@ export interface RequestKind<Request, Result, State = ApplyState> {
    * the request.
    */
   readonly since?: string;
-  /** @throws DecodeError if the message is malformed. */
+  /**
+   * Decodes the request.
+   * @throws DecodeError if the message is malformed.
+   */
   decode(bytes: Uint8Array): Request;
   /** Re-encodes the request without its credentials, for backups. Undefined for kinds that carry none. */
   readonly redact?: (bytes: Uint8Array) => Uint8Array;
@@ -41,14 +44,15 @@ export interface RequestKind<Request, Result, State = ApplyState> {
    */
   addedBytes(request: Request): number;
   /**
-   * Checks the permissions of the caller named in the entry. This runs at apply time, because only then are
-   * the users and roles certain. If it returns steps, the check is complete only after they have run.
+   * Checks the permissions of the caller named in the entry. This runs at apply time, because users and roles
+   * may change after the request is proposed. If it returns steps, the check is complete only after they have
+   * run.
    * @throws EtcdError if permission is denied.
    */
   authorize(state: ApplyState, request: Request, caller: Caller | undefined): Steps<void> | undefined;
   /**
-   * Applies the request. Work that only serves the response may be skipped unless `isAwaited`, which is true
-   * on at most one member, and only while the client is waiting.
+   * Applies the request. `isAwaited` is true on at most one member, and only while the client is waiting. If
+   * it is false, work that is needed only for the response may be skipped.
    * @throws EtcdError if the request is rejected; it then has no effect.
    */
   apply(state: State, request: Request, entry: EntryPosition, isAwaited: boolean): Outcome<Result>;
@@ -87,9 +91,9 @@ export interface ChangeList {
 export type EntryPosition = Pick<Entry, "index" | "term">;
 
 /**
- * The result of an apply, or its remaining steps. A returned `error` goes to the client although the request
- * took effect with `result`; a thrown error means that it had no effect. `errorAfterSteps` is the same as
- * `error`, reported once the steps complete.
+ * The result of an apply, or its remaining steps. A returned `error` is sent to the client even though the
+ * request took effect, with `result`. A thrown error means that the request had no effect. `errorAfterSteps`
+ * is like `error`, but is reported once the steps complete.
  */
 export type Outcome<Result> =
   | { readonly result: Result }

@@ -28,8 +28,8 @@ export function diagnoseDatabaseAccess(database: string): AccessFailure | undefi
     const reason = accessError(() => accessSync(path, constants.R_OK | constants.W_OK));
     if (reason !== undefined) return { path, reason };
   }
-  // A file system that became read-only after an error can still report its files as writable. Only an actual
-  // change fails.
+  // A file system that became read-only after an error can still report its files as writable, so attempt an
+  // actual change.
   const dir = dirname(database);
   const reason = accessError(() => rmdirSync(mkdtempSync(join(dir, "writable-"))));
   return reason === undefined ? undefined : { path: dir, reason };

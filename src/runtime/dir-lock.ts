@@ -81,7 +81,7 @@ function createLockFile(dir: string, path: string): void {
   closeSync(file);
 }
 
-/** Deno's errors have no result code. */
+/** Whether the database is locked. Also matches the message, because Deno's errors have no result code. */
 function isBusy(error: unknown): boolean {
   if (sqliteCodeOf(error) === SqliteCode.busy) return true;
   return error instanceof Error && error.message.includes("database is locked");

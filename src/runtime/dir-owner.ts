@@ -61,8 +61,8 @@ export function diskForOwner(dir: string): Disk {
 }
 
 /**
- * Changes children before their directory: while root owns the directory, no other user can replace its
- * entries.
+ * Changes the owner of a directory's entries before that of the directory: while root owns it, no other user
+ * can replace its entries.
  */
 function chownTree(path: string, owner: Owner, recursive = true): void {
   const found = lstatSync(path);

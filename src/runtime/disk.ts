@@ -1,23 +1,20 @@
 /**
- * The `Disk` implementation on `node:fs`, which Bun, Node and Deno all provide.
+ * The `Disk` implementation on `node:fs`, which Bun, Node and Deno all provide. How a write becomes durable
+ * depends on the platform.
  *
- * How a write becomes durable depends on the platform:
+ * Linux: the file is opened a second time with O_DSYNC, so that one `write` is equivalent to `write` plus
+ * `fdatasync` (open(2)). This saves one of two thread pool round trips: 175 us instead of 260 us for a
+ * 352-byte record on ext4. Deno is excluded, because its `fs.write` would block the event loop until the
+ * drive responds, whereas its `fdatasync` runs in a thread. Sector-aligned writes bypass the page cache
+ * (sector-writer.ts).
  *
- * - Linux: the file is opened a second time with O_DSYNC, so that one `write` is equivalent to `write` plus
- *   `fdatasync` (open(2)). This saves one of two thread pool round trips: 175 us instead of 260 us for a
- *   352-byte
- *   record on ext4. Deno is excluded, because its `fs.write` would block the event loop until the drive
- *   responds,
- *   whereas its `fdatasync` runs in a thread. Sector-aligned writes bypass the page cache (sector-writer.ts).
- * - Windows: `fdatasync` is FlushFileBuffers. Directories cannot be synced, and need not be: NTFS journals
- *   metadata.
- * - macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. Node (libuv) and
- *   Deno
- *   (Rust's `sync_data`) use that for `fdatasync`, but Bun uses the plain system call. With Bun on macOS, a
- *   power
- *   failure (but not a process or kernel crash) can therefore lose acknowledged writes. `flushesDriveCache`
- *   is false
- *   in that case, and the server logs a warning.
+ * Windows: `fdatasync` is FlushFileBuffers. Directories cannot be synced, and need not be, because NTFS
+ * journals metadata.
+ *
+ * macOS: a plain fsync does not flush the drive's cache; only fcntl(F_FULLFSYNC) does. Node (libuv) and Deno
+ * (Rust's `sync_data`) use that for `fdatasync`, but Bun uses the plain system call. With Bun on macOS, a
+ * power failure (but not a process or kernel crash) can therefore lose acknowledged writes.
+ * `flushesDriveCache` is false in that case, and the server logs a warning.
  */
 import {
   close,

@@ -32,7 +32,7 @@ export function cleanMappings(smaps: string, executable: string): Mapping[] {
   return found;
 }
 
-/** NaN if the field is missing. */
+/** Returns a field of an smaps entry in bytes, or NaN if the field is missing. */
 const bytesOf = (entry: string, name: string): number =>
   Number(new RegExp(`^${name}: +(\\d+) kB$`, "m").exec(entry)?.[1]) * 1024;
 

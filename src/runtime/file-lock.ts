@@ -7,7 +7,10 @@ import { openLibc } from "./libc.ts";
 const lockExclusive = 2;
 const lockNonBlocking = 4;
 
-/** Also returns false if the lock cannot be detected. (On Windows, reading a locked file fails anyway.) */
+/**
+ * Whether another process holds a lock on the file. Returns false where locks cannot be detected. (On
+ * Windows, reading a locked file fails anyway.)
+ */
 export async function isFileLocked(path: string): Promise<boolean> {
   if (process.platform === "linux") return hasLinuxLock(path);
   const libc = await openLibc({ flock: { parameters: ["i32", "i32"], result: "i32" } });

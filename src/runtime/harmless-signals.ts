@@ -3,7 +3,10 @@
  * other servers send them, for example SIGUSR1 after logrotate has renamed a log.
  */
 
-/** On Node, a SIGUSR1 listener also prevents that signal from opening the debugger port. */
+/**
+ * The signals to ignore. On Node, a SIGUSR1 listener also prevents that signal from opening the debugger
+ * port.
+ */
 export const harmlessSignals = [
   "SIGUSR1",
   "SIGUSR2",

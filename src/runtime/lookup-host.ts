@@ -1,15 +1,15 @@
 /**
  * Hostname resolution for all outgoing connections and for URL comparison. It differs from the runtimes'
- * default in three ways, to match what etcd users expect:
+ * default in three ways, to match what etcd users expect.
  *
- * - Bun calls the system resolver in the thread pool that also writes and syncs files, which has two threads
- *   on a small
- *   host. An unresponsive DNS server would block them for many seconds and stall all durable writes, so this
- *   module
- *   uses Bun's c-ares resolver, which needs no threads.
- * - A name with a trailing dot (`etcd-0.etcd.default.svc.cluster.local.`) matches its /etc/hosts entry
- *   without the dot.
- * - `localhost` resolves to loopback even if neither /etc/hosts nor DNS defines it (RFC 6761, section 6.3).
+ * On Bun, it uses the c-ares resolver, which needs no threads. By default, Bun calls the system resolver in
+ * the thread pool that also writes and syncs files, which has two threads on a small host. An unresponsive
+ * DNS server would block them for many seconds and stall all durable writes.
+ *
+ * A name with a trailing dot (`etcd-0.etcd.default.svc.cluster.local.`) matches its /etc/hosts entry without
+ * the dot.
+ *
+ * `localhost` resolves to loopback even if neither /etc/hosts nor DNS defines it (RFC 6761, section 6.3).
  */
 import type { LookupAddress } from "node:dns";
 import { getServers, lookup, Resolver, setServers } from "node:dns/promises";
@@ -41,7 +41,7 @@ const goMessages: Readonly<Record<string, string>> = {
 
 /**
  * Resolves a hostname to its addresses, in order of preference. An IP address resolves to itself.
- * @throws LookupError
+ * @throws LookupError if the name cannot be resolved.
  */
 export async function lookupHost(hostname: string): Promise<readonly LookupAddress[]> {
   const family = isIP(hostname);
@@ -82,8 +82,8 @@ interface BunDns {
 }
 
 /**
- * Linux only. On other platforms, Bun's default resolver either does not use the thread pool or is the only
- * one that can resolve all names.
+ * Bun's DNS API, used only on Linux. On other platforms, Bun's default resolver either does not use the
+ * thread pool or is the only one that can resolve all names.
  */
 const bunDns = process.platform === "linux" ? (globalThis as { Bun?: { dns: BunDns } }).Bun?.dns : undefined;
 

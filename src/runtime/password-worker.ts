@@ -12,12 +12,15 @@ import { genSaltSync, hashSync } from "bcryptjs";
 import type { PasswordWork } from "./password-thread.ts";
 
 /**
- * Low enough to yield to the rest of the process under CPU contention, but not so low that other processes on
- * a busy host starve authentication.
+ * The thread's nice value. It lets the rest of the process run first under CPU contention, but is small
+ * enough that other processes on a busy host do not starve authentication.
  */
 const niceness = 5;
 
-/** Version, cost, salt and checksum. Go's bcrypt ignores the version's letter, which may also be absent. */
+/**
+ * Matches a bcrypt hash: version, cost, salt and checksum. Go's bcrypt ignores the version's letter, which
+ * may also be absent.
+ */
 const shape = /^\$2[^$]?\$(\d\d)\$([./A-Za-z0-9]{22})([./A-Za-z0-9]{31})$/s;
 const costMin = 4;
 const costMax = 31;

@@ -39,7 +39,7 @@ export function hostMemoryBytes(): number {
   return limit > 0 ? Math.min(limit, totalmem()) : totalmem();
 }
 
-/** Returns the limit on open file descriptors, including sockets. */
+/** Returns the limit on open file descriptors, including sockets, or NaN if it is unknown. */
 export function openFilesMax(): number {
   return fromProc("limits", /^Max open files\s+(\d+)/m);
 }

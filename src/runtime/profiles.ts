@@ -15,7 +15,10 @@ export class ProfileInUseError extends Error {
   }
 }
 
-/** Records a `.cpuprofile` for `durationMs`. If `signal` aborts, returns the samples collected so far. */
+/**
+ * Records a `.cpuprofile` for `durationMs`. If `signal` aborts, returns the samples collected so far.
+ * @throws ProfileInUseError if another profile is being recorded.
+ */
 export async function cpuProfile(durationMs: number, signal: AbortSignal): Promise<string> {
   if (isProfiling) throw new ProfileInUseError();
   isProfiling = true;

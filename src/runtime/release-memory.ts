@@ -28,13 +28,17 @@ export function collectSoon(): void {
 const pollIntervalMs = 1_000;
 
 /**
- * The executable's pages are released on the second idle poll, and again on this one. By then the backend has
- * finished flushing and cleaning up, which faults pages back in. Measured after 5,000 puts: of 42 MiB, 30 MiB
- * were resident again right after the first release, and 21 MiB remained after the second.
+ * The executable's pages are released on the second idle poll, and again on the poll with this number. By
+ * then the backend has finished flushing and cleaning up, which faults pages back in. Measured after 5,000
+ * puts: of 42 MiB, 30 MiB were resident again right after the first release, and 21 MiB remained after the
+ * second.
  */
 const secondReleasePoll = 18;
 
-/** After only a little work, pages are released at most this often, because many are soon faulted back in. */
+/**
+ * Minimum interval between releases unless `significantWork` has been done, because many pages are soon
+ * faulted back in.
+ */
 const releaseIntervalMs = 10 * 60_000;
 const significantWork = 1_000;
 

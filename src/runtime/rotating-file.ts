@@ -27,7 +27,7 @@ import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 
 export interface LogRotation {
-  /** Maximum size of a file. */
+  /** Maximum size of a file in bytes. */
   readonly maxBytes: number;
   /** Delete rotated files older than this many days; 0 keeps them all. */
   readonly maxAgeDays: number;
@@ -41,7 +41,10 @@ export interface LogRotation {
 const dayMs = 24 * 60 * 60 * 1000;
 /** A larger gap between two consecutive files is treated as a clock change. */
 const clockJumpMs = 365 * dayMs;
-/** Deno loses up to 1 ms of precision when it sets an mtime. */
+/**
+ * Minimum difference between the mtimes of rotated files. Deno loses up to 1 ms of precision when it sets an
+ * mtime.
+ */
 const changeStepMs = 2;
 /** Minimum interval between checks for whether the file was renamed or removed. */
 const checkIntervalMs = 1_000;
@@ -153,8 +156,8 @@ export class RotatingFile {
     try {
       futimesSync(this.fd, this.#changedMs / 1000, this.#changedMs / 1000);
     } catch {
-      // The file belongs to another user. It keeps the mtime of its last write, which is wrong only if the
-      // clock was.
+      // The file belongs to another user. It keeps the mtime of its last write, which is correct unless the
+      // clock was wrong.
     }
   }
 

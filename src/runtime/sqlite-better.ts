@@ -28,7 +28,8 @@ export async function openDriver(): Promise<SqliteDriver> {
         },
         prepare: <Row>(sql: string) => {
           const statement = db.prepare(sql);
-          // better-sqlite3 throws on `get` and `all` for such statements; the other drivers return no rows.
+          // better-sqlite3 throws on `get` and `all` for a statement that returns no data; the other drivers
+          // return no rows.
           if (!statement.reader) {
             statement.get = (...parameters) => void statement.run(...parameters);
             statement.all = (...parameters) => {

@@ -10,7 +10,7 @@ import type { EntryCursor } from "./wal.ts";
 export class SegmentCursor implements EntryCursor {
   readonly #options: LiveReaderOptions;
   #reader: LiveReader | undefined;
-  /** Consecutive entries up to the reader's position: the last result and the rest of its frame. */
+  /** Consecutive entries up to the reader's position: those last returned, plus the rest of their frame. */
   #buffered: Entry[] = [];
 
   constructor(options: LiveReaderOptions) {

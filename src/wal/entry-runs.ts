@@ -119,8 +119,8 @@ export class EntryRuns implements RecordSink {
   }
 
   /**
-   * A snapshot record that matches an existing entry has no effect. Any other replaces entries that the WAL
-   * will never contain.
+   * A snapshot record that matches an existing entry has no effect. Any other snapshot covers entries that
+   * the WAL will never contain, so reading fails with EntriesGoneError.
    */
   snapshot({ index, term }: SnapshotMetadata): void {
     if (index <= this.#emitted) {

@@ -29,7 +29,10 @@ export interface FrameLocation {
   readonly chain: number;
   /** Whether all earlier frames are known to be durable. */
   readonly durable: boolean;
-  /** The part of the frame's first sector that is already on disk. It is rewritten along with the frame. */
+  /**
+   * The bytes of the frame's first sector that precede the frame and are already on disk. They are rewritten
+   * along with it.
+   */
   readonly sectorPrefix: Uint8Array;
 }
 

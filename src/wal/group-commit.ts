@@ -114,7 +114,8 @@ export class GroupCommit implements Wal {
 
   openReader(after: RaftIndex, recent?: RecentEntries): Promise<LiveReader> {
     if (recent !== undefined) {
-      // Its entries could be overwritten without its knowledge.
+      // The previous buffer no longer receives entries, so it would not notice if its entries were
+      // overwritten.
       this.#recent?.clear();
       this.#recent = recent;
     }
@@ -248,7 +249,7 @@ export class GroupCommit implements Wal {
     queueMicrotask(() => void this.#writeAll());
   }
 
-  /** Never rejects. */
+  /** Writes the queued frames until none is left. Never rejects. */
   async #writeAll(): Promise<void> {
     try {
       let writing = this.#writeNext();

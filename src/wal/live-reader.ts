@@ -16,7 +16,9 @@ import { listSegments, segmentsFrom } from "./segment-list.ts";
 import { readFrame, readSegmentStart, type SegmentStart } from "./segment-reader.ts";
 import { WalCorruptError } from "./wal.ts";
 
-/** Frames on a busy server are a few hundred kilobytes. At this size, few of them span two reads. */
+/**
+ * Bytes per file read. Frames on a busy server are a few hundred kilobytes, so few of them span two reads.
+ */
 const readBytes = 1024 * 1024;
 
 export interface LiveReaderOptions {

@@ -21,8 +21,9 @@ export class LogFollower {
   }
 
   /**
-   * Opens a follower for the entries after `after`. Only the latest follower opened with `tail` reads from memory.
-   * @throws EntriesGoneError if the WAL no longer has them.
+   * Opens a follower for the entries after `after`. Only the latest follower opened with `tail` reads from
+   * memory.
+   * @throws EntriesGoneError if the WAL no longer has the entries.
    */
   static async open(wal: Wal, after: RaftIndex, tail?: RecentOptions): Promise<LogFollower> {
     if (wal.openReader === undefined) throw new EntriesGoneError(after);

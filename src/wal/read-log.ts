@@ -33,6 +33,10 @@ export interface ReadLogResult {
   readonly lastStart: SegmentStart;
 }
 
+/**
+ * Replays the segments in order and verifies them. A torn tail is reported in the result, not repaired.
+ * @throws WalCorruptError if data is corrupt or missing; WalIoError if a file cannot be read.
+ */
 export async function readLog(options: ReadLogOptions): Promise<ReadLogResult> {
   const { disk, dir, segments, clock, from } = options;
   let start = await readSegmentStart(disk, dir, segments[0]!);

@@ -18,7 +18,7 @@ export function removableSegments(segments: readonly SegmentName[], index: numbe
 
 /**
  * Returns how many of the `removable` oldest segments can be removed despite `hold`: those that its reader
- * has finished, and those that exceed its size limit.
+ * has finished reading, and those beyond the hold's size limit.
  */
 export function removableWithHold(
   segments: readonly SegmentFile[],

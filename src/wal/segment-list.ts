@@ -16,6 +16,10 @@ export interface SegmentList {
   readonly foreign: readonly string[];
 }
 
+/**
+ * Classifies the files in `dir`.
+ * @throws WalCorruptError if two segments have the same sequence number; WalIoError if `dir` cannot be read.
+ */
 export async function listSegments(disk: Disk, dir: string): Promise<SegmentList> {
   const names = (await withIoContext("read directory", dir, disk.list(dir))).sort();
   const all: SegmentName[] = [];

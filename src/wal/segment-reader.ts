@@ -72,6 +72,11 @@ export interface ReadSegmentOptions {
   readonly onPayload: (payload: Uint8Array, position: number) => boolean;
 }
 
+/**
+ * Verifies each frame of a segment and passes its payload to `onPayload`. Only the latest segment may have a
+ * torn tail.
+ * @throws WalCorruptError for any other invalid frame; WalIoError if the file cannot be read.
+ */
 export async function readSegment(options: ReadSegmentOptions): Promise<ReadSegmentResult> {
   const { start, next, clock, path } = options;
   const window = await FileWindow.create(options.file, path);

@@ -8,7 +8,10 @@ import type { LogState } from "./log-state.ts";
 import type { SegmentName } from "./segment-name.ts";
 import { WalIoError, withIoContext } from "./wal.ts";
 
-/** Durable writes slower than this log a warning, because they can cause leader elections. */
+/**
+ * A durable write that takes longer than this is logged as a warning, because slow writes can cause leader
+ * elections.
+ */
 const slowSyncSeconds = 1;
 
 /**

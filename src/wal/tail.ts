@@ -59,7 +59,8 @@ export async function classifyTail(
   const torn = { position, reason, end };
   if (header === "truncated") return torn;
   if (header === "invalid") {
-    // A complete frame would have at least padding after its header.
+    // A complete frame has at least padding after its header, so a header followed only by zeros is a torn
+    // write.
     if (end === position + frameHeaderBytes) return torn;
     throw corruptionError(window, bad, reason);
   }

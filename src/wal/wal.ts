@@ -45,11 +45,11 @@ export interface WalContents {
   readonly metadata: Uint8Array;
   readonly hardState: HardState | undefined;
   /**
-   * The latest snapshot record, if any. If it is after `from`, `entries` may start only after it, and the
-   * store must restore that snapshot first.
+   * The latest snapshot record, if any. If its index is greater than the `from` passed to `openWal`,
+   * `entries` may start after the snapshot, and the store must restore the snapshot first.
    */
   readonly snapshot: SnapshotMetadata | undefined;
-  /** The consecutive entries after `from`, excluding overwritten ones. */
+  /** The consecutive entries after the `from` passed to `openWal`, excluding overwritten ones. */
   readonly entries: Entry[];
   /** Index of the last entry, or of the snapshot record if that is later. */
   readonly lastIndex: RaftIndex;
@@ -117,9 +117,9 @@ export interface Wal {
   /** Opens a reader of committed entries. Undefined for a log that stores nothing. */
   openCursor?(): EntryCursor;
   /**
-   * Opens a reader of the entries after `after`. From now on `recent`, if given, receives a copy of each new entry, and
-   * its predecessor does not. Undefined for a log that stores nothing.
-   * @throws EntriesGoneError
+   * Opens a reader of the entries after `after`. If `recent` is given, it replaces any previous buffer and
+   * receives a copy of each new entry. Undefined for a log that stores nothing.
+   * @throws EntriesGoneError if the WAL no longer has the entries.
    */
   openReader?(after: RaftIndex, recent?: RecentEntries): Promise<WalReader>;
   /** Bytes on disk, for metrics. */

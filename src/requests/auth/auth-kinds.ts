@@ -18,7 +18,10 @@ type KindDefinition<Desc extends DescMessage> = Pick<
 >;
 
 interface AuthRead<Desc extends DescMessage, Result> extends KindDefinition<Desc> {
-  /** @throws EtcdError if the request is rejected. */
+  /**
+   * Returns the result of the query.
+   * @throws EtcdError if the request is rejected.
+   */
   read(state: AuthState, request: MessageShape<Desc>): Result;
 }
 

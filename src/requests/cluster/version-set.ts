@@ -1,4 +1,4 @@
-/** The leader publishes the version that all members support. */
+/** Sets the cluster version. The leader proposes the version that all members support. */
 import { ClusterVersionSetRequestSchema } from "../../gen/tables/membershippb/membership.ts";
 import { etcdVersion } from "../../lib/versions.ts";
 import type { MembershipState } from "../apply-state.ts";

@@ -20,7 +20,7 @@ export const compaction: RequestKind<CompactionRequest, void> = {
     onCompaction(revision, previous);
     return { result: undefined };
   },
-  // etcd reads the current revision for the response header with a range.
+  // Counted as a range, because etcd uses one to read the current revision for the response header.
   count: ({ ranges }) => ranges.inc(),
   describe: ({ revision, physical }) => fieldsText({ revision, physical }),
   trace: () => undefined,

@@ -3,10 +3,7 @@ import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { addsNothing, type RequestKind, untraced } from "../request-kind.ts";
 
-/**
- * The leader replicates the remaining TTLs of leases, so that the next leader does not reset them to the full
- * TTL.
- */
+/** Replicates the remaining TTLs of leases, so that the next leader does not reset them to the full TTL. */
 export const leaseCheckpoint: RequestKind<readonly LeaseCheckpoint[], void> = {
   field: 11,
   name: "leaseCheckpoint",

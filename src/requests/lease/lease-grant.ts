@@ -8,7 +8,7 @@ import { auditsRequest } from "../request-kind.ts";
 /** etcd's estimate of the storage size of a lease. */
 const leaseBytes = 64;
 
-/** The result is the ID and TTL of the granted lease. */
+/** Grants a lease. The result is the ID and TTL of the granted lease. */
 export const leaseGrant: RequestKind<LeaseGrantRequest, LeaseGrantRequest> = {
   field: 8,
   name: "leaseGrant",

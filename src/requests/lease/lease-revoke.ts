@@ -7,7 +7,7 @@ import { authorizeLeaseKeys } from "../authorize.ts";
 import { hexId } from "../describe.ts";
 import { addsNothing, auditsRequest, type EntryPosition, type RequestKind } from "../request-kind.ts";
 
-/** The result is the list of keys deleted with the lease, as binary strings. */
+/** Revokes a lease. The result is the list of keys deleted with it, as binary strings. */
 export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
   field: 9,
   name: "leaseRevoke",
