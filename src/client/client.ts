@@ -206,8 +206,8 @@ export class Client {
   }
 
   /**
-   * Whether a request that failed for `reason` may succeed with a new token. Every new stream fetches
-   * one.
+   * Whether a request that failed for `reason` may succeed with a new token. Opening a stream always
+   * fetches a new token.
    */
   needsNewToken(reason: ErrorReason | undefined): boolean {
     if (this.#options.token !== undefined) return false;

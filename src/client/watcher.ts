@@ -23,7 +23,7 @@ import { watch as watchMethod } from "./methods/watch.ts";
 export interface WatchEvent {
   readonly header: ResponseHeader | undefined;
   readonly events: readonly Event[];
-  /** The event list is absent (nil in clientv3) rather than empty. */
+  /** True where clientv3 would have a nil event list rather than an empty one. */
   readonly hasNoEvents: boolean;
   /** The compact revision if the watch's start revision was compacted, otherwise 0. */
   readonly compactRevision: bigint;

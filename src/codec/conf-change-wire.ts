@@ -1,7 +1,7 @@
 /**
- * The raftpb protobuf encoding of configuration changes in log entries. It is hand-written because the core
- * must decode these two small messages itself: the leader validates forwarded changes. Unknown fields are
- * skipped.
+ * The raftpb protobuf encoding of configuration changes in log entries. It is hand-written because the Raft
+ * core must decode these two small messages itself: the leader validates forwarded changes. Unknown fields
+ * are skipped.
  */
 import { type MemberId, noMember } from "../lib/ids.ts";
 import { finish } from "../lib/steps.ts";

@@ -64,7 +64,10 @@ export function encodeEntryRecord(entry: Entry): Uint8Array {
   return record.subarray(0, writeEntry(record, 0, entry));
 }
 
-/** Passes each entry of a run's `records` to `sink`. @throws DecodeError */
+/**
+ * Passes each entry in `records` (see `EntryRun`) to `sink`.
+ * @throws DecodeError if a record is malformed.
+ */
 export function scanEntries(records: Uint8Array, sink: EntrySink): void {
   const reader = new Reader(records);
   while (reader.more()) {
@@ -76,7 +79,10 @@ export function scanEntries(records: Uint8Array, sink: EntrySink): void {
   }
 }
 
-/** Decodes a run's `records`. The entries' data are views into them. @throws DecodeError */
+/**
+ * Decodes `records` (see `EntryRun`). Each entry's data is a view into `records`.
+ * @throws DecodeError if a record is malformed.
+ */
 export function decodeEntries(records: Uint8Array): Entry[] {
   const entries: Entry[] = [];
   scanEntries(records, {

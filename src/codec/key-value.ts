@@ -64,6 +64,10 @@ export function encodeKeyValue(kv: KeyValue): Uint8Array {
   return checkFilled(buffer, writeKeyValue(buffer, 0, kv));
 }
 
+/**
+ * Decodes a KeyValue. `key` and `value` are views into `bytes`.
+ * @throws DecodeError if the input is malformed.
+ */
 export function decodeKeyValue(bytes: Uint8Array): KeyValue {
   const reader = new Reader(bytes);
   let key = noBytes;

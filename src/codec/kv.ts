@@ -1,7 +1,7 @@
 /**
- * Types of the hot-path KV messages. Revisions, limits and versions are JavaScript numbers: they stay below
- * 2^53, and a larger value on the wire is rounded to the nearest double, which still compares correctly.
- * Lease IDs are bigints, because they use all 64 bits.
+ * Types of the hot-path KV messages. Revisions, limits and versions are JavaScript numbers. They stay below
+ * 2^53; a larger value on the wire is rounded to the nearest double, which still compares correctly. Lease
+ * IDs are bigints, because they use all 64 bits.
  *
  * These messages have hand-written codecs because they are encoded and decoded hundreds of thousands of times
  * per second. All others use the table-driven codec (messages.ts). The tests compare each codec with the

@@ -68,6 +68,10 @@ export function leaseRowKey(id: LeaseId): string {
   );
 }
 
+/**
+ * Inverse of `leaseRowKey`.
+ * @throws DecodeError if `key` is not 8 bytes long.
+ */
 export function leaseIdOfRowKey(key: string): LeaseId {
   if (key.length !== 8) throw new DecodeError(`leasepb: lease key has ${key.length} bytes, expected 8`);
   const high = bigEndian(key, 0);

@@ -21,7 +21,7 @@ import { readV2Request, type V2Request } from "./v2-request.ts";
 const headerField = 100;
 /**
  * The tag of field 2. In an InternalRaftRequest, this field is a V2Request. An entry can also be a bare
- * V2Request, in which field 2 is the method.
+ * V2Request, whose field 2 is the method.
  */
 const v2Tag = 0x12;
 const firstRequestTag = 3 * 8;
@@ -79,6 +79,10 @@ function writeMessage(buffer: Uint8Array, at: number, tag: number, body: Uint8Ar
   return writeBytes(buffer, writeVarint(buffer, writeVarint(buffer, at, tag), body.length), body);
 }
 
+/**
+ * Decodes the data of a normal log entry. The request body is left encoded.
+ * @throws DecodeError if the input is malformed.
+ */
 export function decodeRaftRequest(bytes: Uint8Array): RaftRequest {
   const reader = new Reader(bytes);
   let header: RequestHeader = { id: 0n, username: "", authRevision: 0 };

@@ -1,8 +1,8 @@
 /**
  * raftpb.Entry, HardState, ConfState, SnapshotMetadata and Snapshot. These are proto2 messages: scalars are
- * written even when zero (etcd sets all of them), and `bytes` fields only when non-empty. Numbers above 2^53
- * - 1 are rejected. If a nested message occurs twice, the last one wins instead of being merged; no Raft
- * implementation sends such input.
+ * written even when zero (etcd sets all of them), and `bytes` fields only when non-empty. Terms and indexes
+ * above `Number.MAX_SAFE_INTEGER` are rejected. If a nested message occurs twice, the last one wins instead
+ * of being merged; no Raft implementation sends such input.
  */
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import { DecodeError, noBytes, Reader } from "./protowire-read.ts";

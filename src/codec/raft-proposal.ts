@@ -32,6 +32,7 @@ export interface ProposalCaller {
   readonly authRevision: number;
 }
 
+/** Encodes an InternalRaftRequest with the encoded message `body` as field number `field`. */
 export function encodeRaftProposal(
   id: SplitId,
   field: number,

@@ -6,7 +6,10 @@ import { concatBytes } from "../lib/bytes.ts";
 
 /** Small events are copied into chunks of about this size; an event of this size is a chunk of its own. */
 const chunkBytes = 64 * 1024;
-/** Upper bound on the events of a response that spans several revisions. etcd's bound is 1,000 revisions of any size. */
+/**
+ * Maximum total size of the events in a response that spans several revisions. etcd's limit is 1,000
+ * revisions of any size.
+ */
 export const replayResponseBytesMax = 256 * 1024;
 
 export interface SplitOptions {
@@ -70,8 +73,9 @@ export class EncodedEvents {
   }
 
   /**
-   * Divides the events into responses, in order. A revision is only divided if `fragmentBytes` requires it.
-   * @see etcd's `watchableStore.notify` (one revision per response), `syncWatchers` (replay) and `sendFragments`.
+   * Splits the events into responses, in order. A revision is split only if `fragmentBytes` requires it.
+   * @see etcd's `watchableStore.notify` (one revision per response), `syncWatchers` (replay) and
+   *   `sendFragments`.
    */
   split(options: SplitOptions): readonly ResponseEvents[] {
     const first = this.#revisions[0]?.revision ?? 0;

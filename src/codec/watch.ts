@@ -168,7 +168,10 @@ function watchHeadSize(header: HeaderFields, response: WatchResponse, cancelReas
   );
 }
 
-/** The fields that precede the events in a response with events. Events are the last field, so watchers can share them. */
+/**
+ * Encodes the fields of a WatchResponse that precede its events. Events are the last field, so watchers can
+ * share their encoding.
+ */
 export function encodeWatchHead(header: HeaderFields, watchId: bigint, fragment: boolean): Uint8Array {
   // This runs for every response, and numbers are encoded several times faster than bigints.
   const id = Number(watchId);

@@ -70,6 +70,7 @@ export const toUrl = (binary: string): string =>
   toBase64(binary).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 export const fromUrl = (text: string): string => atob(text.replaceAll("-", "+").replaceAll("_", "/"));
 
+/** Formats a byte count with decimal units, such as `1.5 MB`. */
 export function humanBytes(count: number): string {
   const units = ["B", "kB", "MB", "GB", "TB"];
   let unit = 0;

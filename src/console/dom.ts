@@ -90,7 +90,8 @@ export interface Field {
 }
 
 /**
- * Called when a dialog closes after its view was replaced, which happens if the user had to log in meanwhile.
+ * Called when a dialog closes after its view was replaced, which happens if the user had to log in while it
+ * was open.
  */
 export const viewStale: { handle: () => void } = { handle: () => {} };
 

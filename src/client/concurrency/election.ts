@@ -35,7 +35,7 @@ export class Election {
   }
 }
 
-/** Yields the leader's key whenever the leader or its value changes. Ends when the watch ends. */
+/** Yields the leader's key-value pair whenever the leader or its value changes. Ends when the watch ends. */
 export async function* observe(
   client: Client,
   name: string,

@@ -16,6 +16,10 @@ export class Session {
     this.ended = this.#keepAlive(ttlSeconds);
   }
 
+  /**
+   * Grants a lease and starts renewing it.
+   * @throws ClientError if the grant fails.
+   */
   static async open(client: Client, ttlSeconds: number): Promise<Session> {
     const { ID, TTL } = await client.unary(leaseGrant, { TTL: BigInt(ttlSeconds) });
     return new Session(client, ID, Number(TTL));

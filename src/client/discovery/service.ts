@@ -25,6 +25,9 @@ const memberOf = ({ key, value, create_revision }: KeyValue): RegisteredMember =
   createRevision: create_revision,
 });
 
+/**
+ * Implements `DiscoveryService` over `client`. `timeoutMs` applies to each unary call, but not to `changes`.
+ */
 export function discoveryService(client: Client, timeoutMs: number): DiscoveryService {
   return {
     get: async (key) => {
