@@ -20,7 +20,10 @@ export function* samplesIn(text: string): Generator<Sample> {
   }
 }
 
-/** Samples summed over all labels by metric name, and histogram buckets by upper bound. */
+/**
+ * One scrape, summed over all labels: values by metric name, and histogram bucket counts by metric name and
+ * upper bound.
+ */
 export interface Samples {
   readonly values: ReadonlyMap<string, number>;
   readonly buckets: ReadonlyMap<string, ReadonlyMap<number, number>>;
@@ -51,7 +54,10 @@ export function parseMetrics(text: string): Samples {
   return { values, buckets };
 }
 
-/** Returns a counter's per-second rate between two scrapes. */
+/**
+ * Returns a counter's per-second rate between two scrapes that are `seconds` apart. Returns undefined if the
+ * counter is missing or was reset.
+ */
 export function rate(before: Samples, now: Samples, name: string, seconds: number): number | undefined {
   const [from, to] = [before.values.get(name), now.values.get(name)];
   if (from === undefined || to === undefined || to < from || seconds <= 0) return undefined;

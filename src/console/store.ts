@@ -40,6 +40,7 @@ export function versionOf(kv: KeyValue, isDeleted = false): Version {
 /** Keys cannot be empty, so "\0" denotes the start of the key space. */
 const rangeFrom = (key: string): string => toBase64(key === "" ? "\0" : key);
 
+/** Reads a key at `revision` (0 for the current one). Returns undefined if the key does not exist. */
 export async function getKey(key: string, revision = 0): Promise<Version | undefined> {
   const { kvs } = await read<RangeResponse>("KV/Range", { key: toBase64(key), revision: String(revision) });
   return kvs?.[0] && versionOf(kvs[0]);
@@ -57,6 +58,7 @@ interface PutOptions {
 /**
  * Writes the key only if its mod revision is still `modRevision`. Pass 0 to require that the key does not
  * exist.
+ * @throws Error if the comparison fails.
  */
 export async function putIfUnchanged(
   key: string,
@@ -74,6 +76,10 @@ export async function putIfUnchanged(
   throw new Error(modRevision === 0 ? "the key already exists" : "the key was modified concurrently");
 }
 
+/**
+ * Deletes the key only if its mod revision is still `modRevision`.
+ * @throws Error if the comparison fails.
+ */
 export async function deleteIfUnchanged(key: string, modRevision: number): Promise<void> {
   const encoded = toBase64(key);
   const { succeeded } = await call<TxnResponse>("KV/Txn", {
@@ -86,7 +92,7 @@ export async function deleteIfUnchanged(key: string, modRevision: number): Promi
 export interface WatchOptions {
   readonly key: string;
   readonly isPrefix: boolean;
-  /** 0 starts at the current revision. */
+  /** 0 starts after the current revision. */
   readonly startRevision: number;
   /** Stop after all past events have been delivered. */
   readonly isPast?: boolean;

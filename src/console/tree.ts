@@ -81,7 +81,10 @@ export class KeyTree {
     this.#options.onCheck();
   }
 
-  /** Sets an item's state and clears that of its descendants, which a directory's selection implies. */
+  /**
+   * Sets an item's checkbox and clears those of its descendants, because selecting a directory already
+   * includes them.
+   */
   #check(item: Element, isChecked: boolean): void {
     item.setAttribute("aria-checked", String(isChecked));
     for (const inner of item.querySelectorAll('ul [aria-checked="true"]')) {

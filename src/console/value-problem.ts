@@ -1,4 +1,4 @@
-/** Validates values that are meant to be JSON or YAML. */
+/** Validates values that appear to be JSON or YAML. */
 
 type Kind = "JSON" | "YAML" | undefined;
 

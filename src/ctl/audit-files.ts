@@ -88,8 +88,8 @@ async function* linesIn(file: string): AsyncGenerator<string> {
 const revisionsPerRequest = 200;
 
 /**
- * Queries the members' audit logs for `revisions`, latest first. Returns nothing if audit logging is off or
- * the user lacks permission.
+ * Queries the members' audit logs for `revisions` (in ascending order), starting with the latest page. The
+ * result is empty if audit logging is off or the user lacks permission.
  */
 export async function queryChanges(
   call: CtlCall,

@@ -35,7 +35,7 @@ export class ConnectionHints {
    */
   readonly isEager: boolean;
   readonly #clients: ClientState[] = [];
-  /** False once the command has received its response. */
+  /** False once the command has called `CtlCall.stopHints`. */
   isWaiting = true;
   /** The reason of the most recent failed call. */
   lastReason: ErrorReason | undefined;
@@ -48,8 +48,8 @@ export class ConnectionHints {
   }
 
   /**
-   * Returns the client options that report connection attempts. The first connection is awaited for up to
-   * `timeoutMs`.
+   * Returns the client options that report connection attempts. If `isEager`, the client stops retrying its
+   * first connection after `timeoutMs` or on a permanent failure.
    */
   watch(options: ClientOptions, timeoutMs: number): Pick<ClientOptions, "onConnect" | "firstRetryMs"> {
     const deadlineMs = performance.now() + timeoutMs;
@@ -102,8 +102,8 @@ export class ConnectionHints {
   }
 
   /**
-   * Diagnoses each endpoint of a client that never connected. A silent endpoint counts only if the command
-   * `hasWaited`, since it may have failed for another reason.
+   * Diagnoses each endpoint of a client that never connected. An endpoint without a recorded failure is
+   * included only if `hasWaited`, because otherwise the command may have failed for another reason.
    */
   async #diagnoseAll(
     { options, failures, diagnoses }: ClientState,

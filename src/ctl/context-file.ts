@@ -14,8 +14,8 @@ export interface ContextFile {
 }
 
 /**
- * A context's flag is also ignored if one of the listed flags was given, to avoid mixing two sets of
- * credentials or two clusters.
+ * For each flag, the other flags that override it: a context's value is ignored if one of them was given.
+ * This avoids mixing two sets of credentials or two clusters.
  */
 const replacedBy: Readonly<Record<string, readonly string[]>> = {
   "auth-jwt-token": ["user"],
@@ -73,6 +73,10 @@ function setFrom(flags: FlagValues, flag: Flag, value: string, where: string): v
   }
 }
 
+/**
+ * Reads and parses the context file.
+ * @throws Exit if the file cannot be read or is malformed.
+ */
 export async function readContexts(path: string): Promise<ContextFile> {
   const { parse } = await import("yaml");
   let root: unknown;

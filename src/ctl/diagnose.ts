@@ -60,7 +60,10 @@ export async function diagnose(
   return isSecure ? diagnoseTls(endpoint, error, tls ?? {}) : diagnosePlaintext(endpoint);
 }
 
-/** An invalid port ends up in the parsed host name, which is how it is detected. */
+/**
+ * Whether the endpoint is well formed. A non-numeric port ends up in the parsed host name, so a colon there
+ * reveals it.
+ */
 function isAddress({ target, address }: Endpoint): boolean {
   if ("path" in address) return true;
   return target !== "" && address.port <= 65_535 && (!address.host.includes(":") || isIPv6(address.host));
@@ -99,8 +102,8 @@ async function diagnoseTls(endpoint: Endpoint, error: Error, tls: ConnectionOpti
     certificate && serverCertificateProblem(where, endpoint.serverName, certificate, error.message, tls);
   if (problem !== undefined) return permanent(problem);
   if (!speaksTls) return transient(`${where} does not respond like an etcd client port: ${error.message}`);
-  // No server certificate means that the handshake itself failed. In TLS 1.2 a missing client certificate
-  // causes that; rule it out first.
+  // Without a server certificate, the handshake itself failed. Report that, unless the error suggests a
+  // missing client certificate, which has the same effect in TLS 1.2.
   if (certificate === undefined && !/certificate|handshake failure/i.test(error.message)) {
     return permanent(`TLS handshake with ${where} failed: ${error.message}`);
   }

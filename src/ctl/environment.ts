@@ -54,7 +54,8 @@ export async function applyEnvironment(
       );
       throw new QuietExit(1);
     }
-    // etcdctl prints the value. That of a misspelled ETCDCTL_USER or ETCDCTL_PASSWORD is a credential.
+    // etcdctl prints the value, but it may be a credential if the variable is a misspelled ETCDCTL_USER or
+    // ETCDCTL_PASSWORD.
     const shown = /USER|PASS|TOKEN|SECRET/.test(name) ? "..." : value;
     logger.warn("unrecognized environment variable", { "environment-variable": `${name}=${shown}` });
   }

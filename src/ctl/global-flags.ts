@@ -86,7 +86,7 @@ export const contextFlag: Flag = {
   usage: "name of the context to use from the configuration file",
 };
 
-/** All are hidden from help; `etcdctl options` lists them. */
+/** The global flags, all hidden from help. `etcdctl options` lists them instead. */
 export const globalFlags: readonly Flag[] = [...flags, contextFlag].map((one) => ({
   ...one,
   isHidden: true,

@@ -42,8 +42,9 @@ export function keyRange({ flags, args }: ParsedArgs): { key: Uint8Array; range_
 }
 
 /**
- * `reported` is the value shown in the error. For `member list`, etcdctl shows the default of `get` instead
- * of the actual value.
+ * Parses --consistency. `reported` is the value shown in the error: for `member list`, etcdctl shows the
+ * default of `get` instead of the actual value.
+ * @throws Exit unless `consistency` is "l" or "s".
  */
 export function isSerializable(consistency: string, reported = consistency): boolean {
   if (consistency !== "l" && consistency !== "s") {

@@ -9,7 +9,7 @@ import type { View, ViewFactory } from "../view.ts";
 const scrapeIntervalMs = 2_000;
 /** A shorter delay before the second scrape, since rates need two samples. */
 const firstMs = 500;
-/** The maximum and the initial time range of the plots. */
+/** The maximum time range of the plots. They start with a range of `spanMinMs`. */
 const spanMs = 300_000;
 const spanMinMs = 60_000;
 

@@ -38,8 +38,8 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
 }
 
 /**
- * Returns lease IDs in hexadecimal. Returns none without a leader, in which case the key cannot be created
- * anyway.
+ * Returns lease IDs in hexadecimal. The list is empty without a leader, in which case the key cannot be
+ * created anyway.
  */
 async function existingLeases(): Promise<string[]> {
   const { leases = [] } = await call<{ leases?: { ID: string }[] }>("Lease/LeaseLeases").catch(() => ({

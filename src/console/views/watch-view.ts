@@ -87,8 +87,8 @@ class WatchView implements View {
     this.#state.textContent = "Connecting…";
     let startRevision = Number(this.#from.value || 0);
     const what = { key: parseKey(this.#prefix.value), isPrefix: !this.#exact.checked, signal };
-    // Over HTTP/1.1 a browser has six connections per server across all tabs, so only visible tabs keep a
-    // watch open.
+    // Over HTTP/1.1 a browser allows only six connections per server across all tabs, so only visible tabs
+    // keep a watch open.
     let connection = new AbortController();
     document.addEventListener("visibilitychange", () => connection.abort(), { signal });
     while (!signal.aborted) {

@@ -1,4 +1,4 @@
-/** `defrag`. */
+/** `defrag`: defragments each endpoint in sequence. */
 import { defragment } from "../../client/methods/maintenance.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { CtlCall } from "../call.ts";

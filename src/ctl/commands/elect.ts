@@ -34,7 +34,7 @@ async function watchLeaders(call: CtlCall, client: ConnectedClient, name: string
     for await (const leader of observe(client, name, signal)) await call.display("get", leader);
   } catch (error) {
     if (error instanceof Exit) throw error;
-    // Reported below.
+    // The failure is reported below as "observer lost".
   }
   if (!signal.aborted) throw new Exit(ExitCode.error, "elect: observer lost");
 }

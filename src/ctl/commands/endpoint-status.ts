@@ -7,10 +7,12 @@ import { eachEndpoint } from "../each-endpoint.ts";
 import { Exit, ExitCode } from "../exit.ts";
 import type { EndpointHash, EndpointStatus } from "../print/results.ts";
 
-/** `endpoint status`. */
 export const endpointStatus = (call: CtlCall): Promise<number> => statusOf(call, async () => {});
 
-/** Also reports the backup's age. That goes to stderr so that stdout stays identical to etcdctl's. */
+/**
+ * Like `endpointStatus`, but also reports the backup's age. That line goes to stderr, so stdout stays
+ * identical to etcdctl's.
+ */
 export async function endpointStatusWithBackup(call: CtlCall): Promise<number> {
   let line = "";
   const result = await statusOf(call, async (endpoint) => {
@@ -53,7 +55,6 @@ async function statusOf(call: CtlCall, onStatus: (endpoint: string) => Promise<v
   return hasFailed ? 1 : 0;
 }
 
-/** `endpoint hashkv`. */
 export async function endpointHashKv(call: CtlCall): Promise<undefined> {
   const list: EndpointHash[] = [];
   let last: Error | undefined;

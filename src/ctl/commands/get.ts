@@ -1,4 +1,4 @@
-/** `get`. */
+/** `get`: reads a key or a range of keys. */
 import { range, rangeStream } from "../../client/methods/kv.ts";
 import type { RangeResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { parseTime, timeFormatHint } from "../../lib/parse-time.ts";

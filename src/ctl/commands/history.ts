@@ -1,6 +1,7 @@
 /**
  * `history`: lists the uncompacted versions of a key with their timestamps, using a watch from the first
- * revision. Audit logs supply the authors, and their files also supply compacted changes.
+ * revision. Authors come from the audit logs. With --audit-log, the log files also supply changes that have
+ * been compacted.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../client/client.ts";

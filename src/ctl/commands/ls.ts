@@ -1,6 +1,6 @@
 /**
- * `ls`: lists one level of the key hierarchy. Each branch costs one request, regardless of how many keys it
- * contains.
+ * `ls`: lists one level of the key hierarchy. Each sub-prefix costs one request, regardless of how many keys
+ * it contains.
  */
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";

@@ -1,4 +1,4 @@
-/** `move-leader`. */
+/** `move-leader`: finds the leader among --endpoints and asks it to transfer leadership. */
 import { moveLeader as method, status } from "../../client/methods/maintenance.ts";
 import { goUint64 } from "../../lib/go-number.ts";
 import type { CtlCall } from "../call.ts";

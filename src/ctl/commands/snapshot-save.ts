@@ -13,7 +13,7 @@ import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { loggerTo } from "../log-line.ts";
 
-/** A snapshot is a multiple of the sector size, followed by its SHA-256. */
+/** A snapshot's size is a multiple of the sector size, plus a trailing SHA-256. */
 const sectorBytes = 512;
 const hashBytes = 32;
 
@@ -73,7 +73,8 @@ async function receive(
   file: Sink,
   onFirst: () => void,
 ): Promise<{ size: number; version: string }> {
-  // There is no timeout unless one is given explicitly, because a large database can take long.
+  // There is no timeout unless one is given explicitly, because downloading a large database can take a long
+  // time.
   const limit = call.flags.isGiven("command-timeout") ? call.timeout : {};
   const bar = progressBar(call.io, "snapshot");
   const hash = createHash("sha256");

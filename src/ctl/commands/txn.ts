@@ -130,7 +130,7 @@ function compareFrom(line: string): PlainInit<Compare> {
   }
 }
 
-/** Lease IDs are hexadecimal, as everywhere else. */
+/** Lease IDs are hexadecimal, as in the other commands. */
 function leaseOf(line: string, value: string): bigint {
   try {
     return parseInteger(value, 16);

@@ -11,12 +11,11 @@ export async function completion({ args, io }: CtlCall): Promise<undefined> {
   io.out(completionScript(args[0] as (typeof shells)[number], "etcdctl"));
 }
 
-/** `options`. */
+/** `options`: lists the global flags. */
 export async function options({ io }: CtlCall): Promise<undefined> {
   io.out(`The following options can be passed to any command:\n\n${describeFlags(shownFlags)}`);
 }
 
-/** `version`. */
 export async function version({ io }: CtlCall): Promise<undefined> {
   const api = etcdVersion.split(".").slice(0, 2).join(".");
   io.out(`etcdctl version: ${etcdVersion}\nAPI version: ${api}\n`);

@@ -5,21 +5,18 @@ import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { delRequest, putRequest } from "../operations.ts";
 import { parseInteger } from "../words.ts";
 
-/** `put`. */
 export async function put(call: CtlCall): Promise<undefined> {
   const request = await putRequest(call, call.io);
   const client = await call.client();
   await call.display("put", await orExit(client.unary(method, request, call.timeout)));
 }
 
-/** `del`. */
 export async function del(call: CtlCall): Promise<undefined> {
   const request = await delRequest(call, call.io);
   const client = await call.client();
   await call.display("del", await orExit(client.unary(deleteRange, request, call.timeout)));
 }
 
-/** `compaction`. */
 export async function compaction(call: CtlCall): Promise<undefined> {
   const [arg] = call.args;
   if (arg === undefined || call.args.length !== 1) return badArguments("compaction command needs 1 argument");
