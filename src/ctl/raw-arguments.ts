@@ -6,8 +6,9 @@ import { readFileSync } from "node:fs";
 import { wordOf } from "./words.ts";
 
 /**
- * `words` are the trailing arguments as the runtime decoded them. Returns undefined if bytes may have been
- * lost and cannot be recovered, which is possible only on Linux.
+ * Returns `words`, the trailing arguments as the runtime decoded them, with any invalid bytes restored (see
+ * `wordOf`). Recovery works only on Linux. Returns undefined if bytes may have been lost and cannot be
+ * recovered.
  */
 export function rawArguments(
   words: readonly string[],

@@ -24,7 +24,10 @@ interface Column {
 const gap = "  ";
 const nameCharsMax = 24;
 
-/** `columns` is the terminal width. If it is undefined, all columns are shown. */
+/**
+ * Renders the screen. `before` holds the previous samples, from which the write rate is computed. `columns`
+ * is the terminal width; if it is undefined, nothing is dropped or truncated.
+ */
 export function drawMembers(
   now: readonly MemberSample[],
   before: readonly MemberSample[],

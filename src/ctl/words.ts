@@ -13,6 +13,10 @@ const hasStrayByte = (arg: string): boolean => /[\udc80-\udcff]/u.test(arg);
 
 export const fromStrayByte = (byte: number): string => String.fromCharCode(strayByte + byte);
 
+/**
+ * Decodes bytes losslessly as an argument string; `bytesOf` is the inverse. If the input is not valid UTF-8,
+ * each non-ASCII byte is mapped to a lone surrogate (see `strayByte`).
+ */
 export function wordOf(bytes: Uint8Array): string {
   if (isUtf8(bytes)) return Buffer.from(bytes).toString();
   const text = Buffer.from(bytes).toString("latin1");
@@ -25,6 +29,7 @@ export function textOf(arg: string): string {
   return arg;
 }
 
+/** Encodes an argument as UTF-8, restoring any raw bytes (see `strayByte`). */
 export function bytesOf(arg: string): Uint8Array {
   if (!hasStrayByte(arg)) return Buffer.from(arg);
   const chunks: Buffer[] = [];
@@ -57,6 +62,10 @@ export function parseInteger(text: string, base: 10 | 16, range: GoIntegerRange 
   return value;
 }
 
+/**
+ * Parses a hexadecimal member ID.
+ * @throws Exit if it is invalid.
+ */
 export function parseMemberId(text: string): bigint {
   try {
     return parseInteger(text, 16, goUint64);
@@ -65,6 +74,10 @@ export function parseMemberId(text: string): bigint {
   }
 }
 
+/**
+ * Parses a hexadecimal lease ID.
+ * @throws Exit if it is invalid, with a message that starts with `what`.
+ */
 export function parseLeaseId(text: string, what = "bad lease ID arg"): bigint {
   try {
     return parseInteger(text, 16);

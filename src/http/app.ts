@@ -40,7 +40,10 @@ export interface HttpOptions {
   readonly variables?: Variables;
   /** `--enable-pprof`: loads the profiler. */
   readonly profiles?: (() => Promise<Profiles>) | undefined;
-  /** `--enable-grpc-gateway`: JSON, Connect, gRPC-web and WebSockets. Without it, gRPC is the only way to the API. */
+  /**
+   * `--enable-grpc-gateway`: JSON, Connect, gRPC-web and WebSockets. Without it, the API is available only
+   * over gRPC.
+   */
   readonly gateway: boolean;
   /** `--enable-console`. */
   readonly console?: boolean;
@@ -83,7 +86,7 @@ function createBaseApp(options: HttpOptions): Hono {
     app.use("/v3/*", rejectCommonName);
     app.use("/v3beta/*", rejectCommonName);
   } else {
-    // Ahead of the CORS middleware, so that a browser's preflight for these paths fails too.
+    // Registered before the CORS middleware, so that a browser's preflight for these paths fails too.
     for (const { path } of options.services.flatMap(methodsOf)) app.all(path, gatewayDisabled);
   }
   app.use(async (context, next) => {

@@ -8,7 +8,10 @@ import { httpError, textResponse } from "./text-response.ts";
 export interface HealthSource {
   /** The names of the active alarms: "NOSPACE", "CORRUPT". */
   alarms(): readonly string[];
-  /** Whether this member's backend is corrupt. That fails `/readyz` only: probes restart a member that fails `/health`. */
+  /**
+   * Whether this member's backend is corrupt. Corruption fails only `/readyz`, because liveness probes would
+   * restart a member that fails `/health`.
+   */
   isCorrupt?(): boolean;
   hasLeader(): boolean;
   isLearner(): boolean;

@@ -16,9 +16,10 @@ export interface BodyOptions {
 }
 
 /**
- * Yields the chunks of a request body and charges incomplete messages to the connection's request budget. Reading waits,
- * and so does the client, until a large message has a reservation.
- * @throws EtcdError `ResourceExhausted` if the client stalls in mid-message while others wait for the memory, or if too many wait.
+ * Yields the chunks of a request body and charges incomplete messages to the connection's request budget.
+ * Reading pauses until a large message has a memory reservation, which applies backpressure to the client.
+ * @throws EtcdError `ResourceExhausted` if the client stalls in mid-message while other requests wait for the
+ *   memory, or if too many requests are waiting.
  */
 export async function* readBody(
   request: Request,
@@ -67,7 +68,7 @@ export async function* readBody(
         charge(bytes);
         await new Promise<void>((resolve) => {
           wake = resolve;
-          // The body closes or fails when the client leaves; the next read reports which.
+          // The body closes or fails when the client disconnects; the next read reports which.
           reader.closed.then(wake, wake);
         });
       }

@@ -27,8 +27,9 @@ declare const WebAssembly: {
 };
 
 /**
- * Returns a short input whose CRC register, starting from 0, ends up as that of `bytes` starting from `register`.
- * `bytes` has at least 4 bytes. The result is valid until the next call.
+ * Returns a short input that is equivalent to `bytes`: processing it from a CRC register of 0 gives the same
+ * result as processing `bytes` from `register`. `bytes` must have at least 4 bytes. The result is valid until
+ * the next call.
  */
 export type Fold = (bytes: Uint8Array, register: number) => DataView;
 

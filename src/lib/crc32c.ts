@@ -2,7 +2,7 @@
  * CRC-32C (Castagnoli), the checksum of the write-ahead log.
  *
  * Uses slicing-by-16: sixteen bytes per step with sixteen tables. The kernel reads words through a DataView,
- * which is as fast as any alternative on JavaScriptCore and 50% faster than byte access on V8. Measured at
+ * which is as fast as any alternative on JavaScriptCore and 50% faster than byte access on V8. Throughput is
  * 1.9 GB/s on Bun, Node and Deno (bytewise: 0.4 GB/s, slicing-by-8: 1.45 GB/s). Long inputs are first
  * shortened by crc32c-fold.ts.
  */

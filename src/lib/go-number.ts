@@ -1,6 +1,7 @@
 /**
- * Parses integers and booleans like Go's `strconv`. Integers use base 0, as in the `flag` package: 0x1f,
- * 0o17, 017, 0b11, 1_000. As in Go, parsing fails with either a syntax error or a range error.
+ * Parses integers and booleans like Go's `strconv`. Integers use base 0, as in the `flag` package, so `0x1f`,
+ * `0o17`, `017`, `0b11` and `1_000` are all valid. As in Go, parsing fails with either a syntax error or a
+ * range error.
  */
 
 export type GoNumberError = "syntax" | "range";

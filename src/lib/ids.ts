@@ -12,14 +12,13 @@ export type Revision = Branded<number, "Revision">;
 export type RaftIndex = Branded<number, "RaftIndex">;
 /** A Raft term. A safe integer. */
 export type Term = Branded<number, "Term">;
-/** A member's id: an unsigned 64-bit number. */
+/** A member ID: an unsigned 64-bit integer. */
 export type MemberId = Branded<bigint, "MemberId">;
-/** A cluster's id: an unsigned 64-bit number. */
+/** A cluster ID: an unsigned 64-bit integer. */
 export type ClusterId = Branded<bigint, "ClusterId">;
-/** A lease's id: a signed 64-bit number, 0n meaning "no lease". */
+/** A lease ID: a signed 64-bit integer. 0n means "no lease". */
 export type LeaseId = Branded<bigint, "LeaseId">;
 
-/** No lease. */
 export const noLease = 0n as LeaseId;
 /** No member; `None` in etcd's raft library. */
 export const noMember = 0n as MemberId;

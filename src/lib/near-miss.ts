@@ -4,7 +4,7 @@
 export function nearMiss(word: string, words: readonly string[]): string | undefined {
   const wanted = word.toLowerCase();
   let best: string | undefined;
-  // If more than a third of the letters differ, it is not a typo.
+  // A candidate matches only if at most a third of the letters differ.
   let bestDistance = Math.floor(wanted.length / 3) + 1;
   for (const candidate of words) {
     const distance = editDistance(wanted, candidate.toLowerCase(), bestDistance);

@@ -12,8 +12,8 @@
 /** Maximum number of keys in a leaf, or children of an inner node. */
 const maxWidth = 64;
 /**
- * A narrower node borrows from or merges with a sibling. Well below half of `maxWidth`, so that alternating
- * deletions and insertions do not merge and split repeatedly.
+ * A node with fewer keys or children borrows from or merges with a sibling. The value is well below half of
+ * `maxWidth`, so that alternating deletions and insertions do not merge and split repeatedly.
  */
 const minWidth = 20;
 

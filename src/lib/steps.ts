@@ -8,8 +8,8 @@
 export type Steps<T> = Generator<undefined, T, undefined>;
 
 /**
- * A yielded promise never rejects and resolves when the work should resume. Resuming earlier may block the
- * thread on disk I/O.
+ * A value yielded by `DiskSteps`. If it is a promise, it resolves when the work should resume and never
+ * rejects. Resuming earlier may block the thread on disk I/O.
  */
 export type Pause = Promise<void> | undefined;
 

@@ -11,8 +11,8 @@ interface TurnClock {
 }
 
 /**
- * Up to two such budgets can elapse between socket polls: one for I/O callbacks and one for `nextTurn`
- * callbacks.
+ * The budget per iteration. Up to two budgets can elapse between socket polls: one for I/O callbacks and one
+ * for `nextTurn` callbacks.
  */
 const turnMs = 5;
 
@@ -36,6 +36,10 @@ export class TurnBudget {
     return this.leftMs(nowMs) <= 0;
   }
 
+  /**
+   * Milliseconds left in this iteration; negative once the budget is exceeded. The first call in an iteration
+   * starts the budget.
+   */
   leftMs(nowMs = this.#clock.monotonicMs()): number {
     if (this.#endMs === undefined) {
       this.#endMs = nowMs + turnMs;

@@ -16,8 +16,8 @@ export const storageVersion = "3.7.0";
 /** The storage version during a cluster downgrade. The layout is identical. */
 const previousStorageVersion = "3.6.0";
 /**
- * etcd 3.5 data has no storage version. If it had one, etcd 3.6 would reject a database that a 3.5 member
- * received from a peer.
+ * The cluster version whose data has no storage version. If etcd 3.5 data had one, etcd 3.6 would reject a
+ * database that a 3.5 member received from a peer.
  */
 const unversionedStorageCluster = "3.5.0";
 

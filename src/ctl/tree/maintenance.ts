@@ -25,7 +25,7 @@ const snapshotExample = [
   "# Save snapshot with desirable time format",
   "etcdctl snapshot save /mnt/backup/etcd/backup_$(date +%Y%m%d_%H%M%S).db",
 ];
-/** Points users to the file operations that older versions of etcdctl offered here. */
+/** Points users to the snapshot file commands, which older versions of etcdctl offered under `snapshot`. */
 const fileExample = [
   "",
   "# Inspect a snapshot file, or restore it to a data directory",

@@ -4,7 +4,7 @@
  * and default values are omitted. Requests may also use camelCase names, and unknown fields are ignored. A
  * streaming response has one `{"result": ...}` per line.
  *
- * etclite extension: with `?keys=utf8`, bytes are plain text in both directions (plain-text.ts).
+ * etclite extension: with `?keys=utf8`, bytes are plain text in both directions (see `plainTextOf`).
  */
 import type { Context, Hono } from "hono";
 import { methodsOf, type ServiceTable, type TableMethod } from "../../codec/message-table.ts";

@@ -19,7 +19,10 @@ export type BytesOf = (text: string, field: TableField) => Uint8Array | undefine
 
 const charactersPerStep = 4096;
 
-/** Maximum size of the JSON form of a request whose protobuf form may have `maxReceiveBytes`: base64 and names add to it. */
+/**
+ * Maximum size in bytes of a JSON request, given the limit for its protobuf form. The margin covers base64
+ * and field names.
+ */
 export const jsonBytesMax = (maxReceiveBytes: number): number => 2 * maxReceiveBytes + 64 * 1024;
 
 /**
@@ -335,7 +338,8 @@ function integerOf(raw: string, [min, max]: readonly [bigint, bigint]): bigint |
 }
 
 /**
- * A regular expression ending in `$` would take quadratic time, and a request may contain a million zeros.
+ * Uses a loop because a regular expression ending in `$` would take quadratic time, and a request may contain
+ * a million zeros.
  */
 function countTrailingZeros(digits: string): number {
   let at = digits.length;
@@ -348,7 +352,8 @@ function countTrailingZeros(digits: string): number {
  * undefined for invalid input.
  */
 export function fromBase64(text: string): Uint8Array | undefined {
-  // Almost all input is canonical, which re-encoding proves much faster than the patterns below.
+  // Fast path: almost all input is canonical base64, and re-encoding verifies that much faster than the
+  // patterns below.
   const bytes = Buffer.from(text, "base64");
   if (bytes.toString("base64") === text) return bytes;
   const encoded = /[\r\n]/.test(text) ? text.replaceAll(/[\r\n]/g, "") : text;
