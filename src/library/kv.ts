@@ -87,6 +87,7 @@ export class KeyValues {
     return kvs.map((kv) => new KeyValue(kv));
   }
 
+  /** Returns the number of matching keys. */
   async count(key: Bytes, options: ListOptions = {}): Promise<bigint> {
     const request = { ...rangeRequest(key, options), count_only: true };
     return (await this.#client.unary(methods.range, request, options)).count;

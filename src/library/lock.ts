@@ -5,7 +5,7 @@ import { Session } from "../client/concurrency/session.ts";
 import { leaseRevoke } from "../client/methods/lease.ts";
 
 export interface LockOptions {
-  /** Time after which the lock is released if its holder disappears. Default: 60. */
+  /** Time in seconds after which the lock is released if its holder stops renewing it. Default: 60. */
   readonly ttlSeconds?: number;
   /** Aborts the wait for the lock. */
   readonly signal?: AbortSignal;

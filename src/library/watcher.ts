@@ -75,8 +75,8 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   }
 
   /**
-   * @throws ClientError if the server cancels the watch, for example because its start revision was
-   *   compacted.
+   * Yields each event in order.
+   * @throws ClientError if the server cancels the watch, for example after a compaction.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void, undefined> {
     try {

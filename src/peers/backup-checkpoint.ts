@@ -11,7 +11,7 @@ export const backupCheckpointPath = "/etclite/backup";
 
 const limits = { timeoutMs: 2_000, maxBodyBytes: 4096 };
 
-/** `checkpoint` is empty on a member without `--backup-to`. */
+/** Responds with `checkpoint`, which is empty on a member without `--backup-to`. */
 export function handleBackupCheckpoint(exchange: Exchange, checkpoint: string): void {
   if (exchange.allows("GET")) exchange.respond(200, { "Content-Type": "text/plain" }, checkpoint);
 }

@@ -46,7 +46,10 @@ export function parseId(text: string): bigint | undefined {
   return /^[0-9a-fA-F]{1,16}$/.test(text) ? BigInt(`0x${text}`) : undefined;
 }
 
-/** Whether the request names a cluster other than the local one. etcd names its cluster only in Raft and hash requests. */
+/**
+ * Whether the request carries the ID of another cluster. etcd sends its cluster ID only in Raft and hash
+ * requests, so a missing ID is accepted.
+ */
 export function isForOtherCluster(exchange: Exchange, local: LocalIdentity): boolean {
   const clusterId = exchange.header("x-etcd-cluster-id");
   return clusterId !== "" && clusterId !== formatId(local.clusterId);

@@ -10,11 +10,13 @@ import type { ClusterId, MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
 import type { BootstrapStatus, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
 
-/** GET returns a member's bootstrap status. The caller's member ID follows, in hex. */
+/**
+ * GET returns a member's bootstrap status. The caller's member ID is appended to the path, in hexadecimal.
+ */
 export const statusPath = "/etclite/standing/";
-/** POST requests to be added; a follower forwards the request. */
+/** POST adds the caller to the cluster. A follower forwards the request to the leader. */
 export const joinPath = "/etclite/join";
-/** The same, without forwarding. */
+/** Like `joinPath`, but the request is never forwarded. */
 export const joinHerePath = "/etclite/join/here";
 /** The media type of all these messages. A web page cannot send it to another origin without a CORS preflight. */
 export const protobufType = "application/protobuf";

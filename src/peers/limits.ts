@@ -35,8 +35,8 @@ export interface PeerLimits {
   readonly redialMaxMs: number;
   readonly postTimeoutMs: number;
   /**
-   * How long a peer may accept no snapshot data, and how long it may take to store the snapshot after the
-   * last byte.
+   * Timeouts for a snapshot upload: while the peer accepts no data, and from the last byte until the peer has
+   * stored the snapshot.
    */
   readonly snapshotStallTimeoutMs: number;
   readonly snapshotResponseTimeoutMs: number;
@@ -46,7 +46,10 @@ export interface PeerLimits {
   readonly probeReportMs: number;
   /** How long a forwarded lease request waits for this member to catch up (etcd: 1 s). */
   readonly leaseWaitMs: number;
-  /** Concurrent renewal requests to one member, and requests that wait for a slot. TimeToLive has the same limits separately. */
+  /**
+   * Maximum concurrent renewal requests to one member, and maximum requests queued for a slot. TimeToLive
+   * requests have separate limits of the same size.
+   */
   readonly leaseRequests: number;
   readonly leaseRequestsQueued: number;
   /** Maximum body size of small requests. */

@@ -62,12 +62,15 @@ export interface LocalMember {
   /** Calls `ready` once everything committed so far is applied. */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
   /**
-   * The hash of the data at `revision`; 0 means the current revision. Rejects with ErrCompacted or
-   * ErrFutureRev.
+   * Returns the hash of the data at `revision`; 0 means the current revision. Rejects with EtcdError
+   * `compacted` or `futureRev`.
    */
   peerHash(revision: number): Promise<PeerHash>;
   /** Returns the TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist. Rejects unless this member is the leader. */
   renewLeasesHere(ids: readonly LeaseId[]): Promise<number[]>;
-  /** Rejects with ErrLeaseNotFound, or with another error unless this member is the leader. */
+  /**
+   * Returns a lease's TTLs and, if `withKeys`, its keys. Rejects with EtcdError `leaseNotFound`, or with
+   * another error if this member is not the leader.
+   */
   leaseTimesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes>;
 }

@@ -21,7 +21,7 @@ export interface PeerServerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits?: Partial<PeerLimits>;
-  /** Defaults to a share of the limit of open files. */
+  /** Maximum number of open connections. Defaults to a share of the open file limit. */
   readonly connectionsMax?: number | undefined;
 }
 
@@ -96,9 +96,9 @@ export class PeerServer {
   }
 
   /**
-   * At the connection limit, closes the oldest connection that carries neither a Raft stream nor a snapshot. Rejecting the
-   * new connection instead would let anyone who fills the port lock the members out. Activity does not count, because
-   * it can be faked.
+   * At the connection limit, closes the oldest connection that carries neither a Raft stream nor a snapshot.
+   * Rejecting the new connection instead would let anyone who fills the port lock the members out. Recent
+   * activity is ignored, because an attacker can fake it.
    */
   #admit(): boolean {
     let count = this.#connections.size;

@@ -149,7 +149,10 @@ export class PeerTransport implements Peers {
     });
   }
 
-  /** @throws Error if the member's peer URLs are missing or invalid. */
+  /**
+   * Adds a peer, or updates the URLs of a known one.
+   * @throws Error if the member's peer URLs are missing or invalid.
+   */
   add({ id, peerUrls }: Pick<Member, "id" | "peerUrls">): void {
     assert(id !== this.local.id, "peer: cannot add the local member as a peer");
     if (this.#isStopped) return;
@@ -233,7 +236,10 @@ export class PeerTransport implements Peers {
     return peer === undefined ? member : { ...member, peerUrls: peer.activeUrlFirst(member.peerUrls) };
   }
 
-  /** Options whose requests wait for one of the member's slots, and are not sent if `signal` is aborted by then. */
+  /**
+   * Returns options whose requests first wait for one of the member's `leaseSlots`. A request is not sent if
+   * `signal` has aborted by the time it gets a slot.
+   */
   #limited(member: Member, kind: keyof Peer["leaseSlots"], signal: AbortSignal): RequestOptions {
     const request: HttpClient["request"] = async (...args) => {
       const peer = this.#peers.get(member.id);

@@ -1,6 +1,6 @@
 /**
- * The connections to one peer: two outgoing streams, two incoming streams, and POST requests for messages
- * that have no stream or are too large for one.
+ * The connections to one peer: two outgoing streams, two incoming streams, and POST requests for snapshots
+ * and for messages that have no stream.
  */
 
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
@@ -44,7 +44,10 @@ export class Peer {
   readonly id: MemberId;
   readonly status: PeerStatus;
   readonly series: PeerSeries;
-  /** Limits on forwarded lease requests, each of which occupies a connection. TimeToLive calls cannot delay renewals. */
+  /**
+   * Concurrency limits for forwarded lease requests, each of which occupies a connection. The two kinds are
+   * limited separately, so that TimeToLive calls cannot delay renewals.
+   */
   readonly leaseSlots: Readonly<Record<"renew" | "timeToLive", WorkSlots>>;
   readonly #environment: PeerEnvironment;
   readonly #logger: Logger;
@@ -103,7 +106,7 @@ export class Peer {
     } else if (!this.#pipeline.send(message)) this.#dropped(message, "pipeline");
   }
 
-  /** `done` is called once, possibly synchronously. */
+  /** Sends a snapshot. `done` is called once, possibly synchronously, with whether the peer accepted it. */
   sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
     const { snapshots, limits } = this.#environment;
     // Raft sends one snapshot at a time. A second one means that it has abandoned the first.

@@ -38,7 +38,7 @@ export class Pipeline {
   readonly #logger: Logger;
   readonly #stopping = new AbortController();
   readonly #queue: Message[] = [];
-  /** Raft does not resend proposals, so they get as long a queue as on a stream. */
+  /** Raft does not resend proposals, so their queue has the same limits as a stream's. */
   readonly #proposals: SendQueue;
   #posts = 0;
 

@@ -38,7 +38,8 @@ export interface PeerRoutesOptions {
 export type PeerRoutes = (exchange: Exchange) => void;
 
 /**
- * Every request eventually gets a response. A handler error is a bug: it is logged, and the response is 500.
+ * Creates the request router. Every request eventually gets a response. A handler error is a bug: it is
+ * logged, and the response is 500.
  */
 export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
   const { transport, member, clock, logger, backupCheckpoint } = options;

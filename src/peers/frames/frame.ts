@@ -17,7 +17,7 @@ export class FrameError extends Error {
 }
 
 export interface FrameLimits {
-  /** Maximum size of one message. */
+  /** Maximum size of one message, in bytes. */
   readonly messageBytes: number;
   /** Maximum entries per message; each entry costs memory beyond its encoded size. */
   readonly messageEntries: number;
@@ -27,7 +27,7 @@ export interface FrameLimits {
 export interface FrameDecoder {
   /**
    * Appends the messages that `bytes` completes to `into`. May retain views into `bytes`.
-   * @throws FrameError
+   * @throws FrameError if the stream is malformed or exceeds a limit.
    */
   push(bytes: Uint8Array, into: Message[]): void;
 }

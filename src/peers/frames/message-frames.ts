@@ -80,7 +80,7 @@ export class MessageDecoder implements FrameDecoder {
 
 /**
  * Decodes and validates a message.
- * @throws FrameError
+ * @throws FrameError if it is malformed, has too many entries or fails `checkMessage`.
  */
 export function readMessage(bytes: Uint8Array, limits: FrameLimits): Message {
   try {

@@ -52,7 +52,10 @@ export async function handleHashKv(exchange: Exchange, context: HashKvContext): 
   }
 }
 
-/** Undefined if the body is malformed. Go omits a zero revision. */
+/**
+ * Parses the requested revision; undefined if the body is malformed. A missing field means 0, because Go
+ * omits zero values.
+ */
 function revisionIn(body: Uint8Array): number | undefined {
   try {
     const { revision = 0 } = JSON.parse(new TextDecoder().decode(body)) as { revision?: unknown };

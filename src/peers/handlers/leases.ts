@@ -135,7 +135,7 @@ function whenCaughtUp<T>({ member, clock, limits }: LeaseContext, work: Promise<
       timer.cancel();
       resolve(work);
     };
-    // A failure is reported by the timer.
+    // If the linearizable read fails, the timer reports it as a timeout.
     member.linearizable(caughtUp, () => {});
     work.catch(() => {});
   });

@@ -35,7 +35,7 @@ export class SnapshotHandler {
       failures.inc();
       return;
     }
-    // A file that does not fit would only use up space that the WAL needs.
+    // On a full disk, a partial file would only use up space that the WAL needs.
     if (this.#transport.isDiskFull) {
       failures.inc();
       exchange.sendError(503, "no space left on device");

@@ -58,8 +58,8 @@ export class HttpClient {
         return response;
       } catch (error) {
         connection.destroy();
-        // The server may have closed a pooled connection just as it was reused, or it may have received the
-        // request without responding yet.
+        // Retry only on a pooled connection, which the server may have closed just as it was reused. The
+        // request may still have arrived, so one with `isOnce` is not retried.
         if (kept === undefined || request.isOnce || connection.hasResponseData) throw error;
         if (this.#isClosed || options.signal?.aborted) throw error;
         if (this.#options.clock.monotonicMs() >= deadlineMs) throw error;

@@ -86,7 +86,10 @@ export function parseHeaders(lines: readonly string[], first: number, limits: Ht
   return headers;
 }
 
-/** Not a regular expression: matching trailing whitespace takes quadratic time on a head full of spaces. */
+/**
+ * Avoids a regular expression, because matching trailing whitespace takes quadratic time on a head full of
+ * spaces.
+ */
 function trimWhitespace(text: string): string {
   let start = 0;
   let end = text.length;

@@ -1,7 +1,6 @@
-/** Request and response types, and the byte views of their bodies. */
+/** The client's request and buffered response types. */
 import type { HttpHeaders } from "./head.ts";
 
-/** Client request and buffered response types. */
 export interface HttpRequest {
   readonly method: string;
   readonly path: string;

@@ -66,7 +66,10 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     this.#stopped = true;
   }
 
-  /** @throws HttpError as `push` does. */
+  /**
+   * Resumes parsing after `stop`.
+   * @throws HttpError if the buffered bytes are not valid HTTP/1.1.
+   */
   resume(): void {
     this.#stopped = false;
     if (!this.#busy) this.#run();

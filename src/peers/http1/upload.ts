@@ -12,7 +12,7 @@ export interface UploadBody {
   readonly chunks: AsyncIterable<Uint8Array>;
   /** Called after the last chunk is sent. The names must be declared in a `Trailer` header. */
   readonly trailers?: () => Readonly<Record<string, string>>;
-  /** How long the server may accept no data. */
+  /** The upload fails if the server accepts no data for this long. */
   readonly stallTimeoutMs: number;
   /** Timeout from the last byte sent to the response. */
   readonly responseTimeoutMs: number;

@@ -22,6 +22,9 @@ export interface ClusterFinderOptions {
   readonly localAddress?: string | undefined;
 }
 
+/**
+ * Creates the client that a member uses before it has joined. Each call opens and closes its own connections.
+ */
 export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & AutoClient {
   const { logger, names } = options;
   const call = async <T>(timeoutMs: number, send: (context: RequestOptions) => Promise<T>): Promise<T> => {

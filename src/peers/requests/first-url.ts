@@ -1,11 +1,12 @@
-/** A member may be reachable at only one of its peer URLs. */
+/** Tries a member's peer URLs in order, because it may be reachable at only one of them. */
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { HttpResponse } from "../http1/messages.ts";
 import { textOf } from "./cluster.ts";
 
 /**
  * Calls `send` with each URL in order and returns the first result.
- * @throws An EtcdError from `send` at once, because it is the member's own response; otherwise the last failure.
+ * @throws EtcdError immediately if `send` throws one, because that is the member's own response. If all URLs
+ *   fail, throws the last error.
  */
 export async function atFirstUrl<T>(urls: readonly string[], send: (url: string) => Promise<T>): Promise<T> {
   let failure: unknown = new Error("member has no peer URL");

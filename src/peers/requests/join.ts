@@ -24,7 +24,10 @@ import { atFirstUrl, bodyOf } from "./first-url.ts";
 
 const responseBytesMax = 4 * 1024 * 1024;
 
-/** @throws AutoUnsupportedError for status 404; another error if no URL responds with a status. */
+/**
+ * Fetches a member's bootstrap status from the first of `urls` that responds.
+ * @throws AutoUnsupportedError on HTTP 404; another error if no URL responds or the response is invalid.
+ */
 export async function fetchStatus(
   urls: readonly string[],
   caller: MemberId,
@@ -36,8 +39,8 @@ export async function fetchStatus(
 }
 
 /**
- * @param forwarded Set when a follower passes a request on to the leader.
- * @throws as `fetchStatus` does.
+ * Requests that a member be added to the cluster. Rejects like `fetchStatus`.
+ * @param forwarded The original sender, if a follower is forwarding the request to the leader.
  */
 export async function requestJoin(
   urls: readonly string[],

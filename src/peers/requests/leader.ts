@@ -78,7 +78,10 @@ async function renewOne(url: string, ID: LeaseId, options: RequestOptions): Prom
   return Number(renewed.TTL);
 }
 
-/** @throws EtcdError `leaseNotFound` if the leader reports it. */
+/**
+ * Fetches a lease's TTLs and, if `withKeys`, its keys from the leader.
+ * @throws EtcdError `leaseNotFound` if the leader reports it.
+ */
 export function fetchLeaseTimes(
   leader: Member,
   id: LeaseId,
@@ -97,7 +100,10 @@ export function fetchLeaseTimes(
   });
 }
 
-/** The text distinguishes the leader's 404 from that of an unrelated server. A client abandons a lease that is not found. */
+/**
+ * Checks the text too, to distinguish the leader's 404 from that of an unrelated server. A false match would
+ * make the client abandon its lease.
+ */
 const isLeaseNotFound = (response: HttpResponse): boolean =>
   response.status === 404 && errorText(response).includes(leaseTexts.notFound);
 

@@ -14,7 +14,10 @@ const responseBytesMax = 64 * 1024;
 /** Short, because a user is waiting. */
 const timeoutMs = 2_000;
 
-/** etcd lacks this endpoint, so only its version is fetched. Rejects if the member does not respond. */
+/**
+ * Fetches a member's report. etcd lacks this endpoint, so the report of an etcd member contains only its
+ * version. Rejects if the member does not respond.
+ */
 export async function fetchReport(member: Member, options: RequestOptions): Promise<MemberReport> {
   const request = { method: "GET", path: reportPath, headers: {} };
   const wait = { timeoutMs, maxBodyBytes: responseBytesMax };

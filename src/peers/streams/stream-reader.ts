@@ -62,7 +62,7 @@ export class StreamReader {
   /** Interrupts the backoff. */
   #wakeUp: (() => void) | undefined;
   #isPaused = false;
-  /** A healthy peer sends at least link heartbeats. */
+  /** Closes a silent stream. A healthy peer always sends at least link heartbeats. */
   readonly #idleTimer: IdleTimer;
 
   constructor(options: StreamReaderOptions) {
@@ -91,8 +91,8 @@ export class StreamReader {
   wake(): void {
     const dialling = this.#dialling;
     if (dialling !== undefined) {
-      // A dial that started before the peer was up may hang until its timeout, because a middlebox has
-      // dropped it.
+      // A dial that started before the peer was up may hang until its timeout if a middlebox dropped its
+      // packets, so abort it and dial again.
       this.#options.clock.after(this.#options.limits.redialMinMs, () => dialling.abort());
       return;
     }
@@ -230,8 +230,8 @@ export class StreamReader {
       stream.consume({
         data: (bytes) => {
           this.#idleTimer.touch();
-          // Another channel may have failed since the stream opened, such as a POST to an address that the
-          // peer no longer has.
+          // Reactivate the peer: another channel may have failed since the stream opened, such as a POST to
+          // an address that the peer no longer has.
           status.activate();
           this.#waitMs = limits.redialMinMs;
           series.receivedBytes.inc(bytes.length);

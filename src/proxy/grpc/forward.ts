@@ -10,7 +10,10 @@ import type { Field } from "../../transport/hpack/encoder.ts";
 import { joinParts } from "../../transport/local/local-call.ts";
 import { deadlineOf, metadataOf, type Upstream } from "./upstream.ts";
 
-/** Smaller requests reach the limit on the number of calls before the limit on their bytes. */
+/**
+ * Only larger requests count against the connection's request budget. Smaller ones reach the limit on the
+ * number of calls before the limit on bytes.
+ */
 const retainedBytesMin = 8 * 1024;
 
 /** Transformations applied to forwarded messages. */

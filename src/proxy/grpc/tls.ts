@@ -93,7 +93,10 @@ export async function dialTls(flags: FlagValues, logger: Logger): Promise<Connec
   return options;
 }
 
-/** With a Common Name, a server might authenticate every client of the proxy as that user. */
+/**
+ * Rejects a client certificate with a Common Name, because a server might authenticate every client of the
+ * proxy as that user.
+ */
 function rejectCommonName(pem: Buffer, path: string): void {
   const name = /^CN=(.+)$/m.exec(new X509Certificate(pem).subject)?.[1];
   if (name !== undefined) throw new Error(`cert has non empty Common Name (${name}): ${path}`);

@@ -3,7 +3,7 @@
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
-  /** The lowest priority with an active server is used. */
+  /** Lower values are preferred: connections go to the lowest priority that has an active server. */
   readonly priority: number;
   /** Relative share of the connections within its priority. Servers with weight 0 are used round-robin. */
   readonly weight: number;

@@ -5,7 +5,7 @@ import type { GrpcCall, StreamRequestHandler } from "../../../transport/grpc.ts"
 import { toRequestError } from "../forward.ts";
 import type { KeepAliveHub, KeepAliveSession, Renewer } from "./keep-alive-hub.ts";
 
-/** Renewals in flight for one client stream; at the limit the stream is not read. */
+/** Maximum renewals in flight for one client stream. At the limit, the proxy stops reading the stream. */
 const renewalsMax = 4_096;
 
 export function keepAliveHandler(hub: KeepAliveHub): StreamRequestHandler {

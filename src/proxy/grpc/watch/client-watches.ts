@@ -28,7 +28,7 @@ import type { WatchSession } from "./watch-session.ts";
 export const slowBytesMax = 4 * 1024 * 1024;
 /** The watch ID of rejections and of stream-wide progress notifications. */
 const noWatchId = -1n;
-/** An empty key is treated as this one. */
+/** An empty watch key is treated as this key. */
 const smallestKey = Uint8Array.of(0);
 /** Errors of the permission check that reject only the watch. Any other error fails the stream. */
 const rejectionCodes: ReadonlySet<GrpcCode> = new Set([

@@ -22,7 +22,7 @@ export const noHeader: HeaderFields = { prefix: noBytes, revision: 0, raftTerm: 
 /**
  * Decodes a WatchResponse. `editEvent` receives each event without its tag and length. New events are
  * appended to `events`, which holds those of the preceding fragments.
- * @throws DecodeError
+ * @throws DecodeError if the message is malformed.
  */
 export function readWatchResponse(
   message: Uint8Array,

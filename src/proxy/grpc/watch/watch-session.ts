@@ -128,7 +128,10 @@ export class WatchSession {
     this.startProgressPolling();
   }
 
-  /** A silent server may have nothing new, so overdue requests get the latest header received. */
+  /**
+   * Responds to overdue progress requests with the latest header received, since a silent server may simply
+   * have nothing new.
+   */
   #respondToOverdue(): void {
     const now = performance.now();
     for (const [client, requestedMs] of this.#progressWaiters) {
@@ -166,8 +169,8 @@ export class WatchSession {
           progress_notify: true,
           filters: [...(noPut ? [0] : []), ...(noDelete ? [1] : [])],
           prev_kv: prevKv,
-          // With fragments, a large revision is parsed incrementally and each message stays below
-          // --max-recv-bytes.
+          // With fragments, a large revision is parsed incrementally and each message stays below the
+          // `--max-recv-bytes` limit.
           fragment: true,
         },
       }),
