@@ -3,7 +3,7 @@
  * and order, levels and formats. Output (`LogSink`) and time are injected.
  *
  * There are two deliberate differences from zap. Lines are never sampled, and `caller` is a name assigned to
- * the logger (`raft/progress.ts`) rather than a file and line from the stack.
+ * the logger (such as `peers/peer.ts`) rather than a file and line from the stack.
  */
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
 
