@@ -23,7 +23,9 @@ interface FunctionCoverage {
   readonly ran: Uint8Array;
   /** Start offsets of the function's blocks. */
   readonly starts: Set<number>;
-  /** Paths through the function seen so far. Most recur, and can then be skipped. */
+  /**
+   * Execution paths through the function seen so far. A path that recurs, as most do, is not compared again.
+   */
   readonly paths: Set<string>;
 }
 

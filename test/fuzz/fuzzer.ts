@@ -69,7 +69,7 @@ export class Fuzzer {
   /** Runs until `isOver`, which is polled after each batch, returns true. */
   async run(isOver: () => boolean): Promise<void> {
     const { coverage, target, corpus = [], memoryBytesMax = Number.POSITIVE_INFINITY } = this.#options;
-    // Keep only the shortest inputs that give the same coverage. The rest cost time and add nothing.
+    // Load the earlier corpus, shortest input first, and keep only inputs that add coverage.
     for (const input of corpus.toSorted((a, b) => a.length - b.length)) {
       await this.#try(input);
       const ran = await coverage.take();
@@ -99,8 +99,8 @@ export class Fuzzer {
         await this.#findNew(batch);
         batchMs = Math.max(batchMs / 2, batchMsMin);
       } else batchMs = Math.min(batchMs * 2, batchMsMax);
-      // Code that a rerun does not reach depends on more than the input. Mark it as covered so that it is not
-      // searched for again.
+      // Coverage that did not recur on the rerun depends on more than the input. Record it anyway, so that it
+      // does not trigger another bisection.
       coverage.add(ran);
     }
   }

@@ -1,6 +1,6 @@
 /** A target's cumulative progress, including the runs that this one continues. */
 export interface Progress {
-  /** CPU time. */
+  /** CPU time, in seconds. */
   readonly seconds: number;
   readonly executions: number;
   readonly blocks: number;

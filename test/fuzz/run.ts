@@ -141,7 +141,7 @@ async function fuzz(target: string): Promise<void> {
     const line = JSON.parse(text) as Line;
     if ("failure" in line) {
       failures.push(`${line.failure}\nthe input is in ${line.file}`);
-      // Duplicate failures are not reported, so the rest of the run would prove nothing.
+      // The fuzzer reports each kind of failure only once, so continuing after a failure would prove nothing.
       if (values.continue) child.kill("SIGKILL");
       return;
     }

@@ -4,7 +4,7 @@ export interface Target {
   readonly seeds: readonly Uint8Array[];
   /** Dictionary of tokens for mutations to insert, such as names and magic numbers. */
   readonly dictionary?: readonly (string | Uint8Array)[];
-  /** Default 4 KiB. */
+  /** Maximum size of a mutated input. Default 4 KiB. */
   readonly inputBytesMax?: number;
   /** An input that reproducibly takes more CPU time than this is a failure. Default 250 ms. */
   readonly slowMs?: number;

@@ -41,7 +41,7 @@ export function open(random: Random): Target {
     "{}",
     "[]",
   ];
-  // The comparison takes most of the time.
+  // The time limit is raised because the comparison with the library takes most of the time.
   return { seeds, dictionary, inputBytesMax: 64 * 1024, slowMs: 500, run: check };
 }
 
@@ -66,7 +66,8 @@ function compare(schema: DescMessage, json: Uint8Array, bytes: Uint8Array): void
     const text = JSON.stringify(toJson(schema, message, { useProtoFieldName: true }));
     assert.equal([...writeMessage(tableOf(schema), [toBinary(schema, message)])].join(""), text);
   }
-  // The library rejects some input that Go's accepts. Whatever it accepts must decode to the same value.
+  // The library rejects some input that Go's protobuf implementation accepts. Input that the library accepts
+  // must decode to the same value.
   let reference: unknown;
   try {
     const value = JSON.parse(new TextDecoder().decode(json)) as JsonValue;

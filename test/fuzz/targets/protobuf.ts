@@ -84,8 +84,8 @@ const codecs: readonly Codec[] = [
 ];
 
 /**
- * The largest int64 rounds to a double outside the int64 range. Such a value is never re-encoded: such TTLs
- * are rejected, and the server assigns revisions.
+ * The largest int64 rounds to a double outside the int64 range, so it cannot round-trip. The server never
+ * re-encodes such a value: it rejects TTLs that large and assigns revisions itself.
  */
 const isTooLarge = (value: unknown): boolean =>
   typeof value === "object" && value !== null && Object.values(value).includes(2 ** 63);

@@ -25,8 +25,8 @@ const entry = (at: number, ofTerm: number): Entry => ({
 });
 
 /**
- * The leader relies on entries that this member lacks or that conflict with its own. As in etcd, this is
- * fatal by design.
+ * Matches the assertions that fail when the leader relies on entries that this member lacks or that conflict
+ * with its own. As in etcd, this is fatal by design.
  */
 const lostLog = /^raft: (?:commit \d+ is out of range|entry \d+ conflicts with a committed entry)/;
 

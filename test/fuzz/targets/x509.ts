@@ -43,6 +43,9 @@ export async function open(): Promise<Target> {
 /** Throws if the runtime cannot load the public key. */
 const withKey = (certificate: X509Certificate) => (certificate.publicKey ? certificate : undefined);
 
-/** The TBSCertificate. Both it and the certificate around it have a two-byte length in the seeds. */
+/**
+ * Returns the TBSCertificate. Assumes that it and the enclosing certificate have two-byte DER lengths, as in
+ * the seeds.
+ */
 const signedPart = ({ raw }: X509Certificate): Buffer =>
   Buffer.from(raw.subarray(4, 8 + ((raw[6]! << 8) | raw[7]!)));

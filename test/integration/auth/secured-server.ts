@@ -73,7 +73,6 @@ export class SecuredServer {
     return new SecuredServer(server, routes, ports, `http://127.0.0.1:${port}`, tokens);
   }
 
-  /** Makes a unary call. */
   async call<Input extends DescMessage, Output extends DescMessage>(
     path: string,
     input: Input,

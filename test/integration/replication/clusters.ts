@@ -32,7 +32,7 @@ export interface TestCluster {
 const urlsByName = new Map(["a", "b", "c"].map((name) => [name, [`http://${name}:2380`]]));
 const members = initialMembers(urlsByName, "token");
 
-/** The limit of `ReplicatedLog.retain`. Logs are trimmed every 20 kB. */
+/** The maximum number of bytes that `ReplicatedLog.retain` may hold back. Logs are trimmed every 20 kB. */
 export const retainedBytesMax = 300_000;
 
 type CreateServer = (options: RaftServerOptions, id: MemberId) => Promise<EtcdServer>;

@@ -37,7 +37,6 @@ export class Certificates {
     }
   }
 
-  /** Issues a client certificate. */
   async issueClient() {
     const { cert, key } = await this.ca.issue({ commonName: "client", usage: "client" });
     return { ca: this.ca.cert, cert, key };

@@ -45,7 +45,8 @@ interface Kind {
 }
 
 /**
- * Flags that make the WAL record a store sync early, so that earlier entries are no longer read from the WAL.
+ * Flags that make the server sync the store and trim the WAL early, so that older entries can no longer be
+ * replayed from the WAL.
  */
 const trims = ["--snapshot-count=100", "--snapshot-catchup-entries=10", "--max-wals=1"];
 
@@ -208,7 +209,10 @@ async function runOnCopy(options: Options, prepared: Prepared, copy: string): Pr
   }
 }
 
-/** Whether the process is up and fails its `data_corruption` check within 5 s. A member that halts reopens its port first. */
+/**
+ * Whether the process is up and fails its `data_corruption` check within 5 s. Polls, because a halting member
+ * has to reopen its port first.
+ */
 async function reportsCorruption(server: ServerProcess): Promise<boolean> {
   const deadlineMs = performance.now() + 5_000;
   while (server.exit === undefined && performance.now() < deadlineMs) {

@@ -1,4 +1,4 @@
-/** Ways to corrupt a file. */
+/** File corruption helpers. */
 import { closeSync, openSync, readFileSync, readSync, statSync, truncateSync, writeSync } from "node:fs";
 import { basename } from "node:path";
 import type { Random } from "../../support/random.ts";

@@ -14,7 +14,7 @@ export function stallsUnsupportedReason(): string | undefined {
   return spawnSync("strace", ["-V"]).status === 0 ? undefined : "strace is not installed";
 }
 
-/** Selects files in a data directory: the WAL or the store. */
+/** A group of files in a data directory: the WAL (`log`) or the store. */
 export type Part = "log" | "store";
 
 export function filesOf(dataDir: string, parts: readonly Part[]): string[] {
@@ -92,8 +92,8 @@ export class DiskStall {
   }
 
   /**
-   * Use after killing the traced process. Otherwise strace and the process wait for each other on the delayed
-   * call.
+   * Kills strace. Call instead of `end` after killing the traced process; otherwise strace and the process
+   * deadlock on the delayed call.
    */
   async abandon(): Promise<void> {
     this.#child.kill("SIGKILL");

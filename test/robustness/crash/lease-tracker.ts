@@ -13,7 +13,7 @@ interface Lease {
   earliest: number;
   /** The lease must have expired by this time, provided that the server is running. */
   latest: number;
-  /** Once revocation is requested the lease may be gone; once it is done the lease must be gone. */
+  /** After `requested`, the lease may no longer exist. After `done`, it must not exist. */
   revocation: "none" | "requested" | "done";
 }
 

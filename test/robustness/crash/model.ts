@@ -140,7 +140,10 @@ export function sameChanges(a: readonly Change[], b: readonly Change[]): boolean
   );
 }
 
-/** @throws WrongDataError at the first row that differs. */
+/**
+ * Compares rows with the expected rows, in order.
+ * @throws WrongDataError at the first row that differs.
+ */
 export function checkRows(what: string, found: readonly Row[], wanted: readonly Row[]): void {
   for (let i = 0; i < Math.max(found.length, wanted.length); i++) {
     const [a, b] = [found[i], wanted[i]];
