@@ -40,7 +40,7 @@ export class AutoFaults {
   readonly #leaving = new Set<SimMember>();
   #left: { readonly member: SimMember; readonly id: MemberId } | undefined;
   #moves = 0;
-  /** The member whose name a second host also uses. */
+  /** The member whose name is also used by a second host. */
   #doubled: SimMember | undefined;
   #grown = 0;
 
@@ -116,9 +116,9 @@ export class AutoFaults {
   }
 
   /**
-   * The leader commits with a bare quorum that includes the victim, whose disk is then rolled back. Only the
-   * leader can detect this, so it stays reachable until the victim has polled it, and may be partitioned
-   * afterwards.
+   * Lets the leader commit with a bare quorum that includes the victim, then rolls back the victim's disk.
+   * Only the leader can detect the rollback, so it stays reachable until the victim has polled it, and may be
+   * partitioned afterwards.
    */
   #rollBack(): boolean {
     const { leader, network, events } = this.#cluster;
@@ -164,15 +164,16 @@ export class AutoFaults {
   }
 
   /**
-   * After a power failure, some members start with empty directories and some stay down. Later all get their
-   * disks back.
+   * Simulates a power failure after which some members start with empty data directories and some stay down.
+   * All disks are mounted again later.
    */
   #unmount(): boolean {
     if (!this.#canSpareOne) return false;
     const members = this.#members;
     for (const member of members) member.crash("power");
     // One member keeps its data, because a cluster with only empty directories is indistinguishable from a
-    // new one. While that member is down, no host with an empty directory may have its name.
+    // new one. It must not be the duplicated member: while it is down, its empty twin would respond under its
+    // name.
     const witness = this.#random.pick(members.filter((member) => member !== this.#doubled));
     const without = members.filter((member) => member !== witness && this.#random.chance(0.7));
     for (const member of without) {
@@ -231,8 +232,8 @@ export class AutoFaults {
   }
 
   /**
-   * Whether the last removed member is down while some peers still count its vote. That already counts as one
-   * failure.
+   * Whether the last removed member is down while some peers have not applied its removal. For those peers it
+   * is a failed voter.
    */
   get #isMissed(): boolean {
     if (this.#left === undefined || this.#left.member.isRunning) return false;

@@ -56,7 +56,10 @@ export interface StartRule {
   readonly patchAuto: (inputs: AutoInputs) => AutoInputs;
 }
 
-/** Rewrites each status before the member sees it. `expected` is the name that its flags give the address. */
+/**
+ * Rewrites each bootstrap status before the member sees it. `expected` is the name that the member's
+ * `--initial-cluster` assigns to the polled address.
+ */
 function patchStatus(
   inputs: AutoInputs,
   rewrite: (status: BootstrapStatus, expected: string) => BootstrapStatus,

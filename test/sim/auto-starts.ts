@@ -15,12 +15,18 @@ export interface StartOptions {
   readonly log?: (line: string) => void;
 }
 
-/** @throws Error that names the violated invariant and the seed. */
+/**
+ * Runs one seeded simulation.
+ * @throws Error that names the violated invariant and the seed.
+ */
 export type StartSimulation = (options: StartOptions) => Promise<void>;
 
 const faultyMs = 8_000;
 
-/** An address in the flags of a new cluster leads to a running one. Neither may affect the other. */
+/**
+ * A new cluster's `--initial-cluster` includes an address of a running cluster. Neither cluster may affect
+ * the other.
+ */
 export const foreignCluster: StartSimulation = (options) =>
   simulate(options, 3, async (cluster, random) => {
     const production = [...cluster.members];
@@ -58,7 +64,10 @@ export const foreignCluster: StartSimulation = (options) =>
     check();
   });
 
-/** Members that each ran as a single-member cluster, and perhaps an empty one, start with one `--initial-cluster`. */
+/**
+ * Several former single-member clusters, sometimes together with an empty member, start with the same
+ * `--initial-cluster`. Only one cluster may serve.
+ */
 export const simultaneousStarts: StartSimulation = (options) =>
   simulate(options, 2 + (options.seed % 2), async (cluster, random) => {
     const { members } = cluster;
@@ -82,7 +91,10 @@ export const simultaneousStarts: StartSimulation = (options) =>
       throw new Violation("data retention", `${running.length} members with data run`);
   });
 
-/** After a power failure all members but one start with empty data directories, while that one is still down. */
+/**
+ * After a power failure, one member stays down and the rest start with empty data directories. They must not
+ * bootstrap a second cluster.
+ */
 export const unmountedDisks: StartSimulation = (options) =>
   simulate(options, 3, async (cluster, random) => {
     const { members } = cluster;
@@ -114,7 +126,10 @@ export const startSimulations: readonly StartSimulation[] = [
   unmountedDisks,
 ];
 
-/** Gives each member data of its own, stops it, and restores its `--initial-cluster`. */
+/**
+ * Runs each member as a single-member cluster to give it its own data, then stops it and restores its
+ * `--initial-cluster`.
+ */
 export async function runAlone(cluster: SimCluster, members: readonly SimMember[]): Promise<void> {
   for (const member of members) {
     const { name, peerUrl, initialCluster } = member;

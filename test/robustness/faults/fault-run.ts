@@ -20,7 +20,7 @@ export interface FaultRunOptions {
   readonly dir: string;
   readonly seed: number;
   readonly nemesis: (stage: NemesisContext) => Nemesis;
-  /** Entries between two snapshots. */
+  /** Number of applied entries between snapshots (`snapshot-count`). */
   readonly snapshotCount?: number;
   /** Additional member settings. */
   readonly settings?: Settings;
@@ -52,7 +52,7 @@ const registerKeys = 6;
 /** Low, so that members that were down need a snapshot to catch up. */
 const defaultSnapshotCount = 2_000;
 const compactEveryMs = 15_000;
-/** Number of revisions that compaction retains before the slowest watcher. */
+/** Compaction stays this many revisions behind the slowest watcher. */
 const keptRevisions = 1_000;
 const recoveryTimeoutMs = 90_000;
 

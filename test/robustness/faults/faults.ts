@@ -40,7 +40,9 @@ const partitionRollMin = 55;
 const noQuorumMsMax = 3_000;
 /** A server started on a full disk may exit within this time. */
 const exitWithinMs = 1_500;
-/** Maximum free space left on a "full" disk: enough for the server's next write to be partial. */
+/**
+ * Maximum free space left on a "full" disk. Leaving a little lets the server's next write succeed partially.
+ */
 const leftBytesMax = 64 * 1024;
 
 /** An interval during which a majority of members were running and connected in both directions. */
@@ -134,7 +136,7 @@ export class Faults implements Nemesis {
     throw new Error(`server exited unexpectedly (${describeExit(ended.exit)})\n${ended.logTail()}`);
   }
 
-  /** Returns when quorum was lost, or Infinity while there is a quorum. */
+  /** Returns the `performance.now()` time at which quorum was lost, or Infinity while there is a quorum. */
   #noQuorumSinceMs(): number {
     return this.#active.length === 0 ? Number.POSITIVE_INFINITY : this.quorumTimes.at(-1)!.toMs;
   }

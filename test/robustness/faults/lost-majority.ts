@@ -20,8 +20,8 @@ export async function lostMajority(binary: string, dir: string): Promise<void> {
   try {
     for (let i = 0; i < keys; i++) await put(cluster.urls[i % 3]!, `k${i}`, `${i}`);
     const survivor = cluster.members[2]!;
-    // The WAL records an entry as committed only when the next entry is written. Without that record the
-    // survivor discards the entry, as etcd does, so put the last key twice.
+    // The WAL records an entry as committed only when the next entry is written. As in etcd,
+    // `--force-new-cluster` discards entries that are not recorded as committed, so write the last key twice.
     await put(cluster.urls[0]!, `k${keys - 1}`, `${keys - 1}`);
     const hasAll = async () => (await status(survivor.url)).revision > keys + 1;
     await eventually("the survivor has all keys", hasAll);

@@ -12,7 +12,7 @@ import { checkData, checkDir } from "./checks.ts";
 import { createLossStats, type FailurePoint, formatLossStats, PowerDisk } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
-/** Low enough that a member that was down needs a snapshot. */
+/** Thresholds low enough that a member that was down needs a snapshot to catch up. */
 const logFlags = ["--snapshot-count=50", "--snapshot-catchup-entries=10"];
 
 /** Maximum number of disk operations before a member that is receiving a snapshot is interrupted. */

@@ -4,7 +4,7 @@ import type { Guarantee } from "./guarantees.ts";
 /** A successful run of a command. */
 export interface Run {
   readonly commit: string;
-  /** `2026-12-23` */
+  /** ISO date, such as `2026-12-23`. */
   readonly date: string;
   readonly output: string;
 }
@@ -25,8 +25,8 @@ export function withTable(document: string, table: string, heading = guaranteesH
 }
 
 /**
- * `results` holds the last result of each guarantee, from `formatResult` or `recordedResult`. `isCurrent` reports whether
- * the sources are unchanged since that result.
+ * Renders the table of guarantees. `results` holds each guarantee's last result, from `formatResult` or
+ * `recordedResult`. `isCurrent` reports whether the sources are unchanged since that result.
  */
 export function tableOf(
   guarantees: readonly Guarantee[],

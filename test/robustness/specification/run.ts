@@ -43,7 +43,7 @@ const firstSeed = options.seed === undefined ? Math.floor(Math.random() * 1e9) :
 
 /** Maximum number of traces per TLC run. */
 const batchMax = 20;
-/** Long enough for one or two elections, and short enough to be checked in seconds. */
+/** Maximum trace length: enough for one or two elections, but short enough to be checked in seconds. */
 const linesMax = options.auto ? 400 : 200;
 
 const dir = scratchDir("specification", { keep: options.keep });
@@ -107,8 +107,8 @@ async function checkBug(bug: InjectedBug): Promise<void> {
 }
 
 /**
- * The known seed exposes the bug only while the order of random draws is unchanged, so the following seeds
- * are tried too.
+ * Tries the bug's known seed, then the following ones, because the known seed exposes the bug only while the
+ * order of random draws is unchanged.
  */
 async function findBug(bug: InjectedBug, { seed, ...run }: DetectableBug): Promise<void> {
   for (const [from, count] of [

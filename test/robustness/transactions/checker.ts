@@ -11,11 +11,11 @@ export interface Verdict {
   readonly isAccepted: boolean;
   /** The checker's output. For a rejected history it lists each anomaly type with an example. */
   readonly text: string;
-  /** The number of anomalies by type; empty if there are none. */
+  /** The checker's summary of anomaly counts by type; empty if there are none. */
   readonly found: string;
 }
 
-/** Generous, because a search that times out is inconclusive. */
+/** The timeout is generous, because a search that times out is inconclusive. */
 const searchTimeoutMs = 60_000;
 
 /** Checks whether a history is strictly serializable. The history is written to `file`, which is kept. */

@@ -4,7 +4,7 @@
  */
 import type { Random } from "../../support/random.ts";
 
-/** Small, so that transactions conflict. */
+/** The number of active keys is kept small, so that transactions conflict. */
 const keysInUse = 6;
 /** A key is replaced once its list reaches this length, because every append rewrites the entire list. */
 const lengthMax = 40;

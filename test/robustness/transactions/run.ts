@@ -31,7 +31,7 @@ const { options, binary, dir } = setUpSuite(
   --verbose, -v   log each fault`,
 );
 
-/** A longer history would add little coverage and need much more memory. */
+/** Maximum duration of one run. A longer history would add little coverage and need much more memory. */
 const runMinutesMax = 2;
 
 interface Kind {

@@ -5,7 +5,7 @@ import { Violation } from "./violation.ts";
 
 /** Maximum relative rate error of a member's clock. */
 const clockError = 0.006;
-/** Maximum amount by which a clock reading may be ahead. */
+/** Maximum amount by which a member's clock reading may be ahead of simulated time. */
 const clockAheadMs = 20;
 
 interface Held {

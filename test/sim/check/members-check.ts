@@ -33,7 +33,7 @@ export class MembersCheck {
     this.#nowMs = nowMs;
   }
 
-  /** Called when a member takes a Ready. */
+  /** Checks that no term has two leaders. Called for each Ready of each member. */
   onReady(node: RawNode, { softState }: Ready): void {
     if (softState?.role === "leader") {
       const known = this.#leaders.get(node.term);
@@ -67,7 +67,10 @@ export class MembersCheck {
     }
   }
 
-  /** Compares the metadata and hashes of all running members, where they are comparable. */
+  /**
+   * Checks that running members have the same metadata at the same applied index, and the same HashKV at the
+   * same revision.
+   */
   compare(members: readonly SimMember[]): void {
     const latest = Math.min(
       ...members.map(({ server }) => server?.store.revision ?? Number.POSITIVE_INFINITY),

@@ -18,7 +18,9 @@ export class ResponseCheck {
     this.#truth = truth;
   }
 
-  /** Must be read when a call starts. */
+  /**
+   * The lowest revision that a call starting now may return. Read it before the call and pass it to `ended`.
+   */
   get floor(): number {
     return this.#latest;
   }

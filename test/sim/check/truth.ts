@@ -45,7 +45,7 @@ export interface TruthEntry {
   readonly entry: Entry;
   /** Simulated time at which the first member saw it committed. */
   readonly atMs: number;
-  /** The revision after it. */
+  /** The revision after the entry is applied. */
   readonly revision: number;
   readonly compactRevision: number;
   readonly revokedLease: LeaseId | undefined;
@@ -54,9 +54,9 @@ export interface TruthEntry {
 const statesEvery = 64;
 
 export class Truth {
-  /** The entry with index i is at i - 1. */
+  /** Committed entries. Log index i is at position i - 1. */
   readonly entries: TruthEntry[] = [];
-  /** The events of revision r are at r. */
+  /** Events, indexed by revision. */
   readonly events: TruthEvent[][] = [[], []];
   readonly #now = new Map<string, TruthKey>();
   readonly leases = new Map<LeaseId, TruthLease>();
@@ -76,7 +76,10 @@ export class Truth {
     return this.entries.length as RaftIndex;
   }
 
-  /** Called before a member applies an entry. */
+  /**
+   * Records a committed entry. Called before a member applies it.
+   * @throws Violation if the entry differs from the one recorded at its index, or leaves a gap.
+   */
   committed(entry: Entry, who: string, atMs: number): void {
     const known = this.entries[entry.index - 1];
     if (known !== undefined) {
@@ -220,7 +223,7 @@ export class Truth {
     return result === CompareResult.greater ? value > wanted : value < wanted;
   }
 
-  /** The changes of one request become one revision. */
+  /** Applies the changes of one request as a single revision. */
   #commit(changes: readonly Change[]): void {
     if (changes.length === 0) return;
     const revision = ++this.revision;

@@ -16,7 +16,7 @@ export class WatchCheck {
   readonly range: WatchedRange;
   /** The first revision that has not been received completely. */
   next: number;
-  /** The number of events of `next` received so far. */
+  /** The number of events of revision `next` received so far. */
   #seenOfNext = 0;
   events = 0;
   compactions = 0;
@@ -28,7 +28,7 @@ export class WatchCheck {
     this.next = next;
   }
 
-  /** A new stream starts at `next`. */
+  /** Records that a new stream starts at revision `next`. */
   reconnected(): void {
     this.#seenOfNext = 0;
   }

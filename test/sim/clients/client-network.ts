@@ -135,7 +135,7 @@ export class ClientNetwork {
     };
   }
 
-  /** Messages on one stream stay in order. */
+  /** Schedules `run` after a random network delay, preserving the order of messages that share `order`. */
   #later(run: () => void, order: { atMs: number }): void {
     const { minMs, maxMs } = this.settings;
     const atMs = this.#events.nowMs + minMs + this.#random.float() * (maxMs - minMs);

@@ -47,7 +47,10 @@ export class HistoryClient {
     else await this.#deleteAndCompact();
   }
 
-  /** The outcome depends on the compact revision, and all members must agree on it. */
+  /**
+   * Reads an old revision and writes in one transaction. Whether it succeeds depends on the compact revision,
+   * and all members must agree on the outcome.
+   */
   async #readOldAndWrite(): Promise<void> {
     const { random, truth, responseCheck, counts } = this.#workload;
     const [key, value] = [random.pick(keys), `${this.#number}:${++this.#values}`];

@@ -44,7 +44,7 @@ export class Operator {
     this.#isCalm = true;
   }
 
-  /** What the cluster is still waiting for before it is quiescent. */
+  /** Describes what must still happen before the cluster is quiescent; undefined if nothing is pending. */
   get missing(): string | undefined {
     const { members } = this.#workload.cluster;
     if (this.#members.length === 0) return "the operator to receive the member list";
@@ -78,8 +78,8 @@ export class Operator {
   }
 
   /**
-   * As in etcd, no member can join before the cluster version is set. Too many voters that cannot join would
-   * leave no quorum to set it, so the operator must wait.
+   * Whether all running members know the cluster version. As in etcd, no member can join before it is set,
+   * and adding voters that cannot join could leave no quorum to set it.
    */
   get #isVersionKnown(): boolean {
     return this.#workload.cluster.running.every(({ server }) => server?.cluster.version !== undefined);

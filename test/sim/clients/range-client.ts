@@ -17,7 +17,7 @@ import { Violation } from "../check/violation.ts";
 import { anyMember, bytesOf, runClient, type Workload } from "./workload.ts";
 
 const keys = Array.from({ length: 12 }, (_, i) => `s/${String.fromCharCode(97 + i)}`);
-/** How many revisions are kept. */
+/** Number of revisions that compaction retains. */
 const revisionsKept = 30;
 
 export class RangeClient {
@@ -50,7 +50,10 @@ export class RangeClient {
     return this.#compare((this.#linearizableReads / 2) % 3);
   }
 
-  /** Tests whether a key has changed since the call started, in a transaction without operations nested `depth` levels deep. */
+  /**
+   * Sends a compare-only transaction, nested `depth` levels deep, that tests whether a key has changed since
+   * the call started.
+   */
   async #compare(depth: number): Promise<void> {
     const { network, responseCheck, random, counts, truth } = this.#workload;
     const key = random.pick(keys);

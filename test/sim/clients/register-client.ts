@@ -54,7 +54,7 @@ export class RegisterClient {
   /** The values that this client saw last, so that a compare-and-swap can succeed. */
   readonly #seen = new Map<string, string | undefined>();
   #values = 0;
-  /** A client stays with a member for a while. */
+  /** The member that this client calls until it fails over or switches at random. */
   #member: SimMember;
 
   constructor(workload: Workload, pool: KeyPool, number: number) {

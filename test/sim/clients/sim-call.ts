@@ -7,7 +7,7 @@ import type { GrpcCall, Metadata } from "../../../src/transport/grpc.ts";
 
 export interface CallEnds {
   onMessage(message: Uint8Array): void;
-  /** Undefined for status 0. */
+  /** `error` is undefined if the call ended with status OK. */
   onEnd(error: EtcdError | undefined): void;
 }
 

@@ -9,7 +9,7 @@ export class WatchClient {
   readonly #workload: Workload;
   readonly check: WatchCheck;
   #stream: OpenStream | undefined;
-  /** Streams are numbered, and messages from old ones are ignored. */
+  /** Sequence number of the current stream. Messages from earlier streams are ignored. */
   #streams = 0;
 
   constructor(workload: Workload, check: WatchCheck) {

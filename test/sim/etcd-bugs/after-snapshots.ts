@@ -119,8 +119,8 @@ const removesFirst: Plant = (server, member) => {
 };
 
 /**
- * Defragmentation closes the store to reopen it with a new file. That is harmless for the store it started
- * with, but not for its replacement.
+ * Injected bug: defragmentation closes the current store in order to reopen it with a new file, even if a
+ * snapshot has replaced the original store in the meantime.
  */
 const closesAnother: Plant = (server, member) => {
   const { defragment } = server;

@@ -15,14 +15,14 @@ export interface EtcdBug extends EtcdBugText {
   readonly unit: "clusters" | "histories";
   /** Matches the expected failure message. */
   readonly found: RegExp;
-  /** A seed that triggers it quickly. */
+  /** A seed that triggers the bug quickly. */
   readonly firstSeed?: number;
-  /** Rejects if the bug is detected. */
+  /** Runs the detecting test with the bug injected. Rejects if the bug is detected. */
   readonly run: (seed: number) => Promise<unknown>;
 }
 
 export interface Found {
-  /** How many seeds it took. */
+  /** Number of seeds tried until the bug was detected. */
   readonly tries: number;
   readonly message: string;
 }
