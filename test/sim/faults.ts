@@ -23,12 +23,12 @@ export const faultKinds = [
 export type FaultKind = (typeof faultKinds)[number];
 
 export interface FaultPlan {
-  /** Mean time between faults. */
+  /** Mean simulated time between faults. */
   readonly everyMs: number;
   readonly weights: ReadonlyMap<FaultKind, number>;
 }
 
-/** Omits some kinds at random, because one fault can mask another. */
+/** Returns a random plan. It omits some fault kinds, because one fault can mask another. */
 export function planFaults(random: Prng): FaultPlan {
   const weights = new Map<FaultKind, number>();
   for (const kind of faultKinds) if (random.chance(0.6)) weights.set(kind, 1 + random.below(5));

@@ -10,11 +10,11 @@ import type { NodeClass } from "./world/sim-node.ts";
 
 export interface InjectedBug {
   readonly name: string;
-  /** The faults needed to trigger it. */
+  /** The faults needed to trigger the bug. */
   readonly faults: readonly FaultKind[];
   /** Matches the expected failure message. */
   readonly found: RegExp;
-  /** The first seed to try, chosen to trigger it quickly. */
+  /** The first seed to try, chosen to trigger the bug quickly. */
   readonly firstSeed?: number;
   /**
    * Whether to run a client that compacts to the current revision, reads old revisions and defragments.
@@ -27,10 +27,10 @@ export interface InjectedBug {
   readonly wrapWal?: (wal: Wal, member: SimMember) => Wal;
   /** Called when a store is opened, at startup or for a snapshot. */
   readonly onStore?: (store: DurableStore) => void;
-  /** For members with `--initial-cluster-state auto`. */
+  /** Overrides the inputs of the `--initial-cluster-state auto` state machine. */
   readonly patchAuto?: (inputs: AutoInputs) => AutoInputs;
   readonly autoFaults?: readonly AutoFaultKind[];
-  /** Mean simulated time between those faults. */
+  /** Mean simulated time between `autoFaults`. */
   readonly autoFaultEveryMs?: number;
   readonly onServer?: (server: RaftServer, member: SimMember) => void;
 }

@@ -70,7 +70,7 @@ export interface SimulationReport extends WorkloadCounts {
 
 const calmMsMaxByDefault = 90_000;
 const minLeaseTtlSeconds = 2;
-/** Members lost during the fault phase may still be replaced for this long. */
+/** For this long after the fault phase, members that were lost during it may still be replaced. */
 const settlingMs = 15_000;
 /** Delay before a process that exited is restarted, after the fault phase. */
 const restartMs = 500;
@@ -141,9 +141,9 @@ export class Simulation {
             (error instanceof BootstrapError && member.id === undefined);
           if (mayEnd) {
             member.crash("kill");
-            // An earlier write failure may surface only now, when no fault would restart the member. The
-            // restart is delayed because a member that cannot join fails again immediately, and time would
-            // not advance.
+            // A write failure injected earlier may surface after the fault phase, when nothing else would
+            // restart the member. Delay the restart: a member that cannot join fails again immediately, and
+            // simulated time would not advance.
             if (this.#faults.isStopped) this.#cluster.events.after(restartMs, () => member.start());
             return;
           }

@@ -24,12 +24,15 @@ export class BackedUpLog {
     return this.#log.save({ entries, hardState: hardState(term, 1n, index) });
   }
 
-  /** Removes the entries up to `index`, except those retained within `bytesMax`. */
+  /**
+   * Removes the entries up to `index`, but keeps those after `retainedAfter` as long as they fit in
+   * `bytesMax`.
+   */
   trim(index: number, bytesMax: number = this.retainedBytesMax): void {
     this.#log.wal.release(index as RaftIndex, 1, { after: this.retainedAfter, bytesMax });
   }
 
-  /** The buffer is small, so that a reader that lags soon has to read the files. */
+  /** Uses a small tail buffer, so that a lagging reader soon has to read from the WAL files. */
   readCommitted(after: RaftIndex, tail?: TailOptions): Promise<LogReader> {
     return LogFollower.open(this.#log.wal, after, tail && { ...tail, bytesMax: 16_384, chunkBytes: 4096 });
   }

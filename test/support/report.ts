@@ -100,7 +100,10 @@ export async function withTimeout<T>(promise: Promise<T>, timeoutMs: number, wha
   }
 }
 
-/** Polls every `intervalMs` until `condition` is true. */
+/**
+ * Polls every `intervalMs` (default 10) until `condition` is true.
+ * @throws Error after `timeoutMs` (default 60 s).
+ */
 export async function eventually(
   what: string,
   condition: () => boolean | Promise<boolean>,

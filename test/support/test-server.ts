@@ -49,7 +49,7 @@ export interface TestServer {
 const unreachable = () =>
   Promise.reject(new Error("could not retrieve cluster information from the given URLs"));
 
-/** A finder for a server without peers. */
+/** A `ClusterFinder` for a server without peers. */
 const noFinder: ClusterFinder = {
   cluster: unreachable,
   versions: unreachable,
@@ -178,7 +178,7 @@ export async function startTestServer({
   return driveServer(server, clock, fatal);
 }
 
-/** Returns the operations of a test on a started server. */
+/** Wraps a started server in the `TestServer` helpers. */
 export function driveServer(server: EtcdServer, clock: FakeClock, fatal: Error[]): TestServer {
   const run = () => runUntilIdle(clock);
   const propose = async <T>(

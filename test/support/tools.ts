@@ -11,7 +11,7 @@ import { repository, toolsDir } from "./paths.ts";
 
 const goPackages = {
   etcd: ["etcd", "go.etcd.io/etcd/server/v3"],
-  /** 3.4.13, 3.5.16 and 3.6.6, whose data formats differ from those of later versions. */
+  /** etcd 3.4.13, 3.5.16 and 3.6.6, whose data formats differ from those of later versions. */
   "etcd-3.4": ["etcd-3.4", "go.etcd.io/etcd"],
   "etcd-3.5": ["etcd-3.5", "go.etcd.io/etcd/server/v3"],
   "etcd-3.6": ["etcd-3.6", "go.etcd.io/etcd/server/v3"],
@@ -20,7 +20,7 @@ const goPackages = {
   "etcd-benchmark": ["etcd-benchmark", "go.etcd.io/etcd/v3/tools/benchmark"],
   h2spec: ["h2spec", "github.com/summerwind/h2spec/cmd/h2spec"],
   helm: ["helm", "helm.sh/helm/v4/cmd/helm"],
-  /** 0.17.6 with SQLite, which requires a C compiler. */
+  /** kine 0.17.6 with SQLite, which requires a C compiler. */
   kine: ["kine", "github.com/k3s-io/kine"],
   "kube-apiserver": ["kubernetes", "k8s.io/kubernetes/cmd/kube-apiserver"],
   "kube-controller-manager": ["kubernetes", "k8s.io/kubernetes/cmd/kube-controller-manager"],

@@ -10,8 +10,8 @@ import { pathOf } from "./protocols.ts";
 const denials: readonly string[] = [errors.userEmpty.text, errors.permissionDenied.text];
 
 /**
- * Returns the callers that the guard rejects, or undefined if that depends on keys, leases or names. In that
- * case anonymous callers are always rejected.
+ * Returns the callers that this access level rejects. Returns undefined if that depends on keys, leases or
+ * names, in which case only anonymous callers are certain to be rejected.
  */
 function rejectedCallers(access: Exclude<Access, (...args: never) => unknown>): CallerKind[] | undefined {
   if (access === "anyone") return [];

@@ -8,8 +8,8 @@ import { type NodeClass, TestNode } from "../../../src/raft/testing/member.ts";
 import type { EtcdBug } from "./etcd-bug.ts";
 
 /**
- * A leader starts one read, and a second after a new leader has committed a write. Then the responses to its
- * first heartbeats arrive.
+ * A leader starts a read, is deposed, and starts a second read after the new leader has committed a write.
+ * The delayed heartbeat responses for the first read then arrive, and must not confirm the second.
  */
 export async function readAsOldLeader(nodeClass: NodeClass = TestNode): Promise<void> {
   const cluster = new Cluster({ size: 3, nodeClass });

@@ -15,7 +15,7 @@ export function rowStart({ name, issue, equivalent }: EtcdBug): string {
   return `| ${name} ([#${issue}](https://github.com/etcd-io/etcd/issues/${issue})) | ${equivalent} |`;
 }
 
-/** A simulation's failure message names the violated guarantee. */
+/** Formats the "detected by" column, adding the violated guarantee if the failure message names one. */
 function foundBy({ detector }: EtcdBug, { message }: Found): string {
   const guarantee = /^seed \d+, at \d+ ms: ([^:]+):/.exec(message)?.[1];
   return guarantee === undefined ? detector : `${detector}: ${guarantee}`;

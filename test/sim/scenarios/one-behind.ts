@@ -22,7 +22,7 @@ export async function withOneBehind(options: Partial<SimClusterOptions> = {}) {
     cluster.network.cut(other, behind);
     cluster.network.cut(behind, other);
   }
-  // Wait until the leader considers it inactive and stops retaining entries for it.
+  // Wait until the leader considers the partitioned member inactive and stops retaining entries for it.
   await cluster.run(2_500);
   const { ID } = await client.call(cluster.leader!, "grant", { TTL: 1_000n });
   for (let i = 0; i < 150; i++) await client.put(cluster.leader!, `k${i % 40}`, "x".repeat(50));

@@ -39,15 +39,17 @@ export class NodeTracer {
   readonly trace: Trace;
   readonly raft: Raft;
   readonly name: string;
-  /** The term and role as of the last line. */
+  /** The term and role as of the last trace line. */
   #term = 0;
   #role: TracedState["role"] = "StateFollower";
-  /** Tracing of this process starts when these voters are in effect. */
+  /**
+   * The voters that must be in effect before tracing of this process starts; undefined once it has started.
+   */
   #awaitedVoters: string | undefined;
   #selfResponses: SelfResponse[] = [];
   /**
-   * The term in which this process proposed a configuration change that it has not applied as leader; 0 if
-   * none.
+   * The term in which this process, as leader, proposed a configuration change that it has not applied yet; 0
+   * if none.
    */
   #openChangeTerm = 0;
   readonly received: ReceivedMessages;
@@ -111,7 +113,10 @@ export class NodeTracer {
     return ready;
   }
 
-  /** The core processes its self-addressed responses inside this call. */
+  /**
+   * Traces a completed disk write. `work` notifies the core, which then processes its self-addressed
+   * responses.
+   */
   persisted(token: number, work: () => void): void {
     if (this.isOn) {
       const record = this.trace.recordOf(this.raft.id);
@@ -193,7 +198,8 @@ export class NodeTracer {
       this.trace.stop("a restarted member sent a message before it had restored its configuration");
       return;
     }
-    // Runs even when the trace is full, because the response determines whether the last message counts.
+    // This runs even when the trace is full, because the response determines whether the last received
+    // message is kept in the trace.
     const { type, to } = fields;
     const message = this.traced({ from: this.raft.id, term: this.raft.term, ...fields });
     if (type === MessageType.app) this.write("SendAppendEntriesRequest", { msg: message });
@@ -310,7 +316,7 @@ function isSame(a: TracedState, b: TracedState): boolean {
   return a.log === b.log && term === b.state.term && vote === b.state.vote && commit === b.state.commit;
 }
 
-/** Whether the disk holds less than was reported durable. */
+/** Whether the restarted member has lost state that was reported as durable. */
 function lostDurableState([reported, ...later]: readonly DurableMark[], now: TracedState): boolean {
   const { log, state } = reported!.line.event;
   const kept = Math.min(log, ...later.map(({ firstIndex }) => firstIndex));

@@ -76,7 +76,10 @@ export class ReceivedMessages {
     return replaces ? { ...traced, note: "that replaces entries" } : traced;
   }
 
-  /** Whether the specification acts on the message, and in the same way as etclite. */
+  /**
+   * Whether the message belongs in the trace: the specification must act on it, and in the same way as
+   * etclite.
+   */
   #counts(message: Message, before: TracedState): boolean {
     const { raft, trace } = this.#node;
     const response = this.#response;
@@ -119,8 +122,8 @@ export class ReceivedMessages {
       }
       case MessageType.appResp:
         if (!raft.tracker.progress.has(message.from)) return false;
-        // An append from an earlier term gets an empty response. Its sender may be the leader again when that
-        // arrives.
+        // Skip the empty response to an append from an earlier term. The append's sender may be the leader
+        // again by the time it arrives.
         if (!isNews && !message.reject && message.index === 0) return false;
         return isNews || (before.role === "StateLeader" && this.#isCurrentTerm(message, before));
       default:
@@ -133,9 +136,9 @@ export class ReceivedMessages {
   }
 
   /**
-   * Traces a snapshot as the equivalent append of part of the leader's log. The specification models
-   * snapshots, but a member that has committed anything treats them as stale there, and no MsgAppResp matches
-   * its response.
+   * Traces a snapshot as the equivalent append of part of the leader's log. The specification does model
+   * snapshots, but it treats them as stale once the receiver has committed anything, and none of its
+   * MsgAppResp messages matches the real response.
    */
   #snapshotAsAppend(message: Message): TracedMessage {
     const { trace, raft } = this.#node;

@@ -3,7 +3,7 @@ import { type MemberId, noMember } from "../../../src/lib/ids.ts";
 import type { Raft } from "../../../src/raft/raft.ts";
 import { emptyServer, type TraceEvent } from "./trace-event.ts";
 
-/** A trace line. Lines that turn out not to count are omitted from the result. */
+/** A trace line. Lines marked `isLeftOut` are omitted from the final trace. */
 export interface Line {
   readonly event: TraceEvent;
   isLeftOut: boolean;
@@ -14,9 +14,9 @@ export interface DurableMark {
   readonly line: Line;
   /** The Ready's token; 0 if its completion is not reported. */
   readonly token: number;
-  /** The first entry of the write. */
+  /** Index of the first entry in the write; Infinity if it has none. */
   readonly firstIndex: number;
-  /** Whether messages were sent with it, without waiting for the disk. */
+  /** Whether messages were sent without waiting for this write. */
   hasSent: boolean;
 }
 
@@ -42,7 +42,7 @@ export class Trace {
   readonly #heldHeartbeatResponses = new Map<string, string[]>();
   readonly #cores = new Map<MemberId, Raft>();
   readonly #linesMax: number;
-  /** Why the trace has ended. */
+  /** Why the trace ended; undefined while it is still being recorded. */
   end: string | undefined;
 
   constructor(linesMax: number) {
@@ -116,12 +116,14 @@ export class Trace {
     this.#heldHeartbeatResponses.delete(this.nameOf(raft.id));
   }
 
-  /** `pair` is as in `heartbeatResponses`. */
+  /**
+   * Holds a heartbeat response until the follower's next Ready. `pair` has the format `leader>follower term`.
+   */
   holdHeartbeatResponse(nid: string, pair: string): void {
     this.#heldHeartbeatResponses.set(nid, [...(this.#heldHeartbeatResponses.get(nid) ?? []), pair]);
   }
 
-  /** Must be called on each Ready. */
+  /** Releases the member's held heartbeat responses. Must be called on each Ready. */
   sendHeartbeatResponses(nid: string): void {
     this.heartbeatResponses.push(...(this.#heldHeartbeatResponses.get(nid) ?? []));
     this.#heldHeartbeatResponses.delete(nid);
@@ -142,13 +144,16 @@ export class Trace {
     return line;
   }
 
-  /** A new member needs a line before it is referenced, or the specification has no initial state for it. */
+  /**
+   * Writes an empty initial state for a member that has no line yet. The specification needs one before the
+   * member is referenced.
+   */
   introduce(nid: string): void {
     if (this.#lines.some(({ event }) => event.nid === nid)) return;
     this.write(emptyServer(nid));
   }
 
-  /** A heartbeat is omitted unless its receipt is traced. */
+  /** Writes the send event of a heartbeat. It is omitted from the trace unless the receipt is traced too. */
   writeBeat(event: TraceEvent): void {
     const line = this.write(event);
     line.isLeftOut = true;
@@ -186,8 +191,8 @@ export class Trace {
 }
 
 /**
- * The specification starts with all initial members. Those without a line get the first member's initial
- * state.
+ * Returns initial events, copied from the first event, for the initial members that have no line. The
+ * specification needs all of them from the start.
  */
 function missingInitialMembers(events: readonly TraceEvent[]): TraceEvent[] {
   const [first] = events;
@@ -200,7 +205,9 @@ function beatKey({ msg }: TraceEvent): string {
   return `${msg!.from}>${msg!.to} ${msg!.term} ${msg!.commit}`;
 }
 
-/** A response in the member's own term, which causes no write and no message. */
+/**
+ * Whether the event is the receipt of a response without a higher term, which causes no write and no message.
+ */
 function isPassiveResponse({ name, msg, state }: TraceEvent): boolean {
   return name.startsWith("Receive") && name.endsWith("Response") && msg!.term <= state.term;
 }

@@ -39,7 +39,7 @@ export interface TracedRunOptions {
 /** Upper bound on a run's simulated time. */
 const runMs = 60_000;
 const membersMax = 5;
-/** Frequent, because traces are short. */
+/** Faults are frequent because traces are short. */
 const autoFaultEveryMs = 1_000;
 /** Delay before a process that exited is restarted. */
 const restartMs = 500;

@@ -26,7 +26,7 @@ type Written = { readonly generation: Generation } | { readonly compact: Revisio
 
 /** A store's state on disk. */
 export interface StoreImage {
-  /** In write order. */
+  /** Generations and compactions, in write order. */
   readonly written: Written[];
   /** How many elements of `written` are durable. */
   durableCount: number;

@@ -17,7 +17,7 @@ export interface MemberClockOptions {
   readonly isAlive: () => boolean;
 }
 
-/** In 2027. */
+/** Wall-clock time at the start of a simulation: January 2027. */
 const epochMs = 1_800_000_000_000;
 /** Reads advance the clock at most this far ahead of simulated time. */
 const aheadMsMax = 15;

@@ -22,7 +22,7 @@ export interface Station {
 }
 
 export interface NetworkSettings {
-  /** Fractions of all messages. */
+  /** `lost` and `duplicated` are fractions of all messages. */
   lost: number;
   duplicated: number;
   /** The fraction that is delayed by up to `lateMs`. */
@@ -123,8 +123,8 @@ export class Network {
   }
 
   /**
-   * Sends a request to the station that `there` returns. `isThere` selects the processes that can receive
-   * requests and responses.
+   * Like `request`, but sends to the station that `there` returns on arrival. `isThere` decides whether a
+   * station can receive the request or the response.
    */
   requestAt<T>(
     from: Station,

@@ -32,9 +32,9 @@ export class SimAutoHost {
   readonly #options: SimAutoHostOptions;
   /** The published status, while the bootstrap listener is open. */
   status: Unjoined | undefined;
-  /** Why the next process cannot use the data. */
+  /** The error that makes the data unusable for the next process, if any. */
   lost: Error | undefined;
-  /** The monitor of the latest server. */
+  /** The split-brain monitor of the most recently started server. */
   monitor: SplitBrainMonitor | undefined;
   /** `--initial-cluster-token`. */
   token = "sim";
@@ -116,7 +116,10 @@ export class SimAutoHost {
     return server;
   }
 
-  /** Running members dial every member of their cluster that is down. */
+  /**
+   * Peer URLs of the running members that list this member and can reach it. They keep dialing it while it is
+   * down.
+   */
   get #callers(): string[] {
     const { member, network, hooks } = this.#options;
     const lists = ({ server }: SimMember) =>

@@ -63,7 +63,7 @@ export class SimCluster {
     return member;
   }
 
-  /** A member with `auto` and flags of its own, which the other members' flags do not list. */
+  /** Creates an `auto` member with its own `--initial-cluster`. The other members' flags do not list it. */
   outsider(name: string, initialCluster: ReadonlyMap<string, readonly string[]>): SimMember {
     return this.#make(name, "auto", initialCluster);
   }

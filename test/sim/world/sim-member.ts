@@ -94,7 +94,7 @@ export class SimMember implements Station {
   /** Changes on each start and crash. Callbacks of an earlier incarnation are ignored. */
   incarnation = 0;
   #isRunning = false;
-  /** Shutdown was requested, and the process has not exited yet. */
+  /** Whether shutdown was requested and the process has not exited yet. */
   isStopping = false;
   peers: SimPeers | undefined;
   clock: MemberClock | undefined;
@@ -106,9 +106,9 @@ export class SimMember implements Station {
   readonly auto: SimAutoHost;
   /** An earlier state of the disks, for a rollback. */
   #image: { readonly disk: FaultDisk; readonly slots: SlotImages } | undefined;
-  /** The member was permanently removed from the cluster. */
+  /** Whether the member was permanently removed from the cluster. */
   isGone = false;
-  /** The process is never restarted. */
+  /** If set, the process is never restarted. */
   staysDown = false;
   /** The member's disks while they are unmounted. */
   #unmounted: { readonly disk: FaultDisk; readonly slots: SlotImages } | undefined;
@@ -240,7 +240,7 @@ export class SimMember implements Station {
     return this.#unmounted === undefined;
   }
 
-  /** The next process finds empty directories. The member must be down. */
+  /** Unmounts the disks, so that the next process finds empty directories. The member must be down. */
   unmount(): void {
     this.#unmounted = { disk: this.#disk, slots: this.#slots };
     this.loseDisk();
@@ -416,7 +416,7 @@ export class SimMember implements Station {
     return { code, writtenBytes: Math.max(0, end - (end % blockBytes) - position) };
   }
 
-  /** Never resolves if the process dies meanwhile. */
+  /** Waits for a simulated disk latency. Never resolves if the process dies meanwhile. */
   #delay(isOver: () => boolean): Promise<void> {
     const { minMs, maxMs, slow, slowMs } = this.diskSpeed;
     const random = this.#random;

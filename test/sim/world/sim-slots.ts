@@ -36,7 +36,10 @@ interface Slot {
   readonly store: DurableStore;
 }
 
-/** `onStore` is called for each store that is opened. */
+/**
+ * Opens the stores in `images`, creating an empty one if there is none. Calls `onStore` for each store opened
+ * now or later.
+ */
 export async function openSlots(
   images: SlotImages,
   delay: Delay,

@@ -29,7 +29,7 @@ export interface Change {
   readonly revision: number;
   /** The sub-revision. */
   readonly sub: number;
-  /** For a put. */
+  /** The key-value pair after a put. For a delete, only `key` and `modRevision` are set. */
   readonly kv: KeyValue;
 }
 
@@ -241,8 +241,9 @@ export class NaiveEtcd {
   }
 
   /**
-   * `gone` collects the start keys of open-ended deletes. A later put that reuses the value or lease of such
-   * a key has nothing to reuse. (etcd panics.)
+   * Validates the chosen branches before any of them runs. `gone` collects the start keys of open-ended
+   * deletes: a later put with `ignoreValue` or `ignoreLease` on a key deleted that way is rejected, whereas
+   * etcd panics.
    */
   #checkTxn(request: TxnRequest, branches: boolean[], gone: Uint8Array[] = []): void {
     for (const op of branches.shift() ? request.success : request.failure) {
