@@ -7,7 +7,7 @@ import { planOf } from "./faults.ts";
 import type { InjectedBug } from "./injected-bug.ts";
 import { Simulation } from "./simulation.ts";
 
-/** Generous, for busy hosts. */
+/** The timeout is generous, for busy hosts. */
 const limitMs = 120_000;
 const seedsMax = 20;
 

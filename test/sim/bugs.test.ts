@@ -6,7 +6,7 @@ import { planOf } from "./faults.ts";
 import type { InjectedBug } from "./injected-bug.ts";
 import { Simulation } from "./simulation.ts";
 
-/** Generous, for busy hosts. */
+/** The timeout is generous, for busy hosts. */
 const limitMs = 120_000;
 /** Maximum seeds per bug, since some appear only by chance. */
 const seedsMax = 60;

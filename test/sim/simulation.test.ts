@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Simulation, type SimulationReport } from "./simulation.ts";
 
-/** Generous, for busy hosts. */
+/** The timeout is generous, for busy hosts. */
 const limitMs = 120_000;
 const seeds = [1, 2, 3, 5, 8, 12, 101, 102];
 

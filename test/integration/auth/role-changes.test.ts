@@ -14,7 +14,7 @@ describe("role changes", () => {
       await server.enable();
       const [token, other] = [await server.login("root"), await server.login("root")];
       for (let at = 0; at < 20; at++) {
-        // Sent in one event-loop iteration, so they are appended to the log in one batch.
+        // These requests are sent in one event-loop iteration, so they are appended to the log in one batch.
         const results = Promise.all([
           server.addRole(`r${at}`, token),
           grpcCaller(server).call(KV.method.put, { key, value: key }, other),

@@ -146,8 +146,8 @@ async function utl(...args: string[]): Promise<string> {
 let template: Promise<Member> | undefined;
 
 /**
- * Returns a stopped member with a@2, bad@4 (on lease 7), c@5 and z@6. Those writes are no longer in its WAL,
- * as after a long run.
+ * Returns a stopped member with the keys a@2, bad@4 (on lease 7), c@5 and z@6, written as key@revision. Those
+ * writes are no longer in its WAL, as after a long run.
  */
 async function prepared(name: string): Promise<Member> {
   template ??= (async () => {

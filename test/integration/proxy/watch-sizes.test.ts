@@ -11,7 +11,9 @@ const range = { key: Buffer.from("k"), range_end: Buffer.from("l") };
 const keys = Array.from({ length: 60 }, (_, i) => Buffer.from(`k${i}`));
 const value = Buffer.alloc(100_000, "v");
 
-/** Creates a `prev_kv` watch, and returns a function that reads its responses up to one event per key. */
+/**
+ * Creates a `prev_kv` watch. The returned function reads responses until it has received one event per key.
+ */
 async function watchKeys(client: Client, options: PlainInit<WatchCreateRequest>) {
   const stream = await client.duplex(watch);
   stream.send({ create_request: { ...range, prev_kv: true, ...options } });

@@ -36,7 +36,10 @@ function lastApplied({ server }: TestServer): LogPosition {
   return { index, term };
 }
 
-/** Reads once, and checks that the runs and the reader report the indexes of the entries. */
+/**
+ * Reads from `reader` once and returns the entries. Asserts that the index ranges reported by each batch and
+ * by the reader match them.
+ */
 async function readEntries(reader: LogReader, to: LogPosition, bytesMax?: number): Promise<Entry[]> {
   const entries: Entry[] = [];
   const first = reader.index + 1;

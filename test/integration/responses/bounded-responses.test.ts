@@ -31,10 +31,13 @@ function txnMessage(range: RangeInit): Uint8Array {
   return toBinary(TxnRequestSchema, createMessage(TxnRequestSchema, { success }));
 }
 
-/** About 215 KB: above the large-response threshold and below the per-connection budget. */
+/**
+ * A range over this many rows returns about 215 KB: above the large-response threshold and below the
+ * per-connection budget.
+ */
 const rows = 200;
 const responseBytes = 215_000;
-/** 2 MB. */
+/** A range over these rows returns 2 MB. */
 const largeRows = 200;
 const largeValueBytes = 10_000;
 
@@ -135,7 +138,7 @@ describe("unread responses", () => {
     for (let i = 0; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
     await waitFor("reads to block", () => scheduler.active > 0 && server.ports.sendBudget.waitingCalls > 0);
     await server.fill("b", 1);
-    // Compaction does this to readers that hold an old revision for too long.
+    // Expire the blocked reads, as compaction does to readers that hold an old revision for too long.
     store.expireReads(store.revision);
     server.read(client);
     const codes = new Set<string | undefined>();

@@ -208,7 +208,8 @@ describe("a running server", () => {
       const outputs = new Map<string, string>();
       let token: string;
       try {
-        // Later entries are then archived from the WAL instead of being folded into the first snapshot.
+        // Wait for the first snapshot, so that later writes are archived as WAL entries instead of being
+        // included in it.
         await waitFor("the first snapshot", () => hasSnapshot(join(dir, "backup")));
         token = await exercise(server.url, outputs);
         const profiles = ["", "cmdline", "profile?seconds=0.05", ...(provider === "JWT" ? [] : ["heap"])];

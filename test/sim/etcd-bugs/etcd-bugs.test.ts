@@ -10,7 +10,7 @@ import { find } from "./etcd-bug.ts";
 import { readAsOldLeader } from "./late-responses.ts";
 import { heading, rowStart } from "./page.ts";
 
-/** Generous, for busy hosts. */
+/** The timeout is generous, for busy hosts. */
 const limitMs = 120_000;
 const triesMax = 60;
 

@@ -164,8 +164,8 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
     away!.crash("power");
     away!.unmount();
     away!.start();
-    // The leader's wait for the old member is almost over, and it has not noticed that it has lost its
-    // quorum.
+    // Crash the third member just before the leader stops waiting for the old one, so that the leader has not
+    // yet noticed its loss of quorum.
     await cluster.run(1_980);
     other!.crash("kill");
     await cluster.run(1_000);
@@ -254,7 +254,7 @@ describe("members that each ran as a single-member cluster", { timeout: limitMs 
   it("do not take over from the one that was serving when it restarts", async () => {
     const cluster = new SimCluster({ seed: 1, size: 2, isAuto: true });
     const [newcomer, serving] = cluster.members as [SimMember, SimMember];
-    // The newcomer has the longer log and the first name.
+    // The newcomer has the longer log, and its name sorts first.
     await runAlone(cluster, [newcomer, newcomer, newcomer, serving]);
     const { initialCluster } = serving;
     serving.initialCluster = new Map([[serving.name, [serving.peerUrl]]]);

@@ -198,7 +198,8 @@ describe("members", () => {
     assert.equal(added.member!.isLearner, true);
     const id = added.member!.ID;
     await fails(client.call(voter!, "memberPromote", { ID: id }), errors.learnerNotReady);
-    // Within the same second it would get the same ID, and a different error.
+    // Member IDs depend on the time: a second add within the same second would get the same ID and fail with
+    // a different error.
     await cluster.run(2_000);
     await fails(
       client.call(voter!, "memberAdd", { peerURLs: [urlOf("m4")], isLearner: true }),

@@ -17,7 +17,7 @@ import { ClusterClient } from "./cluster-client.ts";
 
 const slow = { timeout: 120_000 };
 
-/** Three members, 25 ms apart. */
+/** Starts three members with a one-way latency of 25 ms. */
 async function started() {
   const cluster = new SimCluster({ seed: 1, size: 3 });
   const client = new ClusterClient(cluster);
@@ -60,11 +60,12 @@ describe("renewals on one stream", () => {
     const { cluster, leader, follower, grant, renew } = await started();
     const granted = idsUpTo(1200);
     await grant(granted, 30);
-    // Duplicates, and a missing lease, which takes one more quorum round than the others.
+    // Includes duplicates and a nonexistent lease, which needs one more quorum round than the rest.
     const ids = [-1n as LeaseId, ...granted, ...granted.slice(0, 100)];
     const commitIndex = () => leader.server!.raftStatus().commitIndex;
     for (const member of [follower, leader]) {
-      // The leader checkpoints a lease after half of its TTL, so each renewal needs a reset in the log.
+      // The leader checkpoints a lease after half of its TTL, so after this wait each renewal has to reset a
+      // checkpoint through the log.
       await cluster.run(17_000);
       const before = commitIndex();
       const { responses, tookMs } = await renew(member, ids);

@@ -40,8 +40,8 @@ describe("a snapshot between members", () => {
       hooks: { wrapWal: (wal, member) => (member.name === behindName ? crashingAt(wal, member) : wal) },
     });
     /**
-     * Loses power after the record of a snapshot beyond the log is written, but before the write is
-     * acknowledged.
+     * Wraps the WAL so that power fails after it writes the record of a snapshot that is ahead of the log,
+     * but before that write is acknowledged.
      */
     function crashingAt(wal: Wal, member: SimMember): Wal {
       let last = 0;

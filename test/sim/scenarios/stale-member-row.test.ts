@@ -9,7 +9,10 @@ import { SimCluster, urlOf } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
 
-/** Makes a server load m3 as a learner. Without Raft's configuration, the server trusts that row. */
+/**
+ * Makes a server load m3 as a learner. Unless `knowsRaft` is set, it gets no Raft configuration and has to
+ * trust that row.
+ */
 function misrecord({ cluster }: RaftServer, knowsRaft: boolean): void {
   const members = cluster.members();
   const rows = members.map((member) => {

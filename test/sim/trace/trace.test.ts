@@ -5,9 +5,9 @@ import { countKinds, type TraceEvent } from "./trace-event.ts";
 import { TracedRun } from "./traced-run.ts";
 
 const linesMax = 200;
-/** Generous, for busy hosts. */
+/** The timeout is generous, for busy hosts. */
 const limitMs = 120_000;
-/** The rarest kind is in one of twenty traces. */
+/** The rarest event kind occurs in about one trace in twenty. */
 const seedsMax = 300;
 
 const expectedKinds = [
