@@ -303,7 +303,12 @@ export class StateMachine {
     stores.useNext();
     const { current: backend } = stores;
     const store = new MvccStore({ ...settings, backend, leases: state.lessor });
-    await this.scheduler.toPromise(loadState(store, state, logger));
+    try {
+      await this.scheduler.toPromise(loadState(store, state, logger));
+    } catch (error) {
+      // Shutdown does not wait for the load, and closes the new store together with the data directory.
+      if (!this.#isStopped) throw error;
+    }
     if (this.#isStopped) return backend.close();
     this.#storage = this.#openStorage(backend, store);
     this.#context.store = store;

@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { MemoryBackend } from "../backend/memory/memory-backend.ts";
+import { emptyConfState } from "../codec/raftpb/entry.ts";
+import type { ClusterId, MemberId } from "../lib/ids.ts";
+import { silentLogger as logger } from "../lib/logger.ts";
+import { Metrics } from "../lib/metrics.ts";
+import { finish } from "../lib/steps.ts";
+import { FakeClock, settle } from "../lib/testing/fake-clock.ts";
+import { createServerMetrics } from "../metrics/server-metrics.ts";
+import { openState } from "./load-state.ts";
+import { MemorySlots } from "./snapshot/store-slots.ts";
+import { StateMachine } from "./state-machine.ts";
+import { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
+
+const settings = {
+  storeLimits: { generationBytes: 1000, generationDelayMs: 50, overlayBytesMax: 10_000 },
+  snapshotCount: 100,
+  cacheBytes: 0,
+  rowCacheBytes: 0,
+  warningApplyDurationMs: 100,
+};
+const member = { clusterId: 1n as ClusterId, localId: 1n as MemberId, maxLearners: 1, minLeaseTtlSeconds: 1 };
+
+/** Returns a state machine that has switched to a snapshot's store, and loads it in the next iteration. */
+async function startRestore() {
+  const clock = new FakeClock();
+  const stores = new MemorySlots(() => new MemoryBackend());
+  const options = {
+    state: finish(openState(stores.current, { ...member, settings, logger })),
+    stores,
+    settings,
+    clock,
+    logger,
+    diskSpace: new DiskSpaceMonitor(clock, logger, []),
+    metrics: createServerMetrics(new Metrics()),
+    random64: () => 0n,
+  };
+  const machine = new StateMachine(options, { failed: assert.ifError });
+  machine.attach({ applyConfChange: () => emptyConfState });
+  const next = await stores.createNext();
+  // Use up the time budget of this iteration.
+  clock.turnBudget.isOver();
+  clock.pause(1000);
+  const restored = machine.commitRestore(() => assert.fail("switched to a closed store"));
+  await settle();
+  assert.equal(stores.current, next);
+  return { machine, clock, next, restored };
+}
+
+describe("a snapshot whose store is closed while it is being loaded", () => {
+  it("is abandoned without an error during shutdown", async () => {
+    const { machine, clock, next, restored } = await startRestore();
+    await machine.stop({ flush: true });
+    await machine.close();
+    await next.close();
+    clock.turn();
+    await restored;
+  });
+
+  it("is an error at any other time", async () => {
+    const { clock, next, restored } = await startRestore();
+    await next.close();
+    clock.turn();
+    await assert.rejects(restored, /closed/);
+  });
+});
