@@ -28,7 +28,7 @@ export interface StorageSettings {
   readonly compactionPace?: CompactionPaceSettings | undefined;
   /**
    * Set when old entries are replayed without clients or peers. Revision times and compaction hashes are then not
-   * recorded, and no periodic work runs.
+   * recorded, no periodic work runs, and a full disk or a failed compaction is fatal.
    */
   readonly isOffline?: boolean;
 }
@@ -76,7 +76,8 @@ export class Storage {
   constructor(options: StorageOptions) {
     const { backend, store, settings, clock, logger, metrics, scheduler, diskSpace, stores, onFatal } =
       options;
-    const whenFull = (error: Error) => diskSpace.whenFull(error);
+    const whenFull = (error: Error) =>
+      settings.isOffline ? Promise.reject(error) : diskSpace.whenFull(error);
     this.backend = backend;
     this.store = store;
     this.#clock = clock;
@@ -105,6 +106,7 @@ export class Storage {
     this.hashes = hashesOf(options);
     this.compaction = new CompactionRunner({
       pace: settings.compactionPace,
+      isOffline: settings.isOffline,
       releaseHolds: () => void this.snapshots.spoolAll(),
       before: (revision, signal) => this.hashes.compute(revision, signal),
       backend,

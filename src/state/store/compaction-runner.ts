@@ -36,6 +36,8 @@ export interface CompactionRunnerOptions {
   readonly logger: Logger;
   /** `--compaction-batch-limit` and `--compaction-sleep-interval`. Undefined disables throttling. */
   readonly pace?: CompactionPaceSettings | undefined;
+  /** Set in an offline tool: nothing is logged, and every error is fatal because no later run would retry. */
+  readonly isOffline?: boolean | undefined;
   /** Awaited before any version is removed for `revision`. */
   readonly before?: (revision: Revision, signal: { readonly aborted: boolean }) => Promise<void>;
   /** Requests that the callers of `hold` release it soon, because a physical compaction is waiting. */
@@ -160,13 +162,13 @@ export class CompactionRunner {
   }
 
   async #run(revision: Revision): Promise<void> {
-    const { backend, clock, logger, onFinished, onFatal } = this.#options;
+    const { backend, clock, logger, onFinished, onFatal, isOffline } = this.#options;
     const startMs = clock.monotonicMs();
     try {
       await this.#options.before?.(revision, this.#abort);
       const { removed } = await backend.compact(revision, this.#abort, this.#pace());
       const tookMs = clock.monotonicMs() - startMs;
-      if (!this.#abort.aborted) {
+      if (!this.#abort.aborted && !isOffline) {
         logger.info("finished scheduled compaction", {
           "compact-revision": revision,
           took: formatGoDuration(tookMs),
@@ -176,11 +178,11 @@ export class CompactionRunner {
       }
       if (this.#waiters.length > 0 && !this.#abort.aborted) await backend.sync();
     } catch (error) {
-      if (isStoreFull(error)) {
+      if (isStoreFull(error) && !isOffline) {
         this.#waitForDiskSpace(error);
         return;
       }
-      if (!(error instanceof BackendCorruptError)) {
+      if (isOffline || !(error instanceof BackendCorruptError)) {
         this.#abort.aborted = true;
         onFatal(error instanceof Error ? error : new Error(String(error)));
         return;
