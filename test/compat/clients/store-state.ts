@@ -33,7 +33,7 @@ export async function stateOf(ctl: Ctl) {
     hash,
     now: await ctl.kvs(["--prefix", ""]),
     past: await ctl.kvs(["--prefix", "", `--rev=${past}`]),
-    terms: leaseStates,
+    leaseStates,
     alarms: await ctl.ok(["alarm", "list"]),
   };
 }

@@ -34,7 +34,7 @@ function createTransport({ baseUrl, protocol }: Trial, interceptors: Interceptor
   return createConnectTransport({ baseUrl, interceptors, useBinaryFormat: protocol === "Connect" });
 }
 
-async function tryProtocol(trial: Trial): Promise<Record<string, unknown>> {
+async function tryProtocol(trial: Trial) {
   let token: string | undefined;
   const withToken: Interceptor = (next) => (request) => {
     if (token !== undefined) request.header.set("Authorization", token);
@@ -70,7 +70,9 @@ async function tryProtocol(trial: Trial): Promise<Record<string, unknown>> {
     if (watched.length === 2) break;
   }
   leave.abort();
-  return { refused: anonymousResult, got, error, watched };
+  return { anonymousResult, got, error, watched };
 }
 
-(globalThis as unknown as { tryProtocol: typeof tryProtocol }).tryProtocol = tryProtocol;
+export type TryProtocol = typeof tryProtocol;
+
+(globalThis as unknown as { tryProtocol: TryProtocol }).tryProtocol = tryProtocol;

@@ -9,11 +9,7 @@ import { repository } from "../../support/paths.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, type Report, skip } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
-import type { Trial } from "./page.ts";
-
-type TryProtocol = (
-  trial: Trial,
-) => Promise<{ anonymousResult: string; got: string; error: string; watched: string[] }>;
+import type { Trial, TryProtocol } from "./page.ts";
 
 const protocols: readonly Trial["protocol"][] = ["gRPC-web", "Connect", "Connect, JSON"];
 
