@@ -45,7 +45,7 @@ export class DirectoryTarget implements BackupTarget {
   readonly location: string;
   readonly #dir: string;
   readonly #uploads = new CallQueue();
-  /** Listings, reads and deletions, for which no upload waits. */
+  /** The queue for listings, reads and deletions. It is separate so that no upload waits for them. */
   readonly #others = new CallQueue();
 
   /** The directory is created with the first file. */
@@ -144,7 +144,10 @@ export class DirectoryTarget implements BackupTarget {
     }
   }
 
-  /** Each user has its own directory if the common one belongs to another user and is not shared. */
+  /**
+   * Returns the directory for incomplete files: the common one, or a per-user one if the common one is not
+   * writable.
+   */
   async #unfinishedDir(): Promise<string> {
     const common = join(this.#dir, unfinishedPrefix);
     await makeSharedDir(common);

@@ -30,7 +30,7 @@ export interface History {
   readonly tip: Timeline;
   /** Oldest first; the last part is the tip. */
   readonly lineage: readonly LineagePart[];
-  /** All in log order. */
+  /** In log order, as are `segments`, `windows` and `holes`. */
   readonly snapshots: readonly SnapshotFile[];
   readonly segments: readonly Segment[];
   readonly windows: readonly Window[];

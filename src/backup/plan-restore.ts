@@ -65,7 +65,10 @@ function planIn(history: History, window: Window, anchorIndex: number): RestoreP
   return { history, window, snapshots, anchorIndex };
 }
 
-/** The recovery points that the catalog knows without reading files, in log order. Labels ascend between two neighbours. */
+/**
+ * Returns the recovery points that the catalog knows without reading files, in log order. Time labels ascend
+ * between adjacent points.
+ */
 function knownPoints({ from, snapshots, segments }: Window): RecoveryPoint[] {
   const files = segments
     .flatMap(({ first, last }) => [first, last])

@@ -22,8 +22,9 @@ export class BadFileError extends Error {
 }
 
 /**
- * Runs `read`, which reads one file or directory, and returns a failure of that file as a value. A target error counts as the file's
- * fault only if the target responds to another request and a second attempt fails too.
+ * Runs `read`, which reads one file or directory, and returns a `BadFileError` instead of throwing if that
+ * file is bad. A target error is attributed to the file only if the target responds to another request and a
+ * second attempt fails too.
  * @throws BackupTargetError if the target is unreachable, or the reason of `signal`.
  */
 export async function tryRead<T>(

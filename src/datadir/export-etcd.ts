@@ -41,7 +41,10 @@ export interface ExportOptions {
 /** The mode that etcd gives its directories. */
 const dirMode = 0o700;
 
-/** etcd ignores the staging directory and would start empty. It fails on this text, which the database replaces last. */
+/**
+ * Placed at the path of etcd's database until the export is complete, so that etcd fails to start. etcd
+ * ignores the staging directory and would otherwise start empty.
+ */
 const incompleteNotice = new TextEncoder().encode(
   "`etclite utl export` was interrupted, has failed or is still running, so this data directory is incomplete. Repeat the export.\n",
 );
@@ -65,7 +68,8 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
       await publish(staging, to);
       logger.info("exported to etcd", { "data-dir": to, revision, "applied-index": appliedIndex });
     } catch (error) {
-      // The notice and the staging directory stay, or a server would start empty here.
+      // Keep the notice and the staging directory. Without them, a server would start here with an empty
+      // store.
       await clearStagingDir(staging);
       throw error;
     } finally {

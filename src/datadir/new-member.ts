@@ -41,8 +41,9 @@ export interface FilledStore {
 export type ClusterFactory = (data?: string) => NewCluster;
 
 /**
- * `fillStore` creates the database, with the new cluster's members, in the directory that it is given. All slow work belongs
- * in it, because only then is the data directory marked as incomplete (staging.ts). Returns the local member.
+ * Creates the data directory and returns the local member. `fillStore` creates the database, with the new
+ * cluster's members, in `storeDir`. All slow work belongs in `fillStore`, because the data directory is
+ * marked as incomplete only while it is being staged (staging.ts).
  */
 export function createMemberDir(
   options: NewMemberOptions,

@@ -58,12 +58,18 @@ const passwordName = "root-password";
 /** Page cache size of SQLite's writer connection. It can be small because writes arrive in sorted batches. */
 const writerCacheBytes = 4 * 1024 * 1024;
 
-/** Nothing is left open on failure. */
+/**
+ * Creates, locks and opens the data directory, converting it first if etcd wrote it. Nothing is left open on
+ * failure.
+ * @throws Error if the directory is inaccessible, in use or incomplete, or if the WAL belongs to another data
+ *   directory.
+ */
 export async function openData(config: Config, logger: Logger): Promise<DataDir> {
   if (config.storageBackend === "memory") return openInMemory(logger);
   const dir = resolve(config.dataDir);
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
-  // Names repeat across clusters, and paths across containers.
+  // Identifies the member that uses the WAL. The name alone is not unique across clusters, nor the path
+  // across containers.
   const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
   const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
   const { paths, release } = await lockDataDir(dir, walDir, user, logger);

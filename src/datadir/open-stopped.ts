@@ -47,7 +47,7 @@ export interface LockedDataDir extends DirLock {
 
 /**
  * Locks the data directory and the WAL directory, for tools that read both.
- * @param timeoutMs How long to wait for each lock: 0 is forever, undefined is not at all.
+ * @param timeoutMs How long to wait for each lock: 0 waits forever, and undefined does not wait.
  * @throws DirInUseError if a server holds either lock.
  */
 export async function lockStopped(

@@ -79,7 +79,7 @@ export class BackupWriter {
     if (timeline?.chain === undefined) {
       const labelMs = timeline?.restorable?.atMs ?? this.#earlierMs;
       const waitingEntries = Math.max(0, server.applied.index - (timeline?.restorable?.index ?? 0));
-      // A label in the future gives no usable age.
+      // A time label in the future gives no usable age.
       return { latestMs: labelMs <= wallMs ? labelMs : 0, waitingEntries };
     }
     const waitingEntries = Math.max(0, server.applied.index - timeline.sentIndex);

@@ -19,7 +19,10 @@ export interface BackupSettings extends RetentionPolicy {
   /** `--backup-delay`: the maximum backup lag while the target is reachable. */
   readonly delayMs: number;
   readonly snapshotIntervalMs: number;
-  /** After this many entries files a child timeline continues, which bounds the size of a directory and the cost of a failover. */
+  /**
+   * After this many entries files, the writer continues in a child timeline. This bounds the size of a
+   * directory and the cost of a failover.
+   */
   readonly timelineFilesMax: number;
   /** `--force-new-cluster`: the member starts a separate history, because the old cluster may still be running. */
   readonly isForcedCluster: boolean;
@@ -49,9 +52,12 @@ export interface BackupDependencies {
   readonly server: BackedUpServer;
   readonly log: Pick<ReplicatedLog, "readCommitted" | "retain">;
   readonly points: RecoveryPointsFile;
-  /** The local file of ../checkpoint.ts. */
+  /** The local file that stores this member's `Checkpoint` (../checkpoint.ts). */
   readonly checkpoint: Pick<TextFile, "read" | "replace">;
-  /** The encoded checkpoints of the peers that respond: the leader's on a follower, and all on the leader. Never rejects. */
+  /**
+   * Returns the peers' encoded checkpoints: only the leader's on a follower, and those of all responding
+   * peers on the leader. Never rejects.
+   */
   readonly peerCheckpoints: () => Promise<readonly string[]>;
   readonly member: Pick<TimelineInfo, "clusterId" | "memberId" | "memberName" | "host">;
   readonly clock: Clock;

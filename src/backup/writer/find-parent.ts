@@ -21,7 +21,10 @@ export interface FoundParent {
 
 type Heads = ReadonlyMap<string, TimelineHead>;
 
-/** More tips with one cluster ID are rare. A tip that is not examined costs a snapshot and a separate history. */
+/**
+ * Maximum number of tips to examine; one cluster ID rarely has more. Missing the right tip costs a snapshot
+ * and a separate history.
+ */
 const candidatesMax = 8;
 /** If no snapshot precedes this many entries files, taking a new one is faster than searching further. */
 const searchedFilesMax = 100_000;
@@ -63,7 +66,10 @@ export async function findParent(
   return undefined;
 }
 
-/** The end of a history: far enough back for a snapshot that its entries follow, and for a fingerprint. */
+/**
+ * Returns the end of a history, reaching back far enough to include a snapshot with entries after it, and a
+ * fingerprint.
+ */
 async function recentHistory(
   { target }: BackupDependencies,
   tip: TimelineHead,
@@ -126,7 +132,10 @@ async function logHolds(
   return isSame && (next === entries.length || undefined);
 }
 
-/** Whether only other members have written since the checkpoint. A copy of this member's data directory would have its member ID. */
+/**
+ * Whether only other members have written since the checkpoint. A timeline with this member's ID may come
+ * from a copy of its data directory.
+ */
 function followsCheckpoint(
   { tip, endIndex }: History,
   heads: Heads,

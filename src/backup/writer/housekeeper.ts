@@ -10,7 +10,7 @@ import type { TimelineWriter } from "./timeline-writer.ts";
 const intervalMs = 3_600_000;
 /** An incomplete upload of this age has been abandoned. */
 const unfinishedMs = 24 * 3_600_000;
-/** After a run, the next one waits for this multiple of its duration, and at most `intervalMs`. */
+/** The pause after a run, as a multiple of that run's duration. It is capped at `intervalMs`. */
 const pauseFactor = 4;
 
 interface Observation {

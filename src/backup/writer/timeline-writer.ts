@@ -15,7 +15,10 @@ import type { AppliedPoint } from "./recovery-points-file.ts";
 import { contentBytes, snapshotContent } from "./snapshot-content.ts";
 import { FileGoneError, upload } from "./upload.ts";
 
-/** Entries uploaded before a first snapshot. One of them is almost always a request (../fingerprint.ts). */
+/**
+ * Number of entries uploaded along with the first snapshot. They almost always include a request
+ * (../fingerprint.ts).
+ */
 const fingerprintEntries = 16;
 /** The delay before the second replacement snapshot in a row. It doubles, because a target may make every file unreadable. */
 const replacementDelayMs = 5000;
@@ -27,7 +30,7 @@ export interface WriterContext {
   /** Never rejects. */
   readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>;
   readonly onStall: (error: Error) => void;
-  /** Many entries are waiting to be read from the log. */
+  /** Called when many entries are waiting to be read from the log. */
   readonly onBacklog: () => void;
 }
 
@@ -120,7 +123,7 @@ export class TimelineWriter {
         const reader = await this.#context.deps.log.readCommitted(after);
         await reader.read(from, (run) => writer.addRun(run, this.#context.deps.server.isRejected));
         writer.addRecoveryPoint(from);
-        // After a failure the next entries serve the same purpose.
+        // If the upload fails, the next entries file provides the fingerprint.
         return await this.#sendFile(writer.finish()).catch(() => {});
       } catch {
         // The log does not reach back that far.
@@ -134,7 +137,7 @@ export class TimelineWriter {
     return hasMetadata ? id : parent?.timeline;
   }
 
-  /** The last entry that does not need to be uploaded. */
+  /** The index up to which entries are uploaded or covered by the first snapshot. */
   get sentIndex(): RaftIndex {
     return this.#sent.index;
   }
@@ -203,7 +206,7 @@ export class TimelineWriter {
     const { id, parent, files, hasMetadata } = this.#timeline;
     const { index } = this.#sent;
     if (!this.#mustRotate && files < this.#context.deps.settings.timelineFilesMax) return;
-    // Not before a retry: the failed attempt may have created the file in the current timeline.
+    // Do not rotate before a retry: the failed attempt may have created the file in the current timeline.
     if (this.#unsent !== undefined) return;
     // A snapshot after the index at which the child starts would not be part of the history.
     if (this.#snapshotUpload !== undefined || this.#snapshotIndex > index) return;
@@ -262,7 +265,7 @@ export class TimelineWriter {
   /** Resolves to the snapshot's recovery point, and uploads it in the background. */
   async #startSnapshot(): Promise<AppliedPoint> {
     const { server, clock, metrics, settings } = this.#context.deps;
-    // First, because opening a snapshot reads the whole store, and the target may be unreachable.
+    // Write the metadata first: the target may be unreachable, and opening a snapshot reads the entire store.
     await this.#createMetadata();
     const abandoned = new AbortController();
     const signal = AbortSignal.any([this.#stop.signal, abandoned.signal]);
