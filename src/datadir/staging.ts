@@ -61,7 +61,7 @@ export interface MemberDirs {
   readonly walDir: string | undefined;
 }
 
-/** Where to build the database (a directory that does not exist yet) and the WAL. */
+/** The paths at which to build the database (a directory that does not exist yet) and the WAL. */
 export interface StagedMember {
   readonly store: string;
   readonly log: string;
@@ -89,7 +89,8 @@ export async function stageMember<T>(
   const isWalDirNew = walDir !== undefined && !(await exists(walDir));
   let isStarted = false;
   try {
-    // A server may have started since the first check. It creates `member` before it looks for a staging directory.
+    // A server may have started since the first check. A server creates `member` before it checks for a
+    // staging directory, so at least one side detects the other.
     await rejectMember(dataDir);
     if (walDir !== undefined) {
       await makeDirForOwner(walDir);
@@ -98,7 +99,7 @@ export async function stageMember<T>(
     isStarted = true;
     await discard(paths);
     await nodeDisk.makeDir(paths.log);
-    // Bound before the WAL is written, so that a retry recognizes the segments of this attempt.
+    // Bind the WAL before writing it, so that a retry recognizes the segments of this attempt.
     await bindWal(paths);
     const result = await build({ store: join(staging, "store"), log: paths.log });
     await writeEtcdGuardFile(staging);
@@ -119,7 +120,8 @@ export async function stageMember<T>(
     if (isStarted && (await exists(staging))) await discard(paths);
     release();
     const hasMember = await exists(member);
-    // The marker stays, or a server would start empty here. It must not block a server that came first.
+    // Keep the staging directory as a marker, or a server would start here with an empty store. Remove it
+    // only if it would block a server that started first.
     if (hasMember && !isRetry) await rm(staging, { recursive: true, force: true });
     else if (await exists(staging)) chownTreeToDirOwner(dataDir, staging);
     if (isStarted && isWalDirNew && !hasMember) await removeEmptyWalDir(paths.log);
@@ -149,7 +151,10 @@ function isWalFile(walDir: string, name: string): boolean {
   return parseSegmentName(segment) !== undefined || resolve(walDir, name) === resolve(idFileOfWal(walDir));
 }
 
-/** Deletes the output of an attempt. The IDs go last because they prove who wrote the segments. */
+/**
+ * Deletes the output of an attempt. The ID files are deleted last, because they prove that this attempt wrote
+ * the segments.
+ */
 async function discard(paths: DataPaths): Promise<void> {
   if (await isWalBound(paths)) {
     for (const name of (await nodeDisk.list(paths.log)).sort()) {

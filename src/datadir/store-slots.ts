@@ -14,7 +14,10 @@ import type { StoreSlots } from "../state/snapshot/store-slots.ts";
 const names = ["store", "store.2"] as const;
 type Name = (typeof names)[number];
 
-/** Free disk space that a temporary file leaves to the WAL and the store, in addition to its own size. */
+/**
+ * Disk space that must remain free for the WAL and the store after a temporary file is written, in addition
+ * to that file's size.
+ */
 const spareBytes = 128 * 1024 * 1024;
 
 interface Slot {
@@ -144,7 +147,7 @@ export class FileSlots implements StoreSlots {
     const path = join(this.#dir, "spool.tmp");
     await rm(path, { force: true });
     const file = await nodeDisk.open(path, "create");
-    // Without a name, the file cannot outlive the process.
+    // Unlink the open file, so that it cannot outlive the process.
     await rm(path).catch(() => {});
     return file;
   }

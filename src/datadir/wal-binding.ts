@@ -63,7 +63,10 @@ export async function verifyWalBinding(paths: DataPaths, user?: string): Promise
   );
 }
 
-/** Writes the ID to both directories and `user` (ASCII) to the WAL's, unless they are there. Durable when it resolves. */
+/**
+ * Writes the ID to both directories, and `user` (ASCII) to the WAL directory, unless already present. The
+ * result is durable when this resolves.
+ */
 export async function bindWal(paths: DataPaths, user = ""): Promise<void> {
   const id = (await readId(idFileOfStore(paths))) ?? withChecksum(randomBytes(16).toString("hex"));
   await writeId(paths.stores, idFileOfStore(paths), id);

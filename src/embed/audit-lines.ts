@@ -5,7 +5,7 @@
 import { type FileHandle, open } from "node:fs/promises";
 import { gzipped, listLogFiles } from "../runtime/rotated-files.ts";
 
-/** The end of a line that has a revision. JSON contains no line feed. */
+/** Matches the end of a line that has a revision. A JSON record never contains a raw line feed. */
 const lineEnd = /"revision":(\d+)\}\n/g;
 const markerLine = /^.*"timeline_start":\d+\}$/m;
 /** Longer than any match of `lineEnd`. */
@@ -85,7 +85,8 @@ class AuditFile {
 
   /** The change record of a revision: one line, or none. */
   async linesOf(revision: number): Promise<string[]> {
-    // Lines that end before `low` are older. The first line that ends after `high` is not.
+    // Invariant: lines that end before `low` have lower revisions, and the first line that ends after `high`
+    // does not.
     let low = 0;
     let high = this.#size;
     while (high - low > readBytes) {

@@ -10,17 +10,20 @@ import { AuditLog } from "../server/audit/audit-log.ts";
 import { parseRecord } from "../server/audit/timelines.ts";
 import { auditLinesAt } from "./audit-lines.ts";
 
-/** Anyone who reaches the port can cause denials, so their disk space is limited whatever the flags allow for changes. */
+/**
+ * Any client that can reach the port can cause denials, so their disk usage is capped regardless of the
+ * `--audit-log-max-*` flags.
+ */
 const denialFileBytesMax = 10 * 1024 * 1024;
 const denialBackupsMax = 4;
-/** The limit where denials have to share an output with changes. */
+/** Rate limit for denial records when they share an output with change records. */
 const sharedDenialsPerSecond = 10;
 /** A file that holds only a `timeline_start` marker is shorter than this. */
 const markerBytesMax = 128;
 
 export interface OpenAudit {
   readonly log: AuditLog;
-  /** Resolves when all lines are written, or cannot be. */
+  /** Resolves when all pending lines have been written or dropped. */
   close(): Promise<void>;
 }
 
@@ -33,7 +36,7 @@ export function denialPathOf(path: string): string {
 }
 
 /**
- * Returns undefined without the flag.
+ * Opens the audit log, or returns undefined if `--audit-log` is not set.
  * @throws ConfigError if a file cannot be opened.
  */
 export function openAudit(config: Config, metrics: Metrics): OpenAudit | undefined {
@@ -96,7 +99,7 @@ function startFile(path: string, output: LogOutput, revision: number): boolean {
   return true;
 }
 
-/** Denials on a stream such as stdout, whose retention is outside the server's control. */
+/** Rate-limits denial records on a stream such as stdout, whose retention is outside the server's control. */
 function rateLimited(output: LogOutput): DenialOutput {
   let second = 0;
   let written = 0;

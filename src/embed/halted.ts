@@ -1,6 +1,7 @@
 /**
- * A member that corruption has stopped. Exiting would only make its supervisor restart it into the same error, so the process
- * stays up and reports the error on its client and metrics ports. It holds no lock, so `etclite utl repair` can run next to it.
+ * Serves the ports of a member that has halted because of corruption. Exiting would only make its supervisor
+ * restart it into the same error, so the process stays up and reports the error on its client and metrics
+ * ports. It holds no lock, so `etclite utl repair` can run at the same time.
  */
 import { join, resolve } from "node:path";
 import type { Config } from "../config/config.ts";
@@ -23,7 +24,8 @@ export async function serveHalted(
 ): Promise<void> {
   const remedy = "run `etclite utl repair` on a single member, or replace a cluster member";
   logger.at("embed/halted.ts").error("member halted by corruption", { error: cause.message, remedy });
-  // Unavailable makes clients try another endpoint. No client is authenticated here, and the cause may contain a key.
+  // Unavailable makes clients try another endpoint. The cause is omitted because it may contain a key, and
+  // clients are not authenticated here.
   const error = new EtcdError(
     GrpcCode.unavailable,
     `etclite: member halted by corruption (see its log); ${remedy}`,

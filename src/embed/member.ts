@@ -42,8 +42,8 @@ import { startTracing } from "./tracing.ts";
 /** Grace period for in-flight calls during shutdown. */
 const shutdownGraceMs = 500;
 /**
- * Longer than a removed member keeps running (see src/server/members), so that a MemberRemove call sent to
- * that member still gets its response.
+ * Exceeds the time for which a removed member keeps running (see replication/raft/departure.ts), so that a
+ * MemberRemove call sent to that member still gets its response.
  */
 const removedGraceMs = 5000;
 
@@ -92,7 +92,7 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
   return startAuto(options, (data, auto) => startOn(options, data, auto));
 }
 
-/** What every step of one start shares. */
+/** The state shared by all steps of one startup. */
 interface Startup extends MemberOptions {
   readonly data: DataDir;
   readonly auto: AutoStart | undefined;
@@ -102,7 +102,7 @@ interface Startup extends MemberOptions {
   readonly onRemoved: () => void;
 }
 
-/** Takes ownership of `data`, also if it rejects. */
+/** Takes ownership of `data`, even if it rejects. */
 async function startOn(options: MemberOptions, data: DataDir, auto?: AutoStart): Promise<RunningMember> {
   const shutdown = new Shutdown();
   shutdown.defer(() => data.close());

@@ -1,4 +1,4 @@
-/** Detects a protected client port beside a peer port that accepts anyone. */
+/** Warns if the client port requires authentication while the peer port accepts any connection. */
 import type { Config } from "../config/config.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import type { Logger } from "../lib/logger.ts";

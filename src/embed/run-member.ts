@@ -43,7 +43,8 @@ export async function runMember(options: RunOptions): Promise<void> {
     }
   } catch (error) {
     if (signal.aborted && error === signal.reason) return;
-    // An inconsistent copy is a deployment error, like a wrong flag.
+    // An inconsistent copy of the backend is a deployment error, like a wrong flag, so exit instead of
+    // halting.
     if (!isCorruption(error) || error instanceof BackendCopyError) throw error;
     const { serveHalted } = await import("./halted.ts");
     // systemd restarts a unit that does not report readiness in time.
@@ -55,7 +56,10 @@ export async function runMember(options: RunOptions): Promise<void> {
 const isReplaceable = (config: Config, error: unknown): error is Error =>
   config.initialClusterState === "auto" && config.replaceDamagedData && isLostData(error);
 
-/** Stops the member before it settles. Rejects if the member does not become ready, or finds its data unusable. */
+/**
+ * Runs the member until it ends, and always stops it before settling. Rejects if the member fails to become
+ * ready or finds its data unusable.
+ */
 async function supervise(
   member: RunningMember,
   { config, logger, onReady, onFatal }: RunOptions,

@@ -33,7 +33,7 @@ export async function defragmentIfAboveThreshold(
   }
   from.info("defragmenting", fields);
   await backend.defragment().catch((error: unknown) => {
-    // The server reports corruption once it runs.
+    // Ignore corruption here: the server reports it after it has started.
     if (!isCorruption(error)) throw error;
   });
 }

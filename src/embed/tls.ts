@@ -106,7 +106,7 @@ async function open(settings: TlsSettings, logger: Logger): Promise<TlsIdentity>
 
 /**
  * Rejects a certificate whose key usage forbids signing, because members on Bun would fail every handshake. A
- * single member only warns.
+ * single-member cluster only logs a warning.
  */
 async function checkKeyUsage(identity: TlsIdentity, config: Config, logger: Logger): Promise<void> {
   const { certFile, clientCertFile } = identity.settings;

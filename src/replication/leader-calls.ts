@@ -25,7 +25,10 @@ type FinalErrors = readonly ErrorReason[];
 
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions;
-  /** For each idempotent attempt in flight, the function that abandons it and the member that it was sent to. */
+  /**
+   * Maps the abandon function of each idempotent attempt in flight to the member that the attempt was sent
+   * to.
+   */
   readonly #abandonable = new Map<(error: EtcdError) => void, MemberId>();
   #stopped = false;
 

@@ -115,7 +115,10 @@ export interface LogListener {
   replayed(): void;
   /** These proposed entries will never be appended. */
   dropped(entries: readonly Entry[]): void;
-  /** Proposals that were sent to a leader before `term` and are not applied yet never will be. */
+  /**
+   * Proposals that were sent to a leader of a term before `term`, and have not been applied yet, will never
+   * be applied.
+   */
   proposalsLost(term: Term): void;
   /** This member was removed from the cluster. It should keep running until `safeToExit` resolves. */
   memberRemoved(safeToExit: Promise<void>): void;

@@ -52,7 +52,7 @@ export async function startAuto<T>(
     flags: {
       name: config.name,
       peerUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
-      // The flag as given: a member with data does not wait for DNS.
+      // Use the flag's literal value, so that a member with data does not wait for DNS.
       urlsByName: hrefs(parseInitialCluster(config.initialCluster)),
       token: config.initialClusterToken,
     },

@@ -57,8 +57,9 @@ async function freeName(dirs: readonly string[], now: Date): Promise<string> {
 }
 
 /**
- * Checks that a copy as large as the current backend fits beside it. A disk that keeps corrupting data would otherwise fill up.
- * @throws Error that says what to remove.
+ * Checks that a copy as large as the current backend fits beside it. A disk that keeps corrupting data would
+ * otherwise fill up.
+ * @throws Error if there is not enough disk space. The message suggests what to remove.
  */
 export async function checkDiskSpaceForSnapshot(
   config: Config,

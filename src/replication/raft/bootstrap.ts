@@ -53,7 +53,7 @@ export interface RaftBootstrapOptions extends RaftEnvironment {
   readonly initialClusterState: "new" | "existing";
   /** This member's identity, if already resolved. Otherwise it is derived from the settings below. */
   readonly identity?: Identity | undefined;
-  /** Called before Raft starts on existing data. Rejects if it must not. */
+  /** Called before Raft starts on existing data. Rejects to prevent the start. */
   readonly validate?: ((local: LocalState) => Promise<void>) | undefined;
   /** Returns the validated `--initial-cluster`: peer URLs by member name. Called only if the WAL is empty. */
   readonly initialCluster: () => Promise<ReadonlyMap<string, readonly string[]>>;
@@ -94,7 +94,10 @@ export interface RaftMember {
 
 /** Maximum size of a leader's uncommitted entries. Further proposals wait. */
 const maxUncommittedBytes = 256 * 1024 * 1024;
-/** Unacknowledged appends to one follower. Less than a peer stream's queue holds, so that the leader waits and drops none. */
+/**
+ * Maximum size of unacknowledged appends to one follower. It is smaller than a peer stream's queue, so that
+ * the leader waits instead of dropping messages.
+ */
 const maxInflightBytes = 32 * 1024 * 1024;
 
 /** @throws BootstrapError if the flags contradict the cluster; LostDataError if the stored data is incomplete. */

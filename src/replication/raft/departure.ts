@@ -33,7 +33,10 @@ export interface DepartureOptions {
   readonly peers: Pick<RaftPeers, "report">;
   readonly clock: Clock;
   readonly commitIndex: () => RaftIndex;
-  /** False without `auto`: the member is then removed as in etcd, without checking its peers. */
+  /**
+   * False unless `--initial-cluster-state` is `auto`. The member is then removed as in etcd, without checking
+   * its peers.
+   */
   readonly checksPeers: boolean;
 }
 

@@ -45,14 +45,14 @@ export interface AutoHost<Data, Server> {
   isEmpty(data: Data): Promise<boolean>;
   /** Closes a data directory that was not passed to `start`. */
   close(data: Data): Promise<void>;
-  /** Rejects if the data directory cannot take a copy of the cluster's data beside the unusable data. */
+  /** Rejects if the disk lacks space for a copy of the cluster's data in addition to the unusable data. */
   prepareReplacement(): Promise<void>;
   /** Moves the unusable data out of the way. */
   quarantine(): Promise<void>;
   listen(): Promise<BootstrapListener>;
-  /** Resolves `--initial-cluster`, which may wait for DNS, and returns the means to call its members. */
+  /** Resolves `--initial-cluster`, which may wait for DNS, and returns a client for its members. */
   discover(): Promise<Pick<ResolveOptions, "client" | "joinExisting"> & { readonly urlsByName: UrlsByName }>;
-  /** Takes ownership of `data`, also if it rejects. */
+  /** Starts the server. Takes ownership of `data`, even if it rejects. */
   start(data: Data, start: AutoStart): Promise<Server>;
 }
 

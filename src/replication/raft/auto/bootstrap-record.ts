@@ -6,9 +6,12 @@ export interface BootstrapRecord {
   /** Random text that identifies this data directory. */
   readonly nonce: string;
   readonly decision?: BootstrapDecision | undefined;
-  /** Why the cluster rejected this data. Stored because the member that knew may be down at the next start. */
+  /**
+   * Why the cluster rejected this data. Persisted because the peer that reported it may be down at the next
+   * start.
+   */
   readonly rejection?: string | undefined;
-  /** Whether this member has seen a peer serve other data, and has waited for it. */
+  /** Whether this member has ever delayed its start because a peer was serving different data. */
   readonly hasYielded?: boolean | undefined;
 }
 
@@ -82,7 +85,7 @@ export class RecordFile implements RecordStore {
   }
 }
 
-/** For a member without a data directory. */
+/** Returns an in-memory `RecordStore`, for a member without a data directory. */
 export function memoryRecord(nonce: string): RecordStore {
   let record: BootstrapRecord = { nonce };
   return {

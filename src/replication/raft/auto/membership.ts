@@ -50,7 +50,7 @@ export class Admission {
   }
 
   /**
-   * Handles a join request, on the leader if that is another member.
+   * Handles a join request, forwarding it if another member is the leader.
    * @throws EtcdError `noLeader`, `timeout` or `stopped`.
    */
   async join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
@@ -113,7 +113,7 @@ export class Admission {
     const old =
       members.find((member) => member.name === name) ??
       members.find((member) => member.peerUrls.some((url) => peerUrls.includes(url)));
-    // With two voters missing, the next failure could cost the quorum.
+    // Admit one learner at a time: with two voters missing, the next failure could cost the quorum.
     const learner = members.find(({ id, isLearner }) => isLearner && id !== old?.id);
     if (learner !== undefined) return rejected(learnerPending(learner));
     if (old !== undefined) {
@@ -141,8 +141,9 @@ export class Admission {
   }
 
   /**
-   * Whether a member may be removed. It must stay inactive for two election timeouts, since it may be slow or share its name with the
-   * caller. A quorum must exist too: otherwise the removal would wait in the log and hit a member that has got its disk back.
+   * Whether a member may be removed. It must stay inactive for two election timeouts, since it may be slow or
+   * share its name with the caller. A quorum must exist too: otherwise the removal would stay pending in the
+   * log and could later remove a member whose disk has come back.
    */
   async #isLost({ id }: Member): Promise<boolean> {
     const { peers, clock, settings } = this.#options;
@@ -223,8 +224,8 @@ export class MembershipReconciler {
   }
 
   /**
-   * Members that swapped addresses each find their new URL taken. Each then first registers an equivalent spelling, with a zero before
-   * the port, which frees its old URL.
+   * Updates this member's peer URLs. If two members have swapped addresses, each finds its new URL taken.
+   * Each then first registers an equivalent URL with a leading zero in the port, which frees its old URL.
    */
   async #move(local: Member): Promise<void> {
     const { changes, auto, logger, audit } = this.#options;
@@ -272,7 +273,10 @@ const callOf = ({ address, forwardedFor }: JoinOrigin): RequestOrigin => ({
   metadata: { get: (name) => (name === "x-forwarded-for" ? forwardedFor : undefined) },
 });
 
-/** Whether `--strict-reconfig-check` requires more members to be connected, or for longer. */
+/**
+ * Whether `error` is a `--strict-reconfig-check` rejection: too few members are connected, or not for long
+ * enough.
+ */
 const isStrictCheckError = (error: unknown): boolean =>
   error instanceof EtcdError && hasReason(error, "unhealthy", "memberNotEnoughStarted");
 

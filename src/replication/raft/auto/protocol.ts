@@ -12,7 +12,7 @@ import { initialMembers, sha1 } from "../../initial-members.ts";
 /** `--initial-cluster`: peer URLs by member name. */
 export type UrlsByName = ReadonlyMap<string, readonly string[]>;
 
-/** The flags that say which member of which cluster a process is meant to be. */
+/** The flags that identify this member and its cluster. */
 export interface AutoFlags {
   readonly name: string;
   /** `--initial-advertise-peer-urls`. */
@@ -26,9 +26,9 @@ export interface AutoFlags {
 export type BootstrapStatus = Unjoined | Joined;
 
 interface StatusHeader {
-  /** `--name`. Empty in a `Joined` of a version that does not send it. */
+  /** `--name`. Empty in a `Joined` status from an older version. */
   readonly name: string;
-  /** `tokenDigest("status", token)`. Empty from a version that does not send it. */
+  /** `tokenDigest("status", token)`. Empty in a status from an older version. */
   readonly tokenDigest: string;
   /** `--initial-cluster`, as `formatCluster` writes it. */
   readonly initialCluster: string;
@@ -46,7 +46,10 @@ export interface Unjoined extends StatusHeader {
   readonly claim: Claim | undefined;
 }
 
-/** A waiting member's data. Of conflicting claims, the highest priority wins, then the longest log, then the first name. */
+/**
+ * Describes the data with which a waiting member wants to start. Among conflicting claims, the highest
+ * priority wins, then the longest log, then the name that sorts first.
+ */
 export interface Claim {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
@@ -62,7 +65,10 @@ export interface Joined extends StatusHeader {
   readonly members: readonly Member[];
   readonly hasLeader: boolean;
   readonly leaderId: MemberId;
-  /** Of two members without a leader, the one with the later entry has every acknowledged write. */
+  /**
+   * The member's last log entry. Of two members without a leader, the one with the later entry has every
+   * acknowledged write.
+   */
   readonly last: LogEnd;
   /** What the responder knows about the caller's member ID. */
   readonly caller: {
@@ -88,7 +94,10 @@ export type BootstrapDecision = readonly InitialMember[];
 export interface InitialMember {
   readonly name: string;
   readonly nonce: string;
-  /** As of the decision: member IDs derive from them, and addresses may change before the last member starts. */
+  /**
+   * The peer URLs at the time of the decision. Member IDs derive from them, and addresses may change before
+   * the last member starts.
+   */
   readonly peerUrls: readonly string[];
 }
 
@@ -137,7 +146,10 @@ export class AutoUnsupportedError extends Error {
   }
 }
 
-/** Calls to the addresses in `--initial-cluster`. Any server may respond there: use `pollPeers`, which checks who did. */
+/**
+ * Sends requests to the addresses in `--initial-cluster`. An unrelated server may respond there, so use
+ * `pollPeers`, which verifies the responder.
+ */
 export interface AutoClient {
   /** @throws AutoUnsupportedError for status 404; another error if none of `peerUrls` responds with a status. */
   status(peerUrls: readonly string[], caller: MemberId, timeoutMs: number): Promise<BootstrapStatus>;

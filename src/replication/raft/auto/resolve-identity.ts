@@ -27,9 +27,12 @@ import {
   type Unjoined,
 } from "./protocol.ts";
 
-/** Running members redial an absent one at least once a second (`redialMaxMs`). No cluster is bootstrapped before they could. */
+/**
+ * Minimum time to listen for running members before bootstrapping a cluster. They redial an absent member at
+ * least once a second (`redialMaxMs`).
+ */
 const listenMs = 1_200;
-/** The leader waits two election timeouts before it replaces a member. */
+/** Allows for the two election timeouts that the leader waits before it replaces a member. */
 const joinTimeoutMs = 30_000;
 
 /** The peer port of a member that is not running Raft yet. */
@@ -86,7 +89,10 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
   return undefined;
 }
 
-/** Callers outside `--initial-cluster`. They may have joined later and hold all the data, unless their token differs. */
+/**
+ * Returns the peer URLs of members that dialed this one and are not in `--initial-cluster`, except those with
+ * a different token. They may have joined later and hold all the data.
+ */
 async function unlistedCallers({ flags, client, listener }: ResolveOptions): Promise<string[]> {
   const listed = new Set([...flags.urlsByName.values()].flat());
   const callers = listener.callers().filter((url) => !listed.has(url));
@@ -152,7 +158,10 @@ async function hasParticipated({ flags, client }: ResolveOptions, identity: Iden
   });
 }
 
-/** For peers without `auto`. Undefined if there are none, or if their cluster is unrelated or does not list this member. */
+/**
+ * Joins through peers that run without `auto`. Returns undefined if there are none, or if their cluster is
+ * unrelated or does not list this member.
+ */
 async function tryJoinExisting(
   options: ResolveOptions,
   peers: readonly PolledPeer[],

@@ -32,7 +32,10 @@ import {
 } from "./protocol.ts";
 
 const monitorIntervalMs = 2_000;
-/** A cluster with several members is polled only in every n-th interval while it has a leader and nothing is suspected. */
+/**
+ * A multi-member cluster with a leader and no suspected split brain is polled only once in this many
+ * intervals.
+ */
 const quietIntervals = 5;
 /** Consecutive polls that must agree before the monitor changes its verdict. A membership change can look like a split briefly. */
 const confirmations = 2;
@@ -117,7 +120,7 @@ type Verdict =
       readonly yields?: boolean;
       readonly outrankedBy?: string;
     }
-  /** `isPermanent`: the evidence is volatile, so the verdict is stored. */
+  /** `isPermanent`: persist the verdict, because the evidence may be gone at the next start. */
   | { readonly kind: "replace"; readonly reason: string; readonly isPermanent?: boolean };
 
 /**
@@ -166,7 +169,10 @@ export async function validateLocalState(local: LocalState, options: ValidateOpt
 
 interface Candidacy {
   readonly claim: Claim;
-  /** Names of the peers that block a single member unless they respond and run no cluster of their own. */
+  /**
+   * Names of the peers that must respond, and must not run a separate cluster, before a single member may
+   * start.
+   */
   readonly required: ReadonlySet<string>;
 }
 
@@ -222,7 +228,10 @@ function checkCopy(local: LocalState, flags: AutoFlags, peers: readonly PolledPe
     : undefined;
 }
 
-/** Checks that the cluster still counts on this member, and on no entry that it lacks. */
+/**
+ * Checks that the cluster has not removed this member, that its log has every entry it has acknowledged, and
+ * that no other process uses its ID.
+ */
 function checkHistory({ localId, clusterId, last }: LocalState, peers: readonly PolledPeer[]): Verdict {
   const views = sameCluster(clusterId, peers).map(({ status }) => status.caller);
   if (views.some(({ isRemoved }) => isRemoved)) {
@@ -243,7 +252,10 @@ function checkHistory({ localId, clusterId, last }: LocalState, peers: readonly 
   return { kind: "wait", reason: "the peers are still connected to a member with this ID" };
 }
 
-/** Prevents split brain. Undefined if no peer can serve other data beside this member. */
+/**
+ * Prevents split brain. Returns undefined if no peer can serve different data at the same time as this
+ * member.
+ */
 function checkExclusive(
   local: LocalState,
   flags: AutoFlags,
@@ -283,7 +295,7 @@ function checkOutgrown(local: LocalState, peers: readonly PolledPeer[]): Verdict
   return { kind: "replace", reason, isPermanent: true };
 }
 
-/** Whether the claimant would serve a history of its own. */
+/** Whether the member that made the claim would serve a history separate from this member's. */
 const conflicts = (local: LocalState, { clusterId, memberId, priority }: Claim): boolean =>
   clusterId !== local.clusterId ||
   memberId === local.localId ||
