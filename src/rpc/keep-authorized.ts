@@ -48,17 +48,19 @@ export function keepAuthorized(
 }
 
 /**
- * Names the user of a call that started before authentication was enabled, normally from its client certificate.
- * @throws EtcdError with code Unavailable otherwise: etcd's clients then authenticate, reconnect and resume their watches.
+ * Returns the user of a call that started before authentication was enabled, normally from its client
+ * certificate.
+ * @throws EtcdError with code Unavailable if the user cannot be identified synchronously. etcd's clients then
+ *   authenticate, reconnect and resume their watches.
  */
 function identifyAfterEnable(server: AuthSource, call: GrpcCall): string {
   try {
     const caller = callerOf(server, call);
-    // The stream must not deliver anything while a token is being verified.
+    // Do not wait for token verification: the stream must not deliver anything in the meantime.
     if (caller instanceof Promise) caller.catch(() => {});
     else if (caller?.authRevision === server.auth.state.revision) return caller.username;
   } catch {
-    // An invalid token counts as none.
+    // An invalid token is treated as no token.
   }
   throw new EtcdError(GrpcCode.unavailable, "etclite: authentication was enabled; retry with credentials");
 }

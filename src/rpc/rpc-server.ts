@@ -99,7 +99,7 @@ export interface MaintenanceSource extends RpcServer, Omit<StatusSource, "cluste
   hashAll(): DiskSteps<{ hash: number; revision: number }>;
   /**
    * Hashes the store up to `revision`; 0 means the current revision.
-   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   * @throws EtcdError `compacted` or `futureRev`.
    */
   hashKv(
     revision: number,
@@ -124,7 +124,7 @@ export interface LeaseSource extends RpcServer {
   readonly leases: {
     keepAlive(id: LeaseId, done: (error: EtcdError | undefined, ttlSeconds: number) => void): void;
   };
-  /** Queries the leader for a lease's TTLs and keys. Rejects with an etcd error such as ErrLeaseNotFound. */
+  /** Queries the leader for a lease's TTLs and keys. Rejects with an etcd error such as `leaseNotFound`. */
   leaseTimes(
     id: LeaseId,
     withKeys: boolean,

@@ -71,7 +71,8 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
 
 /**
  * Fetches the cluster from the first member whose member list matches `--initial-cluster`. A lagging or
- * removed member returns an outdated list, and may be unable to catch up until this member is there to vote.
+ * removed member returns an outdated list, and may be unable to catch up until this member has joined and can
+ * vote.
  */
 async function findCluster(options: JoinOptions) {
   const { finder, name, urlsByName } = options;

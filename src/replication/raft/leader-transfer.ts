@@ -80,8 +80,8 @@ export class LeaderTransfer {
   }
 
   /**
-   * For a leader whose WAL has been stalled for `stalledMs` while a quorum of peers wrote theirs. Never
-   * rejects.
+   * Transfers leadership because the leader's WAL has been stalled for `stalledMs` while a quorum of peers
+   * wrote theirs. Never rejects.
    */
   async onWalStalled(stalledMs: number, timeoutMs: number): Promise<void> {
     const { cluster, logger } = this.#options;

@@ -32,7 +32,6 @@ export class Leadership {
   #appliedLeaderTerm = 0 as Term;
   #isSoleVoterLeader = false;
   #leader = noMember;
-  /** The previous leader. */
   #previousLeader = noMember;
   /** When this member learned of the current leader. */
   #leaderSinceMs = Number.NEGATIVE_INFINITY;
@@ -168,8 +167,8 @@ export class Leadership {
   }
 
   /**
-   * Fast-forwards the first election timeout. A member that is connected to a peer and has not heard from a
-   * leader need not wait for all of it.
+   * Fast-forwards the first election timeout. A member that is connected to a peer and knows of no leader
+   * need not wait for the full timeout.
    */
   #fastForwardFirstElection(nowMs: number): void {
     const { cluster, peers, node, settings } = this.#deps;

@@ -106,7 +106,7 @@ export class LinearizableReads {
 
   /**
    * Resends the request in flight to the new leader. Pure leadership checks (`needsState` false) fail with
-   * ErrNotLeader.
+   * `notLeader`.
    */
   leaderChanged(): void {
     const leadershipChecks = [...this.#inFlight, ...this.#waiting].filter(({ needsState }) => !needsState);

@@ -12,7 +12,7 @@ const idleTicksMax = 50;
 export class LogReads {
   readonly #wal: Wal;
   readonly #logger: Logger;
-  /** A cursor is taken out for the duration of a read, so reads never share one. */
+  /** Idle cursors by follower. A cursor is removed from this map during a read, so reads never share one. */
   readonly #idle = new Map<MemberId, { readonly cursor: EntryCursor; ticks: number }>();
 
   constructor(wal: Wal, logger: Logger) {

@@ -81,10 +81,10 @@ export class MemberChanges implements Reconfiguration {
     const { cluster, departure } = this.#options;
     if (id !== cluster.localId) return this.#configure(ConfChangeType.removeNode, id, "");
     await departure.check();
-    // A leader that is also leaving may not tell this member that its removal is committed; another peer then
-    // reports it.
+    // A leader that is also leaving may not notify this member that its removal is committed; another peer
+    // then reports it.
     await Promise.race([this.#configure(ConfChangeType.removeNode, id, ""), departure.removed]);
-    // A client that removes this member through this member is likely to shut it down next.
+    // A client that asks a member to remove itself is likely to shut that member down next.
     await departure.waitForPropagation();
     return cluster.members().filter((member) => member.id !== id);
   }

@@ -85,15 +85,15 @@ export interface RaftPeers {
   report(member: Member): Promise<PeerProgress>;
   /**
    * Forwards MemberPromote with the caller's auth token and returns the resulting members. Rejects with
-   * ErrLearnerNotReady, ErrMemberNotFound or ErrMemberNotLearner if the leader reports it, and with another error if
-   * it is unreachable.
+   * `learnerNotReady`, `memberNotFound` or `memberNotLearner` if the leader reports it, and with another
+   * error if the leader is unreachable.
    */
   promote(leader: Member, id: MemberId, token: string | undefined): Promise<Member[]>;
   /** Forwards a join request to the leader. Rejects if the member is unreachable or not the leader. */
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;
 }
 
-/** An etcd member reports no status. */
+/** A peer's apply progress. `status` is absent if the peer is an etcd member. */
 export interface PeerProgress {
   readonly status?: { readonly raftAppliedIndex?: bigint | undefined };
 }

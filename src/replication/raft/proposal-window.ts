@@ -1,7 +1,7 @@
 /**
- * Flow control for the proposals of one member. Raft has none: a leader cannot tell a follower to slow down, and every
- * queue between them drops what does not fit. Each member therefore limits what it has proposed and not yet applied to
- * less than those queues hold, and the remaining proposals wait where their callers are.
+ * Flow control for the proposals of one member. Raft has none: a leader cannot ask a follower to slow down,
+ * and every queue between them drops messages on overflow. Each member therefore keeps its proposed but
+ * unapplied entries below the capacity of those queues. Further proposals wait on the proposing member.
  */
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { Proposal, type Proposals } from "../../state/apply/proposal.ts";

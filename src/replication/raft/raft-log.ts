@@ -158,7 +158,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     });
   }
 
-  // ReplicatedLog.
+  // Implementation of `ReplicatedLog`.
 
   get term(): Term {
     return this.#options.node.term;
@@ -333,7 +333,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     return this.#reconciler?.reconciled ?? Promise.resolve();
   }
 
-  // EntrySource.
+  // Implementation of `EntrySource`.
 
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     return this.#loop.applyConfChange(change);

@@ -49,7 +49,7 @@ export class RaftLoop {
   readonly #logReads: LogReads;
   #batch: Entry[] = [];
   readonly #window: ProposalWindow;
-  /** The queued entries wait for a leader or for earlier proposals to complete. */
+  /** Whether the queued entries are waiting for a leader or for earlier proposals to complete. */
   #isBlocked = false;
   #turnScheduled = false;
   /** Retries throttled proposals. */
@@ -108,7 +108,7 @@ export class RaftLoop {
     this.withNode((node) => node.step(message));
   }
 
-  /** Messages to the member `id` were lost. */
+  /** Reports that messages to member `id` were lost. */
   reportUnreachable(id: MemberId): void {
     if (id === this.#options.node.leader) this.#window.reset();
     this.withNode((node) => node.reportUnreachable(id));

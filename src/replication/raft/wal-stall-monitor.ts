@@ -1,8 +1,8 @@
 /**
- * Detects a stalled WAL on the leader. Such a leader stays in office, because its followers commit without
- * it. But it applies nothing, and leader-only work (renewing and expiring leases) depends on applied entries.
- * It therefore transfers leadership to a member with a working disk. etcd's leader sends no heartbeats during
- * a WAL write, and so loses leadership through an election.
+ * Detects a stalled WAL on the leader. Such a leader keeps its leadership, because its followers commit
+ * without it. But it applies nothing, and leader-only work (renewing and expiring leases) depends on applied
+ * entries. It therefore transfers leadership to a member with a working disk. etcd's leader sends no
+ * heartbeats during a WAL write, and so loses leadership through an election.
  */
 import type { RawNode } from "../../raft/raw-node.ts";
 

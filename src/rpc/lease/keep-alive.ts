@@ -15,13 +15,19 @@ import type { RpcStreamMethod } from "../method.ts";
 import type { LeaseSource } from "../rpc-server.ts";
 import { checkLeases, checkWritable } from "./check-keys.ts";
 
-/** Requests of one stream that wait to be started. At the limit the stream is not read, so flow control blocks the client. */
+/**
+ * Maximum number of queued requests per stream. At the limit the stream is not read, so flow control blocks
+ * the client.
+ */
 const queuedMax = 512;
-/** Renewals in flight on one stream. */
+/** Maximum number of renewals in flight on one stream. */
 const streamWindow = 16_384;
-/** Renewals in flight on the server, divided equally among the streams that have any. Every stream may have one. */
+/**
+ * Maximum number of renewals in flight on the server, divided equally among the streams that have any. Every
+ * stream may have at least one.
+ */
 const serverWindow = 65_536;
-/** Renewals that a stream starts or responds to before it yields to the event loop. */
+/** Number of renewals that a stream starts or responds to before it yields to the event loop. */
 const operationsPerYield = 1024;
 
 export const keepAliveMethod: RpcStreamMethod<LeaseSource> = {
@@ -102,7 +108,10 @@ class KeepAliveStream {
     return !this.#isClosed && !this.#call.cancelled;
   }
 
-  /** Makes all the progress that is possible now. Renewals that complete synchronously re-enter it without effect. */
+  /**
+   * Starts renewals and writes responses until neither is possible. A re-entrant call, from a renewal that
+   * completes synchronously, does nothing.
+   */
   #pump(): void {
     if (this.#isPumping) return;
     this.#isPumping = true;
@@ -198,7 +207,10 @@ class KeepAliveStream {
     this.#pump();
   }
 
-  /** A revoked permission closes the stream at once if it concerns the latest lease, otherwise at that lease's next renewal. */
+  /**
+   * Registers the stream for permission changes. A revoked permission closes the stream at once if it affects
+   * the most recently renewed lease, and otherwise at the affected lease's next renewal.
+   */
   #register(caller: Caller | undefined): void {
     if (this.#release || !this.#isOpen) return;
     const server = this.#server;

@@ -23,7 +23,7 @@ interface EventResponses {
   next: number;
 }
 
-/** Responses with events, or one encoded response without. */
+/** A queued item: responses with events, or one encoded response without events. */
 type Output = EventResponses | Uint8Array;
 
 export class WatchResponseWriter implements WatchSink {
@@ -33,7 +33,10 @@ export class WatchResponseWriter implements WatchSink {
   /** The call's send buffer is above its high-water mark. */
   isFull = false;
   #queue: Output[] = [];
-  /** The batch that filled the call. Other watchers may still receive it, because it is in memory anyway. */
+  /**
+   * The batch that filled the call's send buffer. Other watchers may still receive it, because it is in
+   * memory anyway.
+   */
   #kept: EventBatch | undefined;
 
   /** `onCapacity` is called when the connection has send budget again after a capacity check failed. */
@@ -114,7 +117,7 @@ export class WatchResponseWriter implements WatchSink {
     if (!this.#write(output)) this.#queue.push(output);
   }
 
-  /** Writes until the call is full. Returns true if nothing of `output` is left. */
+  /** Writes until the call's send buffer is full. Returns true if all of `output` was written. */
   #write(output: Output): boolean {
     if (this.isFull) return false;
     if (output instanceof Uint8Array) {

@@ -85,7 +85,8 @@ export class AuditLog {
   /**
    * Records the outcome of a request that this member proposed.
    * @param revision The store's current revision.
-   * @param isPermitted Whether the caller may make a request; consulted for one that timed out before it was authorized.
+   * @param isPermitted Whether the caller has permission for a request. Used for a request that timed out
+   *   before it was authorized.
    */
   recordProposal(
     proposal: ProposedRequest,

@@ -28,7 +28,10 @@ export function lastWrittenRevision(backend: Pick<Backend, "history" | "position
   return low;
 }
 
-/** The fields of a parsed line that matter here. A line with a revision and no `changes` only shows how far a segment got. */
+/**
+ * The fields of a parsed audit line that timeline selection uses. A line with a revision and no `changes`
+ * only records the last revision that a segment reached.
+ */
 export interface TimelineRecord {
   readonly time?: string;
   readonly revision?: number;
@@ -62,7 +65,7 @@ export function currentRecords<Record extends TimelineRecord>(
     const foreign = lineages.filter((other) => other !== lineage).flat();
     const own = new Map<number, Record>();
     for (const segment of lineage) {
-      // Members of one restore have the same marker, whenever each of them starts.
+      // Members restored from the same state write the same marker, regardless of when each one starts.
       const restores = foreign.filter(({ start }) => start !== unknownStart && start !== segment.start);
       if (segment.start !== unknownStart) {
         for (const revision of own.keys()) if (revision > segment.start) own.delete(revision);
@@ -86,7 +89,10 @@ export function currentLines(logs: readonly (readonly string[])[]): string[] {
   return currentRecords(parsed).map(({ text }) => text);
 }
 
-/** Undefined for a torn line: the last one of a file that is being written, or one cut by a power failure. */
+/**
+ * Returns undefined for a torn line: the last one of a file that is being written, or one truncated by a
+ * power failure.
+ */
 export function parseRecord(text: string): TimelineRecord | undefined {
   try {
     return JSON.parse(text) as TimelineRecord;
