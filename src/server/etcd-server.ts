@@ -148,7 +148,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       logger: logger.at("server/corruption/corruption-policy.ts"),
       replacesData: settings.auto?.replacesCorruptData === true,
       replayedIndex: options.replayIndex,
-      // Corruption may be detected inside a constructor or an apply.
+      // Deferred, because corruption may be detected inside a constructor or during apply.
       halt: (error) => clock.nextTurn(() => this.failed(error)),
     });
     const authentication = options.authentication ?? noTokens;
@@ -276,7 +276,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     return this.machine.storage.store;
   }
 
-  /** A large request with a `sender` first waits for admission: see `LargeWrites`. */
+  /**
+   * Proposes a request and calls `done` once it is applied or has failed. A large request with a `sender`
+   * first waits for admission: see `LargeWrites`.
+   */
   propose<Request, Result>(
     request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result> = () => {},
@@ -338,7 +341,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     return this.machine.appliedIndex;
   }
 
-  // LogListener.
+  // Implementation of `LogListener`.
 
   tick(nowMs: number): void {
     const { settings, metrics } = this.#options;
@@ -395,7 +398,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.#options.onFatal(error);
   }
 
-  // StateObserver.
+  // Implementation of `StateObserver`.
 
   get rejections(): CorruptionPolicy {
     return this.corruption;
@@ -488,7 +491,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     return this.log.stalledMs > this.requestTimeoutMs;
   }
 
-  /** Time since this member learned of the current leader, or since it lost the last one. */
+  /** Milliseconds since this member learned of the current leader, or since it lost the last one. */
   get leaderMs(): number {
     return this.log.leaderAgeMs;
   }
@@ -687,7 +690,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
 
   /**
    * Serves HashKV for a peer.
-   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   * @throws EtcdError `compacted` or `futureRev`.
    */
   async peerHash(revision: number): Promise<PeerHash> {
     const { hash, compactRevision, hashRevision, currentRevision } = await this.scheduler.toPromise(
@@ -696,7 +699,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     return { hash, compactRevision, hashRevision, revision: currentRevision };
   }
 
-  /** As `leaseTimes`, but rejects with ErrNotLeader instead of forwarding. */
+  /** As `leaseTimes`, but rejects with `notLeader` instead of forwarding. */
   leaseTimesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
     return this.#leaseCalls.timesHere(id, withKeys);
   }

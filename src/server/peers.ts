@@ -9,7 +9,10 @@ import type { Member } from "../membership/member.ts";
 import type { RaftPeers } from "../replication/raft/options.ts";
 import type { MemberReport } from "./members/member-report.ts";
 
-/** The most leases in one forwarded batch of renewals. Part of the peer protocol: the leader rejects larger batches. */
+/**
+ * Maximum number of leases in one forwarded batch of renewals. Part of the peer protocol: the leader rejects
+ * larger batches.
+ */
 export const renewalBatchMax = 1000;
 
 /** A lease's TTLs and keys, as known to the leader. */
@@ -37,8 +40,8 @@ export interface PeerQueries {
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]>;
   /**
    * Fetches a member's hash at `revision` (0 for its current revision) from one of its peer URLs. Rejects
-   * with ErrCompacted, ErrFutureRev or ErrClusterIDMismatch if the member reports it, and with another error
-   * if it is unreachable.
+   * with `compacted`, `futureRev` or `clusterIdMismatch` if the member reports it, and with another error if
+   * it is unreachable.
    */
   hashKv(member: Member, url: string, revision: number): Promise<PeerHash>;
   /**
@@ -46,7 +49,10 @@ export interface PeerQueries {
    * exist. Rejects if the member is unreachable or not the leader. No further request is sent once `signal` is aborted.
    */
   renewLeases(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<number[]>;
-  /** Forwards LeaseTimeToLive. Rejects with ErrLeaseNotFound if the leader reports it, otherwise as `renewLeases` does. */
+  /**
+   * Forwards LeaseTimeToLive. Rejects with `leaseNotFound` if the leader reports it, otherwise as
+   * `renewLeases` does.
+   */
   leaseTimes(leader: Member, id: LeaseId, withKeys: boolean, signal: AbortSignal): Promise<LeaseTimes>;
 }
 

@@ -51,7 +51,8 @@ async function markAuditTimeline(
 ): Promise<void> {
   const { appliedIndex, revision } = stores.current.position;
   const unapplied = Math.max(0, lastIndex - appliedIndex);
-  // A restore leaves no entries to apply and members that have not published their client URLs. No running cluster has both.
+  // After a restore, there are no entries to apply and no member has published its client URLs. A running
+  // cluster never meets both conditions.
   const isRestored = unapplied === 0 && cluster.members().every(({ clientUrls }) => clientUrls.length === 0);
   if (identity?.initialMembers.length === 0) audit.timelineStarts(unknownStart);
   else if (identity || isRestored) audit.timelineStarts(lastWrittenRevision(stores.current), revision);

@@ -14,7 +14,7 @@ export class WorkSlots {
 
   /**
    * Runs `work` when a slot is free.
-   * @throws EtcdError ErrTooManyRequests if the queue is full.
+   * @throws EtcdError `tooManyRequests` if the queue is full.
    */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#running >= this.#runningMax) {

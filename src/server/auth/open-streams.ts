@@ -1,8 +1,14 @@
-/** The long-running calls of this member, by user, so that a change of permissions reaches the calls that it affects. */
+/**
+ * Tracks this member's long-running calls by user, so that a permission change rechecks only the calls that
+ * it affects.
+ */
 import type { AuthState } from "../../auth/auth-state.ts";
 
 interface UserStreams {
-  /** What the user's permissions derive from. Rows are immutable, so they are compared by identity. */
+  /**
+   * The auth state from which the user's permissions derive. Rows are immutable, so they are compared by
+   * identity.
+   */
   grants: readonly unknown[];
   readonly rechecks: Set<() => void>;
 }

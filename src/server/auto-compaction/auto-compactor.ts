@@ -34,11 +34,12 @@ const recordsPerInterval = 10;
 const revisionIntervalMs = 5 * 60_000;
 
 /**
- * Retains the history of the last `retentionMs`. Compacts at most once an hour.
+ * Retains the history of the last `retentionMs`. Compacts every `retentionMs` or every hour, whichever is
+ * shorter.
  *
  * etcd measures age from process start, so a host that is shut down every night never compacts with a one-day
- * retention. etclite asks the store for the age of the revisions that existed at startup. Their age is based
- * on the wall clock at startup, so moving the clock forward later does not age them.
+ * retention. etclite queries the store for the age of the revisions that existed at startup. Their age is
+ * based on the wall clock at startup, so moving the clock forward later does not age them.
  */
 export function startPeriodicCompactor(options: AutoCompactorOptions, retentionMs: number): AutoCompactor {
   const { clock, logger } = options;

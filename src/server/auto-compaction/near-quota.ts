@@ -21,7 +21,7 @@ export interface NearQuotaOptions {
   /** A negative value disables the quota. */
   readonly quotaBytes: number;
   readonly usedBytes: () => number;
-  /** How much the store can grow before the disk is full; Infinity if unknown. */
+  /** Returns the number of bytes by which the store can grow before the disk is full; Infinity if unknown. */
   readonly spareBytes: () => number;
   readonly isLeader: () => boolean;
   readonly revision: () => number;

@@ -24,7 +24,6 @@ export interface CorruptionSettings {
   readonly compactHashCheckMs: number;
 }
 
-/** One day. */
 const scrubIntervalMs = 86_400_000;
 /** Delay before the first scrub. It is shorter than the interval, so that hosts that restart daily are scrubbed too. */
 const firstScrubDelayMs = 3_600_000;

@@ -15,7 +15,7 @@ import type { Cluster } from "../../membership/cluster.ts";
 import type { MvccStore } from "../../mvcc/store.ts";
 import type { EntryRejections } from "../../state/apply/apply-context.ts";
 
-/** Clients retry, and their retries must not flood the server log. */
+/** Minimum interval between log messages, so that client retries do not flood the server log. */
 const logIntervalMs = 60_000;
 /** Bounds the journal and its copy in memory. Beyond it, all writes are rejected before they reach the log. */
 const rejectedEntriesMax = 1_000_000;
@@ -38,9 +38,12 @@ export class CorruptionPolicy implements EntryRejections {
   #store: Pick<MvccStore, "dropCaches"> | undefined;
   #alarm: string | undefined;
   readonly #rejected = new Set<number>();
-  /** The corrupt rows that have caused a rejection, each with the first index that it caused. */
+  /**
+   * Maps each corrupt row that has caused a rejection to the index of the first entry that it caused to be
+   * rejected.
+   */
   readonly #causes = new Map<string, number>();
-  /** Why the backend accepts no more generations. */
+  /** The error that stopped the backend from accepting further generations. */
   #writeFailure: BackendCorruptError | undefined;
   #nextLogMs = Number.NEGATIVE_INFINITY;
 
@@ -104,7 +107,10 @@ export class CorruptionPolicy implements EntryRejections {
     });
   }
 
-  /** The backend failed to write a generation. A single member continues with its changes in memory and in the WAL. */
+  /**
+   * Call when the backend failed to write a generation. A single member continues with its changes in memory
+   * and in the WAL; a member with peers halts.
+   */
   writeFailed(error: BackendCorruptError): void {
     this.detected(error);
     if (this.isSingleMember) this.#writeFailure = error;

@@ -8,7 +8,7 @@ import type { RevisionHash } from "../../mvcc/types.ts";
 import type { CompactionHash } from "../../state/store/compaction-hashes.ts";
 import type { PeerHash, Peers } from "../peers.ts";
 
-/** Fetches the hash at a revision from all peers. */
+/** The result of requesting one peer's hash. */
 export interface PeerHashResult {
   readonly member: Member;
   /** Undefined if the peer was unreachable or rejected the request; `error` then has the reason. */
@@ -22,7 +22,7 @@ export interface PeerHashesOptions {
   readonly logger: Logger;
 }
 
-/** Never rejects. `revision` 0 means each peer's current revision. */
+/** Fetches the hash at `revision` from all peers; 0 means each peer's current revision. Never rejects. */
 export function fetchPeerHashes(options: PeerHashesOptions, revision: number): Promise<PeerHashResult[]> {
   const { cluster } = options;
   const others = cluster

@@ -28,7 +28,10 @@ type Batch = Map<LeaseId, KeepAliveDone[]>;
 
 export class LeaseCalls {
   readonly #options: LeaseCallsOptions;
-  /** Renewals that have not been sent. Only these are merged: a response must come from a renewal that followed the request. */
+  /**
+   * Renewals that have not been sent yet. A request may join only this batch, because its response must come
+   * from a renewal that the leader performed after the request arrived.
+   */
   #batch: Batch = new Map();
   #batchesInFlight = 0;
 
@@ -49,7 +52,7 @@ export class LeaseCalls {
     return leaderCalls.query(attempt, ["leaseNotFound"]);
   }
 
-  /** As `times`, but rejects with ErrNotLeader instead of forwarding. */
+  /** As `times`, but rejects with `notLeader` instead of forwarding. */
   async timesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
     const { machine, log, manager } = this.#options;
     const { lessor, scheduler } = machine;

@@ -27,7 +27,7 @@ const pollIntervalMs = 500;
 const revocationsMax = 512;
 /** Checkpoints in one log entry, as in etcd. */
 const checkpointsPerEntry = 1000;
-/** Renewals that may wait for the revocation of an expired lease. */
+/** Maximum number of renewals that wait for the revocation of an expired lease. */
 const revocationWaitersMax = 100_000;
 
 export interface LeaseManagerOptions {
@@ -123,9 +123,9 @@ export class LeaseManager {
   }
 
   /**
-   * Renews a lease if this member is the leader, and otherwise fails with ErrNotLeader. Every renewal waits for a heartbeat round
-   * that starts after it arrived. A time-based check would be unsafe: the monotonic clock stops while the host is suspended, and
-   * a new leader may have revoked the lease in the meantime.
+   * Renews a lease if this member is the leader, and otherwise fails with `notLeader`. Every renewal waits
+   * for a heartbeat round that starts after it arrived. A time-based check would be unsafe: the monotonic
+   * clock stops while the host is suspended, and a new leader may have revoked the lease in the meantime.
    */
   keepAliveHere(id: LeaseId, done: KeepAliveDone): void {
     this.#options.log.verifyLeader(
@@ -219,7 +219,7 @@ export class LeaseManager {
     this.#resetBatch = [];
     const checkpoints = batch.map(({ id }) => ({ id, remainingTtlSeconds: 0 }));
     this.#propose(checkpointRequest(checkpoints), (error) => {
-      // A revocation or a demotion has already taken the waiters of the others.
+      // Skip the resets whose waiters a revocation or a demotion has already handled.
       const pending = batch.filter((reset) => this.#resets.get(reset.id) === reset);
       for (const { id } of pending) this.#resets.delete(id);
       for (const { waiters, ttlSeconds } of pending) {
@@ -315,7 +315,7 @@ export class LeaseManager {
     });
   }
 
-  /** Fails with ErrNotLeader unless this member is the leader. */
+  /** Fails with `notLeader` unless this member is the leader. */
   #propose(request: ProposedRequest, done: ProposalDone<unknown>): void {
     const { proposer, auth } = this.#options;
     proposer.proposeHere({ ...request, caller: auth.asRoot }, done);

@@ -90,7 +90,7 @@ export class ReadTimes {
     this.#warn("read-only range ", rangeText(request), nowMs - startMs, response, ok ? undefined : outcome);
   }
 
-  /** A RangeStream call that started to read at `readMs` has sent its last chunk. */
+  /** Records a RangeStream call that started reading at `readMs` and has sent its last chunk. */
   rangeStream(readMs: number): void {
     this.#ranges.inc();
     this.#rangesOk.observe((this.now() - readMs) / 1000);

@@ -10,7 +10,10 @@ const MiB = 1024 * 1024;
 
 /** Requests up to this size are proposed at once. */
 export const smallWriteBytesMax = 16 * 1024;
-/** No further large write is proposed while this much is pending. Half of the proposal window, so small writes fit beside it. */
+/**
+ * No further large write is proposed while this many bytes are pending. It is half of the proposal window,
+ * which leaves capacity for small writes.
+ */
 const proposedBytesMax = 16 * MiB;
 /** Beyond this, waiting requests count against the request budget, so flow control blocks their senders. */
 const unchargedBytesMax = 256 * MiB;
@@ -64,7 +67,7 @@ export class LargeWrites {
     });
   }
 
-  /** Fails the writes that have waited for `timeoutMs` during which no large write succeeded. */
+  /** Fails the writes that have waited for `timeoutMs`, unless a large write succeeded within that time. */
   tick(timeoutMs: number): void {
     const beforeMs = this.#clock.monotonicMs() - timeoutMs;
     if (this.#lastSuccessMs > beforeMs) return;
@@ -92,7 +95,10 @@ export class LargeWrites {
     });
   }
 
-  /** A write that is rejected at once re-enters this method without effect. */
+  /**
+   * Proposes waiting writes up to the limit. A write that is rejected synchronously re-enters this method,
+   * which then does nothing.
+   */
   #admit(): void {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;

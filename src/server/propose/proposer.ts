@@ -49,7 +49,7 @@ export class Proposer {
     if (entry) this.#options.log.propose(entry);
   }
 
-  /** As `propose`, but fails with ErrNotLeader unless this member is the leader. */
+  /** As `propose`, but fails with `notLeader` unless this member is the leader. */
   proposeHere(request: ProposedRequest, done: (error: EtcdError | undefined) => void): void {
     const entry = this.#entry(request, done);
     if (!entry || this.#options.log.proposeAsLeader(entry)) return;

@@ -105,7 +105,10 @@ export class Applier {
     this.#finish({ error: EtcdError.from(error) }, applying);
   }
 
-  /** Applies the entry again without the reads that only its response needs, and fails the call instead of the member. */
+  /**
+   * Reapplies the entry as the peers do, without the reads that only its response needs. The call then fails,
+   * but the member keeps running.
+   */
   *#applyAsPeers(applying: Applying, cause: BackendCorruptError): DiskSteps<void> {
     const rest = this.#applyRequest({ ...applying, proposal: undefined });
     if (rest) yield* rest;
@@ -134,8 +137,8 @@ export class Applier {
   }
 
   /**
-   * Throws ErrCorrupt for any data request during a CORRUPT alarm, and ErrNoSpace for a request that adds
-   * data during a NOSPACE alarm.
+   * Throws `corrupt` for any data request during a CORRUPT alarm, and `noSpace` for a request that adds data
+   * during a NOSPACE alarm.
    */
   #checkAlarms({ kind, request }: ProposedRequest): void {
     const { alarms } = this.#context;

@@ -8,7 +8,10 @@ import type { MemberChange } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import type { MembershipContext } from "./apply-context.ts";
 
-/** `mayGrow` is false if a new member would diverge by replaying the log. */
+/**
+ * Applies a configuration change entry. If `mayGrow` is false, adding a member is rejected, because a new
+ * member would diverge by replaying the log.
+ */
 export function applyConfChange(context: MembershipContext, entry: Entry, mayGrow = true): void {
   const { store, cluster, proposals } = context;
   // etcd proposes only ConfChange. A ConfChangeV2 comes from Raft itself, to leave a joint configuration.

@@ -124,8 +124,8 @@ export class Proposals {
 
   /**
    * Fails up to `limit` proposals that started before `beforeMs` with the error from `errorFor`, and returns
-   * the count. A proposal that never reached Raft instead gets an error on which etcd clients retry even
-   * writes, so it must not be proposed afterwards.
+   * the count. A proposal that never reached Raft gets `contextDeadlineExceeded` instead. etcd clients retry
+   * even writes after that error, so such a proposal must not be passed to Raft afterwards.
    */
   expire(beforeMs: number, errorFor: (startMs: number) => EtcdError, limit: number): number {
     let expired = 0;

@@ -263,7 +263,10 @@ class SnapshotHold {
     }
   }
 
-  /** Copies the unsent chunks to a file and then releases the compaction. Does nothing during the preparation or a second time. */
+  /**
+   * Copies the unsent chunks to a file and then unblocks compaction. Does nothing while the snapshot is being
+   * prepared, or when called again.
+   */
   async spool(
     createFile: (bytes: number) => Promise<DiskFile>,
     run: <T>(steps: DiskSteps<T>) => Promise<T>,

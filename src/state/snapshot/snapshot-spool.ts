@@ -11,7 +11,10 @@ const blockBytes = 1024 * 1024;
 
 export class SnapshotSpool {
   readonly #file: DiskFile;
-  /** Written and not read yet. The checksum is needed because the snapshot's own is computed after the spool. */
+  /**
+   * The blocks that were written but not read yet. Each needs a CRC, because the snapshot's own checksum is
+   * computed from the bytes read back.
+   */
   readonly #blocks: { readonly position: number; readonly length: number; readonly crc: number }[] = [];
   #isComplete = false;
   #changed = Promise.withResolvers<void>();
