@@ -87,7 +87,7 @@ export interface StateObserver {
   failed(error: Error): void;
 }
 
-/** The source of the entries, as the state machine sees it. */
+/** The callbacks through which the state machine reports to the source of its entries. */
 export interface EntrySource {
   /** Applies a validated membership change to the log, and returns the configuration to store with it. */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState;
@@ -276,7 +276,7 @@ export class StateMachine {
     await fillNextStore(this.#options, file);
   }
 
-  /** Removes the prepared store. If that fails, it is repeated before another one is created. */
+  /** Removes the prepared store. If that fails, the removal is retried before the next store is created. */
   abortRestore(): Promise<void> {
     return this.#options.stores.dropNext();
   }

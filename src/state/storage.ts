@@ -22,7 +22,7 @@ import { StoreWriter, type StoreWriterLimits } from "./store/store-writer.ts";
 
 export interface StorageSettings {
   readonly storeLimits: StoreWriterLimits;
-  /** `--snapshot-count`: the most entries that one generation spans. */
+  /** `--snapshot-count`: the maximum number of entries in one generation. */
   readonly snapshotCount: number;
   /** If undefined, compaction does not sleep between batches. */
   readonly compactionPace?: CompactionPaceSettings | undefined;

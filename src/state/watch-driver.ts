@@ -35,20 +35,30 @@ export class WatchDriver {
   #isScheduled = false;
   #isRunning = false;
   #hasFailed = false;
-  /** When and where the current delivery to synced watchers started; undefined while they have every event. */
+  /**
+   * The time and revision at which the current delivery to synced watchers started; undefined while they have
+   * received every event.
+   */
   #backlog: { readonly sinceMs: number; readonly revision: number } | undefined;
-  /** Since when recovering watchers have been waiting for the server, and the proposals that their progress has earned. */
+  /**
+   * When recovering watchers started waiting for the server, and the proposal credit that their progress has
+   * earned.
+   */
   #recovery: { readonly sinceMs: number; credit: number } | undefined;
   #groupSize = Number.POSITIVE_INFINITY;
   #admittedMs = 0;
 
   constructor(options: WatchDriverOptions) {
     this.#options = options;
-    // Not at once: the client must receive its watch ID before the first event.
+    // Schedule the delivery instead of running it now: the client must receive its watch ID before the first
+    // event.
     options.hub.onWork = () => this.#schedule();
   }
 
-  /** Delivers the events of the entries just applied, so that they leave together with the responses to the writes. */
+  /**
+   * Delivers the events of the entries just applied, so that they are sent together with the responses to the
+   * writes.
+   */
   applied(): void {
     if (this.#backlog !== undefined) return;
     if (this.#options.hub.hasSyncedWork) this.#run(false);
@@ -56,7 +66,10 @@ export class WatchDriver {
     else this.#groupSize *= 2;
   }
 
-  /** Returns how many of `waiting` proposals at most may enter the log now. The caller retries the rest shortly. */
+  /**
+   * Returns the maximum number of the `waiting` proposals that may enter the log now. The caller retries the
+   * rest shortly.
+   */
   admit(waiting: number): number {
     const nowMs = this.#options.clock.monotonicMs();
     const isBehind = this.#backlog !== undefined && nowMs - this.#backlog.sinceMs > lagMaxMs;

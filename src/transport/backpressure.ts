@@ -20,7 +20,7 @@ export function deferCall(
   failed: (cause: unknown) => void,
 ): void {
   const { sendBudget, requests } = call.peer;
-  // Only pipelined HTTP/1.1 requests, which have no flow control, can get this far.
+  // Only pipelined HTTP/1.1 requests, which have no flow control, can reach this limit.
   if (requests !== undefined && requests.reservedBytes > requests.budget.maxBytes * 0.75) {
     call.fail(errors.tooManyRequests());
     return;
@@ -161,7 +161,10 @@ export class StreamBudget {
   #cancelWait: (() => void) | undefined;
   #hasWaited = false;
 
-  /** `hasSmallResponses`: the stream continues whenever a unary call could start, even at the server's limit. */
+  /**
+   * With `hasSmallResponses`, the stream continues whenever a unary call could start, even at the server's
+   * limit.
+   */
   constructor(call: GrpcCall, onCapacity: () => void, { hasSmallResponses = false } = {}) {
     this.#hasSmallResponses = hasSmallResponses;
     this.#call = call;

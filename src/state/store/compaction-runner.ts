@@ -14,7 +14,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
 
 /**
- * How long a read at a compacted revision may continue before it fails with ErrCompacted. etcd never fails
+ * How long a read at a compacted revision may continue before it fails with `compacted`. etcd never fails
  * such reads, so the limit is meant to affect only stalled readers.
  */
 const readGraceMs = 30_000;
@@ -84,7 +84,8 @@ export class CompactionRunner {
     this.#preemptTimer = clock.after(preemptIntervalMs, () => {
       this.#preemptTimer = undefined;
       if (this.#waiters.length === 0) return;
-      // A running compaction waits for no reader, and its own hash is a read that must not expire.
+      // Do not preempt while a compaction is running: it waits for no reader, and its own hash computation is
+      // a read that must not expire.
       if (!this.#running) {
         store.expireSlowReads(backend.position.compactRevision);
         if (this.#holds > 0) releaseHolds();

@@ -290,7 +290,7 @@ async function neededToStart(disk: DataDisk): Promise<number> {
   const reserved = await disk.reservedBytes();
   // A new member on a shared disk accepts writes for as long as possible.
   if (reserved === undefined) return disk.reserveBytes / 8;
-  // A released reserve means that the disk was full before, so the remaining space may be all that deletions
-  // and compactions have.
+  // A released reserve means that the disk was full before, so the remaining space may be all that is left
+  // for deletions and compactions.
   return isReserveIntact(disk, reserved) ? disk.reserveBytes / 4 : 2 * disk.reserveBytes;
 }

@@ -228,7 +228,10 @@ export class Http1Server {
     return new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
   }
 
-  /** The bodies of rejected requests arrive faster than Bun would collect them by itself. */
+  /**
+   * Discards a chunk of a rejected request's body and periodically triggers garbage collection, because such
+   * bodies arrive faster than Bun would collect them by itself.
+   */
   #discard(chunk: Buffer): void {
     this.#discardedBytes += chunk.length;
     if (this.#discardedBytes < collectAfterBytes) return;
@@ -265,7 +268,8 @@ export class Http1Server {
         if (received < readAheadBytes || received === Number(incoming.headers["content-length"])) return;
         isPaused = true;
         incoming.pause();
-        // Bun keeps reading the socket of a paused request, and a paused socket until its buffer is full.
+        // Bun keeps reading the socket of a paused request, and keeps reading a paused socket until its
+        // buffer is full, so pause the socket and its handle too.
         socket.pause();
         setImmediate(() => isPaused && (socket as BunSocket)._handle?.pause?.());
       } else this.#discard(chunk);

@@ -302,7 +302,8 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
       return true;
     }
     this.queueMessage([messagePrefix(length), head, ...body], isStreaming);
-    // Otherwise a burst of events would fill the stream although its client has the window for them.
+    // Send urgent output now. Otherwise a burst of events would fill the stream's queue although the client's
+    // window has capacity for them.
     if (isUrgent && this.#listeners?.wantsDrain !== true) connection.sending.expedite(this);
     if (count > largeResponseBytes) connection.sendBudget.addLarge(this);
     const { pendingBytes } = this;
@@ -368,7 +369,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
         ? trailersFor(error.code, error.message)
         : trailersOnly(200, plan.contentType, error.code, error.message),
     );
-    // The handler may not be the caller, so notify it.
+    // `fail` may be called by code other than the handler, so notify the handler.
     this.#cancel();
   }
 

@@ -20,8 +20,8 @@ export class MessageBuffer {
   }
 
   /**
-   * Returns the window that the stream should have, given the window of a stream that buffers nothing. Requests a
-   * reservation if the first message cannot complete within that.
+   * Returns the flow-control window that the stream should have. `baseBytes` is the window of a stream that
+   * buffers nothing. Requests a reservation if the first message is larger than that.
    */
   wantedWindow(baseBytes: number): number {
     const { deframer } = this;

@@ -54,7 +54,7 @@ export class DynamicTable {
 
   /**
    * Adds an entry, evicting the oldest ones as needed. An entry larger than the table empties it (RFC 7541,
-   * 4.4).
+   * section 4.4).
    */
   add(name: string, value: string): void {
     this.generation++;

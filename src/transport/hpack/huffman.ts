@@ -64,7 +64,7 @@ function buildTransitions(): Int32Array {
   // Inner nodes of the tree. A child is another inner node (>= 0), a symbol (~symbol), or not yet assigned.
   const children: [number | undefined, number | undefined][] = [[undefined, undefined]];
   // Depth of each node whose path is all ones, otherwise -1. At most 7 such bits may pad a string (RFC 7541,
-  // 5.2).
+  // section 5.2).
   const onesDepth = [0];
   for (const { symbol, bits, length } of huffmanCodes()) {
     let node = 0;

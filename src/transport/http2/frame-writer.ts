@@ -50,7 +50,7 @@ export class FrameWriter {
   readonly #maxFrameBytes: number;
   /**
    * Set when the peer has lowered its table size. The next block must start with a size update (RFC 7541,
-   * 4.2).
+   * section 4.2).
    */
   mustEmptyTable = false;
 

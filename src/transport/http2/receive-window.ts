@@ -31,7 +31,7 @@ export class ReceiveWindow {
 
   /**
    * Bytes by which a stream may overrun its window because the client has not yet seen it shrink (RFC 9113,
-   * 6.9.3).
+   * section 6.9.3).
    */
   get toleranceBytes(): number {
     return this.#isShrinking ? this.#connection.limits.streamWindowBytes : 0;
