@@ -17,15 +17,22 @@ export const unreservedBytesMax = 64 * KiB;
 export const throttledBytesMax = 1 * KiB;
 
 /**
- * Fractions of the budget up to which reservations are granted. Connections that hold none get more, and so do small
- * messages: a connection that takes all it can leaves capacity for both.
+ * Fractions of the budget up to which reservations are granted. A connection's first reservation and small
+ * messages have higher limits, so a connection that reserves as much as it can still leaves capacity for
+ * both.
  */
 const shares = { first: 1 / 2, small: 3 / 8, further: 1 / 4 };
-/** Fraction of the budget for buffered bytes, and another for the connection windows that could add to them. */
+/**
+ * Fraction of the budget for buffered bytes. The connection windows, which could add to them, share a second
+ * fraction of this size.
+ */
 const bufferedShare = 1 / 8;
-/** Fraction of the budget in buffered bytes beyond which a request that holds many of them may not start to wait. */
+/**
+ * Once buffered bytes exceed this fraction of the budget, a request that holds more than
+ * `throttleExemptBytes` may not start waiting (see `mayWait`).
+ */
 const overflowShare = 1 / 2;
-/** A connection that buffers no more than this is never throttled for the sake of others. */
+/** A connection that buffers no more than this is never throttled because of other connections' usage. */
 const throttleExemptBytes = 16 * KiB;
 /** While other connections starve, the sender of a reserved message must deliver this much in 10 s. */
 const progressBytesMin = 64 * KiB;
@@ -113,7 +120,7 @@ export class RequestBudget {
     this.#checkProgressLater();
   }
 
-  /** Grants queued reservations in the next event-loop iteration, one per account and round. */
+  /** Grants queued reservations in the next event-loop iteration, round-robin across accounts. */
   grantLater(): void {
     if (this.#waiting.size === 0 || this.#isGrantScheduled) return;
     this.#isGrantScheduled = true;
@@ -151,7 +158,7 @@ export class RequestBudget {
     }
   }
 
-  /** Evicts just enough stalled messages for the connections that wait without holding anything. */
+  /** Evicts just enough stalled messages to admit the waiting connections that hold no reservation. */
   #evictStalled(): void {
     let excessBytes = this.reservedBytes - this.#limitBytes(shares.first);
     let isAnyStarving = false;

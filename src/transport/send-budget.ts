@@ -1,6 +1,6 @@
 /**
- * The send budget: it counts the response bytes that clients have not read yet, and decides who may add more.
- * "Memory for responses" in DESIGN.md explains the rules. backpressure.ts applies them to calls.
+ * The send budget: counts the response bytes that clients have not read yet, and decides which producers may
+ * add more. "Memory for responses" in DESIGN.md explains the rules. backpressure.ts applies them to calls.
  */
 import type { Clock } from "../lib/clock.ts";
 import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
@@ -15,7 +15,10 @@ export interface SendLimits {
   readonly connectionBytes: number;
   /** Maximum bytes buffered across all connections. */
   readonly serverBytes: number;
-  /** A read above this size is large: over the server limit, its connection's exempt response counts against it. */
+  /**
+   * A read above this size is large: while the server limit is exceeded, its connection's exempt response
+   * also counts when deciding whether it may proceed.
+   */
   readonly largeBytes: number;
   /** Over the server limit, each client must read `minReadFraction` of its pending bytes within this time. */
   readonly stallTimeoutMs: number;
@@ -112,7 +115,7 @@ export class ReadReservation {
 export class ConnectionSendBudget {
   /** Bytes queued for sending. */
   pendingBytes = 0;
-  /** The part of `pendingBytes` that belongs to streaming responses and waits for the reader of its own stream. */
+  /** The part of `pendingBytes` that belongs to streaming responses whose client has not read that stream. */
   unreadBytes = 0;
   /** Total bytes sent or dropped so far. */
   drainedBytes = 0;
@@ -225,7 +228,8 @@ export class ConnectionSendBudget {
     if (!this.#connectionAllows(threshold, read)) return false;
     const { largeBytes, serverBytes } = this.#server.limits;
     if (read !== undefined && read.bytes > largeBytes) return this.#server.allows(this.heldBytes, read);
-    // At the server limit, unread streams stop reads and other streams, but calls only if they keep growing.
+    // At the server limit, unread streams block reads and other streams. They block new calls only once they
+    // exceed 1.5 times that limit.
     const ignoresUnread = threshold === thresholds.call && this.unreadBytes <= 1.5 * serverBytes;
     return this.#server.allows(this.#countedBytes + (ignoresUnread ? 0 : this.unreadBytes), read);
   }
@@ -258,7 +262,10 @@ export class ConnectionSendBudget {
   }
 }
 
-/** The sum of all accounts. It wakes waiting connections in turn, and sheds stalled ones while over its limit. */
+/**
+ * The server-wide total of all connections' send budgets. It wakes waiting connections round-robin, and sheds
+ * stalled ones while over its limit.
+ */
 export class ServerSendBudget {
   readonly limits: SendLimits;
   usedBytes = 0;
@@ -352,7 +359,10 @@ export class ServerSendBudget {
     }
   }
 
-  /** The exemption passes on once its read has ended and the response has drained to the fair share. */
+  /**
+   * The exemption passes to another read once the current one has ended and its response has drained to the
+   * fair share.
+   */
   #chooseExempt(): ReadReservation | undefined {
     const current = this.#exempt;
     if (current && (!current.isEnded || current.budget!.pendingBytes > this.#fairShare)) return current;

@@ -30,7 +30,7 @@ const encoder = new TextEncoder();
 
 /**
  * Hashes the history up to `revision`, where 0 means the latest.
- * @throws ErrCompacted, ErrFutureRev, or an Error if the file is corrupt.
+ * @throws EtcdError `compacted` or `futureRev`, or an Error if the file is corrupt.
  */
 export async function hashFile(disk: Disk, path: string, revision: number): Promise<HashKv> {
   const file = await DatabaseFile.open(disk, path);

@@ -78,7 +78,8 @@ async function repairLocked({ store, paths }: LockedDataDir, isDryRun: boolean):
     const { confState, ...built } = await build(staging, source, contents).finally(() => salvage?.close());
     const report = { ...built, source: isWalComplete ? "wal" : "database" } as const;
     if (isDryRun) return { ...report, quarantine: undefined };
-    // The steps of installing a leader's snapshot: the snapshot record in the WAL commits the repair.
+    // Follow the same steps as when installing a leader's snapshot: the snapshot record in the WAL commits
+    // the repair.
     const next = join(paths.stores, store.endsWith(".2") ? "store" : "store.2");
     await rename(staging, next, paths.stores);
     await new Promise<void>((resolve, reject) => {
@@ -89,9 +90,11 @@ async function repairLocked({ store, paths }: LockedDataDir, isDryRun: boolean):
     const quarantine = join(paths.stores, `corrupt-${new Date().toISOString().replaceAll(/[-:.]/g, "")}`);
     await rename(store, quarantine, paths.stores);
     await rename(next, store, paths.stores);
-    // The old entries must reach neither a new member nor a backup: without the journal, rejected ones would succeed there.
+    // The old entries must not reach a new member or a backup: without the corruption journal, rejected
+    // entries would succeed there.
     for (const { name } of (await listSegments(nodeDisk, paths.log)).segments.slice(0, -1)) {
-      // Kept for inspection only, so a WAL on another file system is not copied.
+      // The segments are kept only for inspection, so they are not copied if the WAL is on another file
+      // system.
       await link(join(paths.log, name), join(quarantine, name)).catch(() => {});
     }
     wal.release(index, 1);

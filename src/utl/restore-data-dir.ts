@@ -58,7 +58,10 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
   return imported!;
 }
 
-/** etcdutl requires an empty directory. A fresh volume, a home directory and an interrupted restore count as empty here. */
+/**
+ * etcdutl requires an empty directory. This check ignores `lost+found`, dotfiles and the staging directory of
+ * an interrupted restore.
+ */
 async function rejectNonEmpty(dataDir: string): Promise<void> {
   const ignored = ["lost+found", basename(stagingDirOf(dataDir, "restore"))];
   const isEmpty = await nodeDisk.list(dataDir).then(

@@ -127,8 +127,8 @@ function checkRegularFields(
 }
 
 /**
- * Lookup table of the bytes allowed in a field name: RFC 9110 token characters, excluding upper case (RFC
- * 9113, 8.2.1).
+ * Lookup table of the bytes allowed in a field name: the token characters of RFC 9110, excluding upper case
+ * (RFC 9113, section 8.2.1).
  */
 const isNameCharacter = new Uint8Array(256);
 for (const character of "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz") {

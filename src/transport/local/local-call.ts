@@ -275,7 +275,7 @@ export class LocalCall implements GrpcCall {
   fail(error: EtcdError): void {
     if (this.isOver) return;
     this.#finish(error);
-    // The handler may not be the caller, so notify it.
+    // `fail` may be called by code other than the handler, so notify the handler.
     this.#notifyCancelled();
   }
 

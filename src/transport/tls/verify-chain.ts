@@ -38,8 +38,9 @@ const expiredError = "x509: certificate has expired or is not yet valid";
 const incompatibleUsageError = "x509: certificate specifies an incompatible key usage";
 
 /**
- * The peer chooses how many certificates to send, and verifying one P-521 signature blocks the event loop for
- * 1.4 ms (measured on Bun; P-256 takes 0.06 ms). Go allows 100.
+ * Maximum number of signatures verified per chain; Go allows 100. The peer chooses how many certificates to
+ * send, and verifying one P-521 signature blocks the event loop for 1.4 ms (measured on Bun; P-256 takes 0.06
+ * ms).
  */
 const signatureChecksMax = 6;
 const rsaBitsMin = 1024;

@@ -67,7 +67,7 @@ export async function applyEntries(
   const read = ({ name }: LogFile) => readAll(target, name);
   try {
     for await (const { item: file, result } of runAhead(files, read, ({ bytes }) => bytes)) {
-      // The entries between two recovery points. Only the second one tells whether they precede the goal.
+      // The entries between two recovery points. Only the later point shows whether they precede the goal.
       let between: Entry[] = [];
       fileName = file.name;
       garbageBytes += file.bytes;

@@ -7,8 +7,8 @@ import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 
 /**
- * Writes the plan's best readable snapshot to `path` and returns it. An earlier snapshot with more entries replaces one that is corrupt,
- * missing, unreadable or archived.
+ * Writes the plan's best readable snapshot to `path` and returns it. If a snapshot is corrupt, missing,
+ * unreadable or archived, falls back to an earlier one, from which more entries must be replayed.
  * @throws the error of the best snapshot if none can be read.
  */
 export async function fetchSnapshot(

@@ -20,7 +20,9 @@ export interface Verification {
   badFiles: number;
   /** Files that were deleted during the verification, normally by retention. */
   deletedFiles: number;
-  /** The number of reasons why recovery points are lost, apart from bad files. */
+  /**
+   * Number of problems other than bad files that make recovery points unrestorable, such as missing entries.
+   */
   omissions: number;
 }
 
