@@ -179,7 +179,7 @@ export const auditLinesMethod: RpcMethod<MaintenanceSource> = {
 
 function auditLinesHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryList(server, AuditLinesRequestSchema, AuditLinesResponseSchema, async ({ revisions }) => {
-    if (revisions.length > auditRevisionsMax) throw invalid(`more than ${revisionsMax} revisions`);
+    if (revisions.length > auditRevisionsMax) throw invalid(`more than ${auditRevisionsMax} revisions`);
     return { lines: await server.allAuditLines(revisions.map(Number)) };
   });
 }
