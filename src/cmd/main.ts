@@ -35,8 +35,8 @@ async function start(argList: readonly string[]): Promise<number> {
     const { runCtl } = await import("../ctl/main.ts");
     const { processIo } = await import("../ctl/io.ts");
     const io = processIo();
-    const { rawArguments: givenWords, lostBytes } = await import("../ctl/raw-arguments.ts");
-    const ctlArgs = givenWords(args);
+    const { rawArguments, lostBytes } = await import("../ctl/raw-arguments.ts");
+    const ctlArgs = rawArguments(args);
     if (ctlArgs === undefined) {
       io.err(`Error: ${lostBytes}\n`);
       return 128;
@@ -58,8 +58,8 @@ async function start(argList: readonly string[]): Promise<number> {
     return 0;
   }
   if (!isNamed && isHelpOrUnknownCommand(args)) {
-    const { handleHelpOrUnknownCommand: printUsage } = await import("./overview.ts");
-    return printUsage(args, output, start);
+    const { handleHelpOrUnknownCommand } = await import("./overview.ts");
+    return handleHelpOrUnknownCommand(args, output, start);
   }
   const { runServer } = await import("./run-server.ts");
   // Omit the banner when invoked as etcd: tools that parse its output, such as etcd's tests in a terminal,

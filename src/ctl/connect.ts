@@ -104,12 +104,12 @@ export async function tlsFrom(settings: TlsSettings): Promise<ConnectionOptions 
   }
   const isNeeded = cert !== "" || cacert !== "" || serverName !== "" || !isPlain || skipsVerify;
   if (!isNeeded) return undefined;
-  const { readCaBundle: readAuthorities, readPair } = await import("../transport/tls/load-material.ts");
+  const { readCaBundle, readPair } = await import("../transport/tls/load-material.ts");
   const status = ExitCode.badArguments;
   return {
     minVersion: "TLSv1.2",
     ...(cert !== "" && (await orExit(readPair(cert, key), status))),
-    ...(cacert !== "" && { ca: await orExit(readAuthorities(cacert), status), allowPartialTrustChain: true }),
+    ...(cacert !== "" && { ca: await orExit(readCaBundle(cacert), status), allowPartialTrustChain: true }),
     ...(serverName === "" ? {} : { servername: serverName }),
     ...(skipsVerify ? { rejectUnauthorized: false } : {}),
   };

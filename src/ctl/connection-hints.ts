@@ -109,13 +109,13 @@ export class ConnectionHints {
     { options, failures, diagnoses }: ClientState,
     hasWaited: boolean,
   ): Promise<Diagnosis[]> {
-    const { diagnose, unresponsiveHint: silenceOf } = await import("./diagnose.ts");
+    const { diagnose, unresponsiveHint } = await import("./diagnose.ts");
     const { parseEndpoint } = await import("../client/endpoint.ts");
     const endpoints = [...new Set(options.endpoints)].filter((text) => hasWaited || failures.has(text));
     return Promise.all(
       endpoints.map(async (text) => {
         const failure = failures.get(text);
-        if (failure === undefined) return { text: silenceOf(parseEndpoint(text)), isPermanent: false };
+        if (failure === undefined) return { text: unresponsiveHint(parseEndpoint(text)), isPermanent: false };
         return diagnoses.get(text) ?? (await diagnose(failure.endpoint, failure.error, options.tls));
       }),
     );

@@ -68,8 +68,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
   if (config.storageBackend === "memory") return openInMemory(logger);
   const dir = resolve(config.dataDir);
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
-  // Identifies the member that uses the WAL. The name alone is not unique across clusters, nor the path
-  // across containers.
+  // Identifies the WAL's user: names are not unique across clusters, nor paths across containers.
   const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
   const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
   const { paths, release } = await lockDataDir(dir, walDir, user, logger);
@@ -209,11 +208,11 @@ async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promi
 async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Logger): Promise<void> {
   const member = join(dir, "member");
   if (!(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return;
-  const { adoptEtcdDataDir: adoptEtcdDir } = await import("./adopt-etcd.ts");
+  const { adoptEtcdDataDir } = await import("./adopt-etcd.ts");
   // Two copies of a data directory must not import into one WAL directory at the same time.
   const lock = walDir !== undefined && (await exists(walDir)) ? await lockWalDir(walDir, member) : undefined;
   try {
-    await adoptEtcdDir(dir, walDir, logger.at("datadir/adopt-etcd.ts"));
+    await adoptEtcdDataDir(dir, walDir, logger.at("datadir/adopt-etcd.ts"));
   } finally {
     lock?.release();
   }

@@ -67,9 +67,4 @@ export class WalStallMonitor {
       ? nowMs - (this.#lastProgressMs ?? nowMs)
       : 0;
   }
-
-  /** Whether the WAL has been stalled for longer than an election timeout. */
-  isStalled(nowMs: number): boolean {
-    return this.stalledMs(nowMs) > this.#options.electionTimeoutMs;
-  }
 }
