@@ -119,7 +119,7 @@ describe("the binary", () => {
     assert.deepEqual((running?.["args"] as string[] | undefined)?.slice(1), [
       "--listen-client-urls=http://127.0.0.1:37000",
     ]);
-    const from = { level: "warn", caller: "config/load.ts" };
+    const from = { level: "warn", caller: "config" };
     assert.deepEqual(failed, { ...from, msg: "failed to verify flags", error });
     assert.deepEqual(unset, { ...from, msg: "advertise client URLs are not set", error });
     assert.deepEqual(more, []);
@@ -130,7 +130,7 @@ describe("the binary", () => {
     assert.equal(status, 1);
     assert.deepEqual(lines(stderr).at(-1), {
       level: "fatal",
-      caller: "config/environment.ts",
+      caller: "config",
       msg: "conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag))",
       "environment-variable": "ETCD_NAME",
     });
@@ -144,10 +144,7 @@ describe("the binary", () => {
     ]);
     assert.deepEqual([status, stderr], [1, ""]);
     const log = readFileSync(join(dir, "refused.log"), "utf8");
-    assert.match(
-      log,
-      /\twarn\tconfig\/load\.ts\tfailed to verify flags\t\{"error": "unknown auto-compaction-mode/,
-    );
+    assert.match(log, /\twarn\tconfig\tfailed to verify flags\t\{"error": "unknown auto-compaction-mode/);
   });
 
   it("reports etcd's error if the log output cannot be opened", () => {

@@ -18,7 +18,6 @@ import { localZone, preciseWallMs } from "../runtime/wall-clock.ts";
 import { banner, consoleUrl } from "./banner.ts";
 import { untilStopped } from "./until-stopped.ts";
 
-const caller = "cmd/run-server.ts";
 const plainLogging: LoggingSettings = { level: "info", format: "json", outputs: ["stderr"] };
 
 /**
@@ -142,12 +141,12 @@ function mustOpen({ level, format, outputs, rotation }: LoggingSettings): OpenLo
     zone: localZone,
     level,
     format,
-    caller,
+    caller: "server",
   });
   return { logger, output };
 }
 
 function announce(logger: Logger, args: readonly string[], notices: readonly Notice[]): void {
   logger.info("Running: ", { args: [process.argv0, ...redactArgs(args)] });
-  for (const { level, caller: from, message, fields } of notices) logger.at(from)[level](message, fields);
+  for (const { level, message, fields } of notices) logger.at("config")[level](message, fields);
 }

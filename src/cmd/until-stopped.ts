@@ -34,9 +34,7 @@ export function untilStopped(logger: Logger): Stop {
       return;
     }
     firstMs = performance.now();
-    logger
-      .at("cmd/until-stopped.ts")
-      .warn("received signal; shutting down", { signal: signalDescriptions[signal] ?? signal });
+    logger.warn("received signal; shutting down", { signal: signalDescriptions[signal] ?? signal });
     end(0);
   };
   process.on("SIGTERM", onSignal);
@@ -45,7 +43,7 @@ export function untilStopped(logger: Logger): Stop {
     requested,
     signal: stopping.signal,
     fatal: (error) => {
-      logger.at("cmd/until-stopped.ts").fatal("fatal error; stopping the server", { error: error.message });
+      logger.fatal("fatal error; stopping the server", { error: error.message });
       end(1);
     },
   };

@@ -21,8 +21,6 @@ import {
 import { gateEntries } from "./feature-gates.ts";
 import type { Option } from "./option.ts";
 
-const caller = "config/assemble.ts";
-
 export interface AssembleOptions {
   /** Final values (see `finishValue`) of the explicitly set options. */
   readonly values: ReadonlyMap<FieldName, unknown>;
@@ -106,7 +104,7 @@ function raiseTimeouts(settings: Settings, explicit: ReadonlySet<string>): Notic
     .filter(([flag, ms]) => explicit.has(flag) && ms < raftTimeoutMsMin)
     .map(([flag]) => {
       const message = `${flag} increased to minimum value: ${formatGoDuration(raftTimeoutMsMin)}`;
-      return { level: "info", caller, message };
+      return { level: "info", message };
     });
 }
 
@@ -117,7 +115,7 @@ function noEffectWarnings(settings: Settings): Notice[] {
     if (sameValue(settings[field], option.default)) return [];
     if (status.is === "accepted") {
       const message = `--${option.flag} has no effect: ${status.why}`;
-      return [{ level: "warn", caller, message, fields: { flag: option.flag } }];
+      return [{ level: "warn", message, fields: { flag: option.flag } }];
     }
     return [];
   });
@@ -129,9 +127,7 @@ function noEffectGateWarnings({ featureGates }: Settings): Notice[] {
     const setting = `${name}=${featureGates[name]}`;
     const fields = { "feature-gate": setting };
     if (gate.accepted === undefined) return [];
-    return [
-      { level: "warn", caller, message: `feature gate ${setting} has no effect: ${gate.accepted}`, fields },
-    ];
+    return [{ level: "warn", message: `feature gate ${setting} has no effect: ${gate.accepted}`, fields }];
   });
 }
 
@@ -139,9 +135,7 @@ const sameValue = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSO
 
 function deprecations(explicit: ReadonlySet<string>): Notice[] {
   return entries.flatMap(([, { flag, status }]: readonly [FieldName, Option]): Notice[] =>
-    status.is === "deprecated" && explicit.has(flag)
-      ? [{ level: "warn", caller, message: status.message }]
-      : [],
+    status.is === "deprecated" && explicit.has(flag) ? [{ level: "warn", message: status.message }] : [],
   );
 }
 
@@ -162,9 +156,9 @@ function withDefaultHost(settings: Settings, { defaultHost, notices }: AssembleO
   if (host !== undefined) {
     if (peer) changed.initialAdvertisePeerUrls = Object.freeze([at(peer)]);
     if (client) changed.advertiseClientUrls = Object.freeze([at(client)]);
-    notices.push({ level: "info", caller, message: "detected default host for advertise", fields: { host } });
+    notices.push({ level: "info", message: "detected default host for advertise", fields: { host } });
   } else if (peer || client) {
-    notices.push({ level: "info", caller, message: "failed to detect default host" });
+    notices.push({ level: "info", message: "failed to detect default host" });
   }
   const { name } = settings;
   if (name !== options.name.default && settings.initialCluster === options.initialCluster.default) {
@@ -193,7 +187,7 @@ function applyFinalDefaults(settings: Settings, notices: Notice[]): Settings {
   if (dataDir === "") {
     dataDir = `${settings.name}.etcd`;
     const fields = { "data-dir": dataDir };
-    notices.push({ level: "warn", caller, message: "'data-dir' was empty; using default", fields });
+    notices.push({ level: "warn", message: "'data-dir' was empty; using default", fields });
   }
   return {
     ...settings,

@@ -6,7 +6,6 @@ import { logLevels, parseLogLevel } from "../lib/logger.ts";
 import type { LogRotation } from "../runtime/rotating-file.ts";
 import { ConfigError, type FieldName, type LoggingSettings, type Notice, type Settings } from "./config.ts";
 
-const caller = "config/check-logging.ts";
 const journal = "systemd/journal";
 const streams = ["default", "stderr", "stdout"];
 
@@ -61,7 +60,7 @@ function journalNotice(outputs: readonly string[]): Notice {
     );
   }
   const message = "logging to stderr, which systemd forwards to the journal by default";
-  return { level: "warn", caller, message, fields: { "log-outputs": [journal] } };
+  return { level: "warn", message, fields: { "log-outputs": [journal] } };
 }
 
 function readRotation(outputs: readonly string[], json: string): LogRotation {

@@ -17,7 +17,6 @@ import {
 } from "./config.ts";
 import { toSafe } from "./parse-value.ts";
 
-const caller = "config/check.ts";
 const electionTimeoutMsMax = 50_000;
 const recommendedRequestBytes = 10 * 1024 * 1024;
 /**
@@ -38,7 +37,7 @@ export interface CheckContext {
 export function checkSettings(settings: Settings, context: CheckContext): Notice[] {
   const notices: Notice[] = [];
   const warn = (message: string, fields?: Notice["fields"]) =>
-    notices.push({ level: "warn", caller, message, ...(fields && { fields }) });
+    notices.push({ level: "warn", message, ...(fields && { fields }) });
   checkUrls(settings);
   checkBootstrapSources(settings);
   checkTimes(settings);

@@ -83,8 +83,6 @@ export type Config = Settings & Derived;
 /** A message to log once the logger exists. */
 export interface Notice {
   readonly level: "debug" | "info" | "warn" | "fatal";
-  /** The source file to report as the caller. */
-  readonly caller: string;
   readonly message: string;
   readonly fields?: Readonly<Record<string, string | number | boolean | readonly string[]>>;
 }

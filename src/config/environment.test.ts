@@ -34,7 +34,6 @@ describe("ETCD_ variables", () => {
       assert.equal(loaded.exitStatus, 1);
       assert.deepEqual(loaded.notices.at(-1), {
         level: "fatal",
-        caller: "config/environment.ts",
         message: shadowed,
         fields: { "environment-variable": "ETCD_NAME" },
       });
@@ -74,7 +73,6 @@ describe("ETCD_ variables", () => {
     const { notices } = await loadValid({ env: { ETCD_VERSION: "3" } });
     assert.deepEqual(notices[0], {
       level: "warn",
-      caller: "config/environment.ts",
       message: "cannot set special environment variable",
       fields: { key: "ETCD_VERSION", value: "3" },
     });

@@ -24,7 +24,6 @@ export interface FromEnvironment {
   readonly notices: readonly Notice[];
 }
 
-const caller = "config/environment.ts";
 const prefix = "ETCD_";
 export const configFileVariable = variableOf("config-file");
 const versionVariable = variableOf("version");
@@ -43,7 +42,7 @@ export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<str
   const known = new Set<string>([versionVariable, configFileVariable]);
   if (env[versionVariable]) {
     const fields = { key: versionVariable, value: env[versionVariable] };
-    notices.push({ level: "warn", caller, message: "cannot set special environment variable", fields });
+    notices.push({ level: "warn", message: "cannot set special environment variable", fields });
   }
   for (const flag of flagNames()) {
     const variable = variableOf(flag);
@@ -66,7 +65,7 @@ export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<str
       continue;
     }
     given.push(flag);
-    notices.push({ level: "info", caller, message: "recognized and used environment variable", fields });
+    notices.push({ level: "info", message: "recognized and used environment variable", fields });
   }
   notices.push(...unknownVariables(env, known));
   if (errors.length > 0) throw new ConfigError(errors.join("; "));
@@ -85,7 +84,7 @@ export class ShadowedVariable extends ConfigError {
     super(message);
     this.variable = variable;
     const fields = { "environment-variable": variable };
-    this.notices = [...before, { level: "fatal", caller, message, fields }];
+    this.notices = [...before, { level: "fatal", message, fields }];
   }
 }
 
@@ -112,7 +111,7 @@ function unknownVariables(env: Environment, known: ReadonlySet<string>): Notice[
         "environment-variable": `${variable}=${redacted}`,
         ...(advice === undefined ? {} : { advice }),
       };
-      return { level: "warn", caller, message: "unrecognized environment variable", fields };
+      return { level: "warn", message: "unrecognized environment variable", fields };
     });
 }
 

@@ -53,8 +53,6 @@ export type Loaded =
     }
   | { readonly kind: "config"; readonly config: Config; readonly notices: readonly Notice[] };
 
-const caller = "config/load.ts";
-
 /**
  * Loads the configuration. Usage errors and invalid settings are returned as a `Loaded` variant, not thrown.
  */
@@ -119,7 +117,7 @@ async function fromSources(
   notices.push(...fromEnv.notices);
   const old = new Map([...fromEnv.old, ...line.old]);
   for (const [name, setting] of old) {
-    notices.push({ level: "warn", caller, message: replacedMessage(name, setting) });
+    notices.push({ level: "warn", message: replacedMessage(name, setting) });
   }
   const values = await finishAll(withLegacy(old.values(), [...fromEnv.values, ...line.values]));
   const explicit = new Set([...line.given, ...fromEnv.given].map(currentFlagName));
@@ -161,14 +159,13 @@ function configFileNotices(path: string, line: CommandLine, env: Environment): N
   const message =
     "loaded server configuration, other configuration command line flags and environment variables " +
     "will be ignored if provided";
-  const loaded: Notice = { level: "info", caller, message, fields: { path } };
+  const loaded: Notice = { level: "info", message, fields: { path } };
   const settings = [...entries.map(([, { flag }]) => flag), ...replacedFlags];
   const flags = settings.filter((flag) => line.given.has(flag));
   const variables = variablesInUse(env);
   if (flags.length === 0 && variables.length === 0) return [loaded];
   const ignored: Notice = {
     level: "warn",
-    caller,
     message: "flags and environment variables are ignored because there is a configuration file",
     fields: { path, flags: flags.map((flag) => `--${flag}`), "environment-variables": variables },
   };
@@ -178,9 +175,9 @@ function configFileNotices(path: string, line: CommandLine, env: Environment): N
 function failureNotices(cause: ConfigError, notices: readonly Notice[]): Notice[] {
   if (cause instanceof ShadowedVariable) return [...cause.notices];
   const fields = { error: cause.message };
-  const words: Notice[] = [{ level: "warn", caller, message: "failed to verify flags", fields }];
+  const words: Notice[] = [{ level: "warn", message: "failed to verify flags", fields }];
   if (cause instanceof UnsetAdvertiseClientUrls) {
-    words.push({ level: "warn", caller, message: "advertise client URLs are not set", fields });
+    words.push({ level: "warn", message: "advertise client URLs are not set", fields });
   }
   return [...notices, ...words];
 }

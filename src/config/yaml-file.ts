@@ -31,7 +31,6 @@ export interface FromFile {
   readonly locations: SettingLocations;
 }
 
-const caller = "config/yaml-file.ts";
 const errorsMax = 10;
 
 /** Fields by dotted key, and the dotted names of all sections. */
@@ -87,7 +86,7 @@ class SettingsReader {
 
   addWarning(at: Position, message: string): void {
     const fields = { at: this.#location(at) };
-    this.#notices.push({ level: "warn", caller, message, fields });
+    this.#notices.push({ level: "warn", message, fields });
   }
 
   addError(at: Position, message: string): void {

@@ -46,7 +46,7 @@ export async function applyEnvironment(
       );
     }
     const { loggerTo } = await import("./log-line.ts");
-    const logger = loggerTo(io, "ctl/environment.ts");
+    const logger = loggerTo(io);
     if (shadowed.has(name)) {
       logger.fatal(
         "conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag))",

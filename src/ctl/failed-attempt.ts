@@ -15,7 +15,7 @@ export function logFailedAttempt(
     peer === undefined
       ? "Peer{Addr: <nil>, LocalAddr: <nil>, AuthInfo: <nil>}"
       : `Peer{Addr: '${peer.remote}', LocalAddr: '${peer.local}', AuthInfo: '${peer.isSecure ? "tls" : "insecure"}'}`;
-  loggerTo(io, "ctl/failed-attempt.ts")
+  loggerTo(io)
     .named(loggerName)
     .warn("retrying of unary invoker failed", {
       target: `etcd-endpoints://0x0/${parseEndpoint(endpoints[0]!).target}`,

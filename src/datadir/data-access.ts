@@ -35,7 +35,7 @@ export async function ensureAccessibleDir(
 function warnOnPermissions(dir: string, mode: number, logger: Logger): void {
   const permissions = mode & 0o777;
   if (process.platform === "win32" || permissions === dirMode) return;
-  logger.at("datadir/data-access.ts").warn("check file permission", {
+  logger.at("datadir").warn("check file permission", {
     error:
       `directory "${dir}" exist, but the permission is "${symbolic(permissions)}". ` +
       'The recommended permission is "-rwx------" to prevent possible unprivileged access to the data',

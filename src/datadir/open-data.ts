@@ -78,11 +78,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
     await writeGuardFileOrWarn(join(dir, "member"), logger);
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
-    const diskMonitor = new DiskSpaceMonitor(
-      systemClock,
-      logger.at("state/store/disk-space-monitor.ts"),
-      disks,
-    );
+    const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
     started = diskMonitor;
     await diskMonitor.start();
     const stores = await openStoreSlots(paths.stores, (storeDir, isBulkLoad) =>
@@ -112,7 +108,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
             ...options,
             dir: paths.log,
             sync: !config.unsafeNoFsync,
-            onWarning: (message, fields) => logger.at("wal/wal.ts").warn(message, fields as LogFields),
+            onWarning: (message, fields) => logger.at("wal").warn(message, fields as LogFields),
             whenFull: (error) => diskMonitor.whenFull(error),
           },
           from,
@@ -196,9 +192,7 @@ async function lockDataDir(
 async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promise<void> {
   await bindWal(paths, user).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOSPC" && error.code !== "EDQUOT") throw error;
-    logger
-      .at("datadir/open-data.ts")
-      .warn("failed to bind the WAL to the data directory", { error: error.message });
+    logger.at("datadir").warn("failed to bind the WAL to the data directory", { error: error.message });
   });
 }
 
@@ -212,7 +206,7 @@ async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Lo
   // Two copies of a data directory must not import into one WAL directory at the same time.
   const lock = walDir !== undefined && (await exists(walDir)) ? await lockWalDir(walDir, member) : undefined;
   try {
-    await adoptEtcdDataDir(dir, walDir, logger.at("datadir/adopt-etcd.ts"));
+    await adoptEtcdDataDir(dir, walDir, logger.at("datadir"));
   } finally {
     lock?.release();
   }
@@ -237,7 +231,7 @@ async function checkEtcdDatabaseExists(member: string): Promise<void> {
 async function writeGuardFileOrWarn(member: string, logger: Logger): Promise<void> {
   await writeEtcdGuardFile(member).catch((error: Error) =>
     logger
-      .at("datadir/open-data.ts")
+      .at("datadir")
       .warn("failed to write the guard file that stops etcd from starting on this data directory", {
         "member-dir": member,
         error: error.message,

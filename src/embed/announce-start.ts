@@ -10,13 +10,11 @@ import type { Logger } from "../lib/logger.ts";
 import { etcdVersion } from "../lib/versions.ts";
 import { etcliteVersion, gitSha, goArch, goOs, goVersion } from "./version.ts";
 
-const caller = "embed/announce-start.ts";
-
 type MemberData = Pick<DataDir, "hasWal" | "memberDir">;
 
 /** Call before any step that a wrong setting could make fail. Field names and order match etcd's. */
 export function announceStart(config: Config, data: MemberData, logger: Logger): void {
-  logger.at(caller).info("starting an etcd server", {
+  logger.info("starting an etcd server", {
     "etcd-version": etcdVersion,
     "etclite-version": etcliteVersion,
     "git-sha": gitSha,
@@ -36,7 +34,7 @@ export function announceStart(config: Config, data: MemberData, logger: Logger):
 
 /** Call once all listeners are open. */
 export function announceServing(config: Config, localMemberId: string, logger: Logger): void {
-  logger.at(caller).info("now serving peer/client/metrics", {
+  logger.info("now serving peer/client/metrics", {
     "local-member-id": localMemberId,
     ...urlFields(config),
   });

@@ -31,7 +31,7 @@ export async function openAuthentication(
     authTokenPersistent: config.authTokenPersistent,
     ttlSeconds: config.authTokenTtlSeconds,
     clock: systemClock,
-    logger: logger.at("server/auth/open-tokens.ts"),
+    logger: logger.at("auth"),
     randomU32,
     files: { read: readFile, watch: watchFiles },
     environment: process.env,
@@ -45,7 +45,7 @@ export async function openAuthentication(
     threadsMax,
     cost: config.bcryptCost,
     clock: systemClock,
-    logger: logger.at("server/auth/password-queue.ts"),
+    logger: logger.at("auth"),
   });
   return {
     createTokenProvider: makeTokens,

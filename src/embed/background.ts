@@ -22,7 +22,7 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
   const started = [
     startAutoCompaction(config.autoCompaction, {
       clock: systemClock,
-      logger: logger.at("server/auto-compaction/auto-compactor.ts"),
+      logger: logger.at("mvcc"),
       revision: () => server.store.revision,
       isLeader: () => server.isLeader,
       compact: (revision) => server.compact(revision),
@@ -30,14 +30,14 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
     }),
     watchQuota({
       clock: systemClock,
-      logger: logger.at("server/auto-compaction/near-quota.ts"),
+      logger: logger.at("mvcc"),
       compacts: config.autoCompactionNearQuota,
       ...server.quotaSource(),
     }),
     new CertificateWatch({
       identities: [tls.client, tls.peer].filter((identity) => identity !== undefined),
       clock: systemClock,
-      logger: logger.at("embed/certificate-watch.ts"),
+      logger: logger.at("tls"),
       metrics,
     }),
   ];

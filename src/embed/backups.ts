@@ -68,7 +68,7 @@ async function startWriter(
 ): Promise<BackupWriter> {
   if (isInDataDir(config)) {
     logger
-      .at("embed/backups.ts")
+      .at("backup")
       .warn("backup target is inside the data directory; losing the directory also loses the backups", {
         "backup-to": config.backupTo,
         "data-dir": config.dataDir,
@@ -107,7 +107,7 @@ async function startWriter(
     peerCheckpoints: () => peerCheckpoints(server, peerPort),
     member: { clusterId, memberId, memberName: config.name, host: hostname() },
     clock: systemClock,
-    logger: logger.at("backup/writer/backup-writer.ts"),
+    logger: logger.at("backup"),
     metrics: createBackupMetrics(metrics),
     random: randomU32,
   });

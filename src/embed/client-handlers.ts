@@ -59,14 +59,13 @@ export function createClientHandlers({
   registerWatchMetrics(metrics, server.watchHub);
   registerProcessMetrics(metrics, () => systemClock.monotonicMs());
   registerVersionMetrics(metrics, config.featureGates);
-  if (config.enablePprof)
-    logger.at("embed/client-handlers.ts").info("pprof is enabled", { path: "/debug/pprof" });
+  if (config.enablePprof) logger.info("pprof is enabled", { path: "/debug/pprof" });
   const health = new HealthStatus(Status.UNKNOWN);
   const plainRoutes = createRoutes(server, health, metrics);
   const routes = tracer ? traceRoutes(plainRoutes, tracer) : plainRoutes;
   const times = callTimes({
     metrics,
-    logger: logger.at("rpc/call-times.ts"),
+    logger: logger.at("grpc"),
     now: () => server.turnClock.now(),
     wallMs: () => systemClock.wallMs(),
     extensive: config.metrics === "extensive",
@@ -79,7 +78,7 @@ export function createClientHandlers({
     records,
     isAuthEnabled: () => server.auth.enabled,
     metrics,
-    logger: logger.at("http/app.ts"),
+    logger: logger.at("http"),
     health: { ...healthOf(server, health), splitBrain: monitor && (() => monitor.splitBrain) },
     versions: () => server.versions,
     cors: config.cors,

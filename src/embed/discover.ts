@@ -30,7 +30,7 @@ export async function initialClusterOf(config: Config, logger: Logger): Promise<
   const joins = config.initialClusterState === "existing";
   const byService = config.discoveryEndpoints.length > 0;
   const byDns = config.discoverySrv !== "";
-  const log = logger.at("embed/discover.ts");
+  const log = logger.at("bootstrap");
   if (byService && config.initialClusterState === "auto") {
     throw new ConfigError(
       "--initial-cluster-state auto does not work with a discovery service, whose token can be used only once",
@@ -43,7 +43,7 @@ export async function initialClusterOf(config: Config, logger: Logger): Promise<
   if (byDns) initialCluster = await clusterFromDns(config, { srv: lookupSrv, host: lookupHost }, log);
   else if (byService) initialCluster = ownCluster(config);
   if (joins) return checkExistingCluster({ ...config, initialCluster });
-  const names = new HostNames({ lookup: lookupHost, logger: logger.at("lib/host-names.ts") });
+  const names = new HostNames({ lookup: lookupHost, logger: logger.at("bootstrap") });
   const cluster = await checkNewCluster({ ...config, initialCluster }, names);
   return byService ? await discover(config, cluster, log) : cluster;
 }

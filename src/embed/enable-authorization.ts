@@ -49,7 +49,7 @@ export async function enableAuthorization(
   logger: Logger,
   { isTerminal, file, given }: RootPasswordOptions,
 ): Promise<void> {
-  const log = logger.at("embed/enable-authorization.ts");
+  const log = logger.at("auth");
   if (given !== undefined) {
     let isCreated = false;
     const onCreated = () => {

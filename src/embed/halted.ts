@@ -23,7 +23,7 @@ export async function serveHalted(
   stopped: Promise<unknown>,
 ): Promise<void> {
   const remedy = "run `etclite utl repair` on a single member, or replace a cluster member";
-  logger.at("embed/halted.ts").error("member halted by corruption", { error: cause.message, remedy });
+  logger.at("corruption").error("member halted by corruption", { error: cause.message, remedy });
   // Unavailable makes clients try another endpoint. The cause is omitted because it may contain a key, and
   // clients are not authenticated here.
   const error = new EtcdError(
@@ -34,7 +34,7 @@ export async function serveHalted(
   registerCorruptionMetric(metrics, () => true);
   const fetchMetrics = createMetricsHandler({
     metrics,
-    logger: logger.at("http/app.ts"),
+    logger: logger.at("http"),
     health: {
       alarms: () => [],
       isCorrupt: () => true,

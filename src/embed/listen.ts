@@ -54,11 +54,10 @@ export function probePorts(config: Config): Promise<void> {
  */
 export async function openPorts(
   config: Config,
-  parentLogger: Logger,
+  logger: Logger,
   handlers: ClientHandlers,
   tls: TlsIdentity | undefined,
 ): Promise<Ports> {
-  const logger = parentLogger.at("embed/listen.ts");
   const limits: GrpcLimits = {
     maxReceiveBytes: maxReceiveBytes(config),
     maxConcurrentStreams: config.maxConcurrentStreams,
@@ -70,7 +69,7 @@ export async function openPorts(
     const fields = { "reuse-address": config.socketReuseAddress, "reuse-port": config.socketReusePort };
     logger.info("configuring socket options", fields);
   }
-  const observer = observerOf(logger.at("transport/rpc-server.ts"));
+  const observer = observerOf(logger.at("grpc"));
   const files = openFilesMax();
   const admission = new Admission(connectionsMaxFor(files, peerConnectionsMaxFor(files)));
   const noRoutes: GrpcRoutes = new Map();

@@ -18,7 +18,7 @@ export function localAddressOf(
   logger: Logger,
 ): string | undefined {
   if (!config.featureGates.SetMemberLocalAddr) return undefined;
-  const at = logger.at("embed/local-address.ts");
+  const at = logger.at("peer");
   const fields = { "advertise-peer-urls": config.initialAdvertisePeerUrls.map(({ href }) => href) };
   at.info("searching for a suitable member local address in AdvertisePeerURLs", fields);
   for (const { hostname } of config.initialAdvertisePeerUrls) {

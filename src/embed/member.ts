@@ -231,7 +231,7 @@ function startMonitor(
     flags: auto.settings,
     client: peerPort.finder,
     clock: systemClock,
-    logger: logger.at("replication/raft/auto/validate-local-state.ts"),
+    logger: logger.at("bootstrap"),
     onFatal,
   });
 }
@@ -308,7 +308,7 @@ async function checkInitialHash(server: RaftServer, logger: Logger): Promise<voi
   try {
     await server.checkInitialHash();
   } catch (error) {
-    logger.at("embed/member.ts").error("checkInitialHashKV failed", { error: (error as Error).message });
+    logger.error("checkInitialHashKV failed", { error: (error as Error).message });
     throw error;
   }
 }

@@ -31,7 +31,7 @@ export function openPeerPortWarning(
   const warn = (): void => {
     if (open.length === 0) return;
     const fields = { "listen-peer-urls": open.map(({ href }) => href) };
-    logger.at("embed/open-peer-port-warning.ts").warn(message, fields);
+    logger.at("peer").warn(message, fields);
     open = [];
   };
   if (config.listenClientUrls.some((url) => requiresCertificate(url, tls.client))) warn();

@@ -43,7 +43,7 @@ const dialSettingsOf = ({ config, logger, tls, localAddress }: DialOptions) => (
 
 /** Creates a client that queries the members of an existing cluster. */
 export function finderOf(options: DialOptions): ClusterFinder & AutoClient {
-  const names = new HostNames({ lookup: lookupHost, logger: options.logger.at("lib/host-names.ts") });
+  const names = new HostNames({ lookup: lookupHost, logger: options.logger.at("bootstrap") });
   return clusterFinder({ ...dialSettingsOf(options), names });
 }
 
@@ -113,7 +113,7 @@ export class PeerPort {
     this.#port = new PeerServer({ routes, clock: systemClock, logger });
     const urls = config.listenPeerUrls.map(({ href }) => href);
     for (const { address } of await this.#port.listenAll(urls, tls, config.socketReusePort)) {
-      logger.at("embed/peer-port.ts").info("serving peer traffic", { address });
+      logger.at("peer").info("serving peer traffic", { address });
     }
   }
 

@@ -74,7 +74,7 @@ async function supervise(
   const collector = releaseMemoryWhenIdle(member.activity);
   try {
     if (await Promise.race([member.started.then(() => true), ended.then(() => false)])) {
-      logger.at("embed/run-member.ts").info("ready to serve client requests");
+      logger.info("ready to serve client requests");
       reportToSystemd(logger, "READY=1");
       onReady(member.clientPorts);
     }
@@ -89,6 +89,6 @@ async function supervise(
 
 function reportToSystemd(logger: Logger, state: string): void {
   notifySystemd(state).catch((error: Error) =>
-    logger.at("embed/run-member.ts").warn("failed to notify systemd", { state, error: error.message }),
+    logger.warn("failed to notify systemd", { state, error: error.message }),
   );
 }

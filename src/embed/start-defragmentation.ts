@@ -26,7 +26,7 @@ export async function defragmentIfAboveThreshold(
     "bootstrap-defrag-threshold-bytes": thresholdBytes,
     "bootstrap-defrag-threshold": humanBytes(thresholdBytes),
   };
-  const from = logger.at("embed/start-defragmentation.ts");
+  const from = logger.at("mvcc");
   if (totalBytes - inUseBytes < thresholdBytes) {
     from.info("Skipping defragmentation", fields);
     return;

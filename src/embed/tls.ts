@@ -90,11 +90,11 @@ async function open(settings: TlsSettings, logger: Logger): Promise<TlsIdentity>
   const unknown = checkRuntime(settings);
   if (unknown.length > 0) {
     const fields = { "cipher-suites": unknown };
-    logger.at("embed/tls.ts").warn("ignoring cipher suites that this runtime does not support", fields);
+    logger.at("tls").warn("ignoring cipher suites that this runtime does not support", fields);
   }
   const identity = await TlsIdentity.open(settings, logger);
   const { side, certFile, keyFile, trustedCaFile, clientCertAuth, crlFile, cipherSuites: suites } = settings;
-  logger.at("embed/tls.ts").info(`starting with ${side} TLS`, {
+  logger.at("tls").info(`starting with ${side} TLS`, {
     "tls-info":
       `cert = ${certFile}, key = ${keyFile}, client-cert=${settings.clientCertFile}, ` +
       `client-key=${settings.clientKeyFile}, trusted-ca = ${trustedCaFile}, client-cert-auth = ${clientCertAuth}, ` +
@@ -122,7 +122,7 @@ async function checkKeyUsage(identity: TlsIdentity, config: Config, logger: Logg
     throw new ConfigError(`peers would reject the certificate in ${file}: ${keyUsageMessage}`);
   }
   const fields = { "cert-file": file, error: keyUsageMessage };
-  logger.at("embed/tls.ts").warn("peers would reject this certificate", fields);
+  logger.at("tls").warn("peers would reject this certificate", fields);
 }
 
 const versions = { "TLS1.2": "TLSv1.2", "TLS1.3": "TLSv1.3" } as const;
@@ -196,7 +196,7 @@ async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSet
   if (!auto.enabled) return settings;
   const { side } = settings;
   if (settings.certFile !== "" || settings.keyFile !== "") {
-    auto.logger.at("embed/tls.ts").warn(`ignoring ${side} auto TLS since certs given`);
+    auto.logger.at("tls").warn(`ignoring ${side} auto TLS since certs given`);
     return settings;
   }
   const { dir, validityYears, logger } = auto;
@@ -224,7 +224,7 @@ async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSet
 /** Warns about plaintext URLs when TLS settings are present, which is probably a mistake. */
 function warnOnPlaintext(urls: readonly EtcdUrl[], settings: TlsSettings, logger: Logger): void {
   const { side, certFile, keyFile, clientCertAuth } = settings;
-  const at = logger.at("embed/tls.ts");
+  const at = logger.at("tls");
   const flag = side === "client" ? "--client-cert-auth" : "--peer-client-cert-auth";
   const scheme = side === "client" ? "http or unix" : "HTTP";
   for (const url of urls.filter((listened) => !isSecure(listened))) {

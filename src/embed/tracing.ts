@@ -13,7 +13,7 @@ export async function startTracing(config: Config, logger: Logger): Promise<Span
     instanceId: config.distributedTracingInstanceId,
     samplingRatePerMillion: config.distributedTracingSamplingRatePerMillion,
   };
-  logger.at("embed/tracing.ts").debug("distributed tracing enabled", {
+  logger.debug("distributed tracing enabled", {
     address: options.address,
     "service-name": options.serviceName,
     "service-instance-id": options.instanceId,

@@ -137,17 +137,17 @@ describe("loggers", () => {
   });
 
   it("pass their fields, caller and name to child loggers", () => {
-    const { lines, logger } = capture({ caller: "a/b.ts" });
-    logger.with({ x: 1 }).at("c/d.ts").named("e").named("f").with({ y: 2 }).info("m", { z: 3 });
+    const { lines, logger } = capture({ caller: "server" });
+    logger.with({ x: 1 }).at("raft").named("e").named("f").with({ y: 2 }).info("m", { z: 3 });
     assert.equal(
       lines[0],
-      '{"level":"info","ts":"2026-11-21T16:01:57.119721Z","logger":"e.f","caller":"c/d.ts","msg":"m",' +
+      '{"level":"info","ts":"2026-11-21T16:01:57.119721Z","logger":"e.f","caller":"raft","msg":"m",' +
         '"x":1,"y":2,"z":3}\n',
     );
   });
 
   it("can be silent", () => {
-    assert.equal(silentLogger.with({ a: 1 }).at("x").named("y").enabled("fatal"), false);
+    assert.equal(silentLogger.with({ a: 1 }).at("raft").named("y").enabled("fatal"), false);
   });
 });
 

@@ -19,6 +19,24 @@ export type LogLevel = (typeof logLevels)[number];
 export const logFormats = ["json", "console"] as const;
 export type LogFormat = (typeof logFormats)[number];
 
+/** The components of a server. The root logger is "server", and each component passes its own logger to its parts. */
+export type Component =
+  | "server"
+  | "config"
+  | "datadir"
+  | "bootstrap"
+  | "raft"
+  | "wal"
+  | "peer"
+  | "mvcc"
+  | "lease"
+  | "auth"
+  | "corruption"
+  | "backup"
+  | "grpc"
+  | "http"
+  | "tls";
+
 export interface Logger {
   /** Whether this level is logged. Check it before computing expensive fields. */
   enabled(level: LogLevel): boolean;
@@ -32,9 +50,9 @@ export interface Logger {
   fatal(message: string, fields?: LogFields): void;
   /** A logger that adds `fields` to each of its lines. */
   with(fields: LogFields): Logger;
-  /** Returns a logger that sets the `caller` field, by convention `directory/file.ts`. */
-  at(caller: string): Logger;
-  /** Returns a logger that sets the `logger` field to a component name, such as "raft". */
+  /** Returns a logger that sets the `caller` field. */
+  at(caller: Component): Logger;
+  /** Returns a logger that sets the `logger` field, for the lines on which etcd sets it. */
   named(name: string): Logger;
 }
 
@@ -116,7 +134,7 @@ class LeveledLogger implements Logger {
   with(fields: LogFields): Logger {
     return new LeveledLogger(this.#core, this.#caller, this.#name, [...this.#context, fields]);
   }
-  at(caller: string): Logger {
+  at(caller: Component): Logger {
     return new LeveledLogger(this.#core, caller, this.#name, this.#context);
   }
   named(name: string): Logger {

@@ -118,5 +118,10 @@ function configOf({ memory, ...settings }: Omit<EtcdOptions, "onLog" | "logLevel
 
 function loggerOf(onLog: ((line: string) => void) | undefined, level: LogLevel): Logger {
   if (!onLog) return silentLogger;
-  return createLogger({ sink: { write: (line) => onLog(line) }, wallMs: preciseWallMs, level });
+  return createLogger({
+    sink: { write: (line) => onLog(line) },
+    wallMs: preciseWallMs,
+    level,
+    caller: "server",
+  });
 }

@@ -45,7 +45,7 @@ export class PeerServer {
     this.#options = options;
     this.#limits = { ...defaultPeerLimits, ...options.limits };
     this.#connectionsMax = options.connectionsMax ?? peerConnectionsMaxFor(openFilesMax());
-    this.#logger = options.logger.at("peers/peer-server.ts");
+    this.#logger = options.logger.at("peer");
   }
 
   get openConnections(): number {

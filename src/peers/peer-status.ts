@@ -24,7 +24,7 @@ export class PeerStatus {
   constructor(id: MemberId, clock: Clock, logger: Logger, series: PeerSeries) {
     this.#id = formatId(id);
     this.#clock = clock;
-    this.#logger = logger.at("peers/peer-status.ts");
+    this.#logger = logger;
     this.#series = series;
   }
 

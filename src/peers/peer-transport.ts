@@ -75,8 +75,9 @@ export class PeerTransport implements Peers {
   #hasReportedRemoval = false;
 
   constructor(options: PeerTransportOptions) {
-    const { clock, dialTimeoutMs, logger, tls, localAddress } = options;
-    this.#logger = logger.at("peers/peer-transport.ts");
+    const { clock, dialTimeoutMs, tls, localAddress } = options;
+    const logger = options.logger.at("peer");
+    this.#logger = logger;
     this.limits = { ...defaultPeerLimits, ...options.limits };
     this.snapshots = options.snapshots;
     this.local = {

@@ -64,7 +64,7 @@ export class Peer {
     this.id = id;
     this.series = series;
     this.#environment = environment;
-    this.#logger = logger.at("peers/peer.ts");
+    this.#logger = logger;
     this.#logger.info("starting remote peer", { "remote-peer-id": formatId(id) });
     this.#picker = new UrlPicker(urls);
     const slots = () =>

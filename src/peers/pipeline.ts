@@ -45,7 +45,7 @@ export class Pipeline {
   constructor(options: PipelineOptions) {
     this.#options = options;
     this.#proposals = new SendQueue(options.limits);
-    this.#logger = options.logger.at("peers/pipeline.ts");
+    this.#logger = options.logger;
     this.#log("started HTTP pipelining with remote peer");
   }
 

@@ -40,7 +40,7 @@ export class Prober {
 
   constructor(options: ProberOptions) {
     this.#options = options;
-    this.#logger = options.logger.at("peers/prober.ts");
+    this.#logger = options.logger;
     this.#nextReportMs = options.clock.monotonicMs() + options.limits.probeReportMs;
     this.#scheduleProbe();
   }

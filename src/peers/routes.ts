@@ -42,20 +42,18 @@ export type PeerRoutes = (exchange: Exchange) => void;
  * logged, and the response is 500.
  */
 export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
-  const { transport, member, clock, logger, backupCheckpoint } = options;
+  const { transport, member, clock, backupCheckpoint } = options;
+  const logger = options.logger.at("peer");
   const { local, limits } = transport;
-  const pipelineLogger = logger.at("peers/handlers/pipeline.ts");
-  const streamLogger = logger.at("peers/handlers/stream.ts");
-  const hashLogger = logger.at("peers/handlers/hash-kv.ts");
   const snapshots = new SnapshotHandler(transport, clock, logger);
   const route = (exchange: Exchange): void | Promise<void> => {
     const { path } = exchange;
     if (transport.isStopped) return exchange.destroy();
-    if (path === pipelinePath) return handlePipeline(transport, exchange, pipelineLogger);
-    if (path.startsWith(streamPrefix)) return handleStream(transport, exchange, streamLogger);
+    if (path === pipelinePath) return handlePipeline(transport, exchange, logger);
+    if (path.startsWith(streamPrefix)) return handleStream(transport, exchange, logger);
     if (path === snapshotPath) return snapshots.handle(exchange);
     if (path === probingPath) return handleProbing(exchange, clock);
-    if (path === hashKvPath) return handleHashKv(exchange, { member, local, limits, logger: hashLogger });
+    if (path === hashKvPath) return handleHashKv(exchange, { member, local, limits, logger });
     if (isForOtherCluster(exchange, local)) return exchange.sendError(412, clusterIdMismatch);
     if (path === "/members") return handleMembers(exchange, local, member);
     if (path === "/version") return handleVersion(exchange, member);

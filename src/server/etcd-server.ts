@@ -145,7 +145,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.corruption = new CorruptionPolicy({
       cluster,
       clock,
-      logger: logger.at("server/corruption/corruption-policy.ts"),
+      logger: logger.at("corruption"),
       replacesData: settings.auto?.replacesCorruptData === true,
       replayedIndex: options.replayIndex,
       // Deferred, because corruption may be detected inside a constructor or during apply.
@@ -169,11 +169,12 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       isDiskFull: () => this.isDiskFull,
       usedBytes: () => machine.storage.backend.sizes().inUseBytes + machine.storage.store.overlayBytes,
       localId: cluster.localId,
-      logger: logger.at("server/propose/space-quota.ts"),
+      logger,
       propose: (request, done) => this.#proposer.propose(request, done),
     });
     this.leases = new LeaseManager({
       ...shared,
+      logger: logger.at("lease"),
       proposer: this.#proposer,
       auth: this.auth,
       scheduler: machine.scheduler,
@@ -189,7 +190,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.readTimes = new ReadTimes({
       turnClock,
       metrics,
-      logger: logger.at("server/metrics/read-times.ts"),
+      logger,
       warnAfterMs: settings.warningApplyDurationMs,
       slowTraces: this.slowTraces,
     });

@@ -35,7 +35,12 @@ export async function createRaftServer(options: RaftServerOptions): Promise<Raft
   const { clock, logger, audit, stores } = options;
   const diskSpace = options.diskSpace ?? new DiskSpaceMonitor(clock, logger, []);
   const beforeStart = audit && ((recovery: Recovery) => markAuditTimeline(audit, stores, recovery));
-  const { state, replayIndex, connect } = await bootstrapRaft({ ...options, diskSpace, beforeStart });
+  const { state, replayIndex, connect } = await bootstrapRaft({
+    ...options,
+    logger: logger.at("raft"),
+    diskSpace,
+    beforeStart,
+  });
   const peers = options.connect({ localId: state.cluster.localId, clusterId: state.cluster.id });
   return new EtcdServer({ ...options, diskSpace, state, replayIndex, peers }, connect(peers));
 }

@@ -72,7 +72,7 @@ export function* loadState(
   );
   for (const { id, mismatch, row } of into.cluster.rowMismatches) {
     const fields = { "member-id": formatId(id), "member-name": row?.name, "member-peer-urls": row?.peerUrls };
-    logger.at("state/load-state.ts").warn(`a member ${mismatch}; using the Raft configuration`, fields);
+    logger.warn(`a member ${mismatch}; using the Raft configuration`, fields);
   }
   detectDowngrade(into.cluster.version);
   into.alarms.load(yield* store.readMeta(alarmBucket));

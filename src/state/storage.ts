@@ -112,7 +112,7 @@ export class Storage {
       backend,
       store,
       clock,
-      logger: logger.at("state/store/compaction-runner.ts"),
+      logger: logger.at("mvcc"),
       whenFull,
       onFatal,
       onFinished: (removed, tookMs) => {
@@ -193,7 +193,7 @@ export class Storage {
 
 function hashesOf({ store, logger, scheduler }: StorageOptions): CompactionHashes {
   return new CompactionHashes({
-    logger: logger.at("state/store/compaction-hashes.ts"),
+    logger: logger.at("mvcc"),
     hash: (revision, previous) => store.hashByRevision(revision, previous),
     run: (steps) => scheduler.toPromise(steps),
   });

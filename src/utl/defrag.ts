@@ -9,7 +9,7 @@ import { loggerTo } from "./log-lines.ts";
 
 export async function defrag({ flags, output }: CommandCall): Promise<number> {
   const dataDir = flags.string("data-dir");
-  const logger = loggerTo(output, "utl/defrag.ts");
+  const logger = loggerTo(output);
   const started = performance.now();
   try {
     const path = join(await storeOf(dataDir), "store.db");

@@ -25,11 +25,7 @@ export async function importCommand({ flags, args, output }: CommandCall): Promi
       throw new Error(`${from} is not an etcd data directory: no database in member/snap/db`);
     await stageMember({ dataDir, walDir: walDir || undefined }, "import", async (staged) => {
       await checkDiskSpaceForImport({ database: databaseIn(member), ...staged });
-      await importEtcd(
-        { member, wal: fromWal || join(member, "wal") },
-        staged,
-        loggerTo(output, "utl/move.ts"),
-      );
+      await importEtcd({ member, wal: fromWal || join(member, "wal") }, staged, loggerTo(output));
     });
     return ExitCode.success;
   } catch (error) {
@@ -47,7 +43,7 @@ export async function exportCommand({ flags, args, output }: CommandCall): Promi
     );
   }
   try {
-    await exportToEtcd({ dataDir, walDir: walDir || undefined, to }, loggerTo(output, "utl/move.ts"));
+    await exportToEtcd({ dataDir, walDir: walDir || undefined, to }, loggerTo(output));
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);

@@ -36,7 +36,7 @@ export async function restoreMemberOf({ flags, output }: CommandCall): Promise<R
   }
   for (const [flag, dir] of Object.entries({ "data-dir": dataDir, "wal-dir": walDir })) {
     if (config === undefined || dir === undefined || flags.isGiven(flag) || isAbsolute(dir)) continue;
-    loggerTo(output, "utl/restore-member.ts").warn(
+    loggerTo(output).warn(
       `${flag} is a relative path; the server finds it only if it starts in the current directory`,
       { [flag]: resolve(dir) },
     );
@@ -44,7 +44,7 @@ export async function restoreMemberOf({ flags, output }: CommandCall): Promise<R
   const initialAdvertisePeerUrls = setting("initial-advertise-peer-urls", peerUrls)
     .split(",")
     .map(parseEtcdUrl);
-  const logger = loggerTo(output, "lib/host-names.ts");
+  const logger = loggerTo(output);
   return {
     name,
     dataDir,

@@ -24,7 +24,7 @@ export async function snapshotRestore(call: CommandCall): Promise<number> {
       skipHashCheck: flags.bool("skip-hash-check"),
       bumpRevision: Number(bumpRevision),
     };
-    const logger = loggerTo(output, "utl/snapshot-restore.ts");
+    const logger = loggerTo(output);
     await restoreDataDir(options, logger);
     const mayReuseToken =
       !flags.isGiven("initial-cluster-token") || options.initialClusterToken === defaultClusterToken;

@@ -49,7 +49,14 @@ export function localSettings(flags: FlagValues, write: (line: string) => void):
     );
   }
   const sink = { write: (line: string) => write(line) };
-  const logger = createLogger({ sink, wallMs: preciseWallMs, zone: localZone, level, format: "console" });
+  const logger = createLogger({
+    sink,
+    wallMs: preciseWallMs,
+    zone: localZone,
+    level,
+    format: "console",
+    caller: "server",
+  });
   return { members, logger };
 }
 

@@ -39,7 +39,7 @@ export async function snapshotSave(call: CtlCall): Promise<undefined> {
 
 /** Returns the server's version, which is empty for servers before 3.6. */
 async function save(call: CtlCall, client: Client, endpoint: string, path: string): Promise<string> {
-  const logger = loggerTo(call.io, "ctl/snapshot-save.ts");
+  const logger = loggerTo(call.io);
   const part = `${path}.part`;
   const started = performance.now();
   const file = await open(part, "w", 0o600).catch((error: Error) => {
@@ -83,7 +83,7 @@ async function receive(
   let size = 0;
   let version = "";
   const stream = await client.serverStream(snapshot, {}, limit);
-  const logger = loggerTo(call.io, "ctl/snapshot-save.ts").named("client");
+  const logger = loggerTo(call.io).named("client");
   logger.info("opened snapshot stream; downloading");
   try {
     for await (const { blob, remaining_bytes, version: reportedVersion } of stream) {

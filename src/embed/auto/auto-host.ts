@@ -46,7 +46,7 @@ export async function startAuto<T>(
   }: { config: Config; logger: Logger; signal?: AbortSignal | undefined; lost?: Error | undefined },
   start: (data: DataDir, auto: AutoStart) => Promise<T>,
 ): Promise<T> {
-  const log = logger.at("replication/raft/auto/auto-bootstrap.ts");
+  const log = logger.at("bootstrap");
   const createNonce = () => randomBytes(16).toString("hex");
   const host: AutoHost<DataDir, T> = {
     flags: {
@@ -170,7 +170,7 @@ async function openProbes(config: Config, logger: Logger): Promise<Pick<Ports, "
   const fetchMetrics = createMetricsHandler({
     metrics: new Metrics(),
     health,
-    logger: logger.at("http/app.ts"),
+    logger: logger.at("http"),
   });
   const served = {
     routes: new Map(),

@@ -25,7 +25,7 @@ export class SnapshotHandler {
   constructor(transport: PeerTransport, clock: Clock, logger: Logger) {
     this.#transport = transport;
     this.#clock = clock;
-    this.#logger = logger.at("peers/handlers/snapshot.ts");
+    this.#logger = logger;
   }
 
   async handle(exchange: Exchange): Promise<void> {

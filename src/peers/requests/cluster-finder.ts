@@ -26,7 +26,8 @@ export interface ClusterFinderOptions {
  * Creates the client that a member uses before it has joined. Each call opens and closes its own connections.
  */
 export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & AutoClient {
-  const { logger, names } = options;
+  const { names } = options;
+  const logger = options.logger.at("peer");
   const call = async <T>(timeoutMs: number, send: (context: RequestOptions) => Promise<T>): Promise<T> => {
     const client = new HttpClient({ ...options, limits: defaultHttp1Limits });
     try {

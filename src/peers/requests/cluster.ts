@@ -21,7 +21,7 @@ export async function fetchCluster(
   urls: readonly string[],
   options: RequestOptions,
 ): Promise<{ readonly id: ClusterId; readonly members: readonly Member[] }> {
-  const logger = options.logger.at("peers/requests/cluster.ts");
+  const { logger } = options;
   for (const url of urls) {
     const address = `${url}/members`;
     try {

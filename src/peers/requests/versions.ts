@@ -5,7 +5,7 @@ import { fetchPage, type RequestOptions, textOf } from "./cluster.ts";
 
 /** Rejects if the member responds at none of its URLs. */
 export async function fetchVersions(member: Member, options: RequestOptions): Promise<MemberVersions> {
-  const logger = options.logger.at("peers/requests/versions.ts");
+  const { logger } = options;
   const remote = { "remote-member-id": formatId(member.id) };
   for (const url of member.peerUrls) {
     try {

@@ -45,7 +45,7 @@ export class SnapshotUploader {
 
   constructor(options: SnapshotUploaderOptions) {
     this.#options = options;
-    this.#logger = options.logger.at("peers/snapshot/snapshot-uploader.ts");
+    this.#logger = options.logger;
   }
 
   stop(): void {

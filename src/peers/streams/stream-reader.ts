@@ -67,7 +67,7 @@ export class StreamReader {
 
   constructor(options: StreamReaderOptions) {
     this.#options = options;
-    this.#logger = options.logger.at("peers/streams/stream-reader.ts");
+    this.#logger = options.logger;
     this.#waitMs = options.limits.redialMinMs;
     this.#idleTimer = new IdleTimer(options.clock, options.limits.streamTimeoutMs, () => {
       this.#stream?.destroy(new Error("i/o timeout"));

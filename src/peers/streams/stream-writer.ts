@@ -47,7 +47,7 @@ export class StreamWriter {
 
   constructor(options: StreamWriterOptions) {
     this.#options = options;
-    this.#logger = options.logger.at("peers/streams/stream-writer.ts");
+    this.#logger = options.logger;
     this.#queue = new SendQueue(options.limits);
     this.#stall = new IdleTimer(options.clock, options.limits.streamStallTimeoutMs, () => {
       const stream = this.#stream;

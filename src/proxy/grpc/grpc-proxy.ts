@@ -35,7 +35,7 @@ async function run({ flags, output }: CommandCall, environment: ProxyEnvironment
     zone: localZone,
     format: "json",
     level: flags.bool("debug") ? "debug" : "info",
-    caller: "proxy/grpc/grpc-proxy.ts",
+    caller: "grpc-proxy",
   });
   try {
     const stopRequested = new Promise<void>((resolve) => {

@@ -140,6 +140,6 @@ function gatewayLogger(write: (line: string) => void): Logger {
     wallMs: preciseWallMs,
     zone: localZone,
     format,
-    caller: "proxy/tcp/gateway.ts",
+    caller: "gateway",
   });
 }

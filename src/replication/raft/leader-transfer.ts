@@ -27,7 +27,7 @@ export class LeaderTransfer {
   readonly #options: LeaderTransferOptions;
 
   constructor(options: LeaderTransferOptions) {
-    this.#options = { ...options, logger: options.logger.at("replication/raft/leader-transfer.ts") };
+    this.#options = options;
   }
 
   /**

@@ -56,7 +56,7 @@ export class MemberChanges implements Reconfiguration {
   readonly #repeated = new Set<MemberId>();
 
   constructor(options: MemberChangesOptions) {
-    this.#options = { ...options, logger: options.logger.at("replication/raft/member-changes.ts") };
+    this.#options = options;
   }
 
   /**

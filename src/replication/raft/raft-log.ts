@@ -128,7 +128,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       node,
       wal,
       clock,
-      logger: logger.at("replication/raft/raft-loop.ts"),
+      logger,
       tickMs: settings.tickMs,
       machine: this.#machine,
       onReadState: (index, context) => this.#reads.confirmed(index, context),
@@ -149,7 +149,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       wal,
       settings,
       backend: this.#machine.storage.backend,
-      logger: logger.at("replication/raft/log-trimmer.ts"),
+      logger,
       retainedAfter: () => this.#retainedAfter,
       onFatal: (error) => {
         // Shutdown aborts the writes that wait for disk space.

@@ -43,7 +43,7 @@ export class SnapshotReceiver {
   #accepted = false;
 
   constructor(options: SnapshotReceiverOptions) {
-    this.#options = { ...options, logger: options.logger.at("replication/raft/receive-snapshot.ts") };
+    this.#options = options;
   }
 
   /**

@@ -33,7 +33,7 @@ export class SnapshotSender {
   readonly #failures = new Map<MemberId, number>();
 
   constructor(options: SnapshotSenderOptions) {
-    this.#options = { ...options, logger: options.logger.at("replication/raft/send-snapshot.ts") };
+    this.#options = options;
   }
 
   /**

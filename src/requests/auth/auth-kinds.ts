@@ -73,7 +73,7 @@ export function authChange<Desc extends DescMessage>({
       const changes = change(auth.state, request);
       store.applyMeta(changes, index, term);
       if (changes.length > 0) {
-        logger.at("requests/auth/auth-kinds.ts").info(logMessage, fields(request));
+        logger.at("auth").info(logMessage, fields(request));
         onChanged?.(auth, request);
         auth.streams.recheck();
       }

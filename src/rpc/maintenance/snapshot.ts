@@ -129,7 +129,7 @@ class SnapshotCall {
   }
 
   get #logger(): Logger {
-    return this.#server.logger.at("rpc/maintenance/snapshot.ts");
+    return this.#server.logger.at("grpc");
   }
 
   #logFields() {

@@ -64,7 +64,7 @@ export class Authentication {
     this.state = state;
     this.streams = new OpenStreams(state);
     this.#clock = dependencies.clock;
-    this.logger = logger.at("server/auth/authentication.ts");
+    this.logger = logger.at("auth");
     this.hasher = options.hasher;
     this.tokens = options.createTokenProvider(host, state);
     this.#options = options;

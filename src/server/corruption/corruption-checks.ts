@@ -55,7 +55,7 @@ export class CorruptionChecks {
     this.#options = options;
     const { machine, peers, logger, settings } = options;
     const { cluster } = machine;
-    const log = logger.at("server/corruption/corruption-checks.ts");
+    const log = logger.at("corruption");
     this.#check = {
       localId: cluster.localId,
       logger: log,

@@ -70,7 +70,7 @@ export class LeaseManager {
   #resetBatch: CheckpointReset[] = [];
 
   constructor(options: LeaseManagerOptions) {
-    this.#options = { ...options, logger: options.logger.at("server/leases/lease-manager.ts") };
+    this.#options = options;
     const { clock, settings, log } = options;
     const isLogStalled = () => log.stalledMs > electionTimeoutMs(settings);
     this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, isLogStalled });

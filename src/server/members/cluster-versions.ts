@@ -46,7 +46,7 @@ export class ClusterVersions {
   #pendingVersions: Promise<(string | undefined)[]> | undefined;
 
   constructor(options: ClusterVersionsOptions) {
-    this.#options = { ...options, logger: options.logger.at("server/members/cluster-versions.ts") };
+    this.#options = options;
   }
 
   /** Called when this member has become the leader and applied all earlier entries. */

@@ -24,7 +24,7 @@ export class Downgrades {
   readonly #options: DowngradesOptions;
 
   constructor(options: DowngradesOptions) {
-    this.#options = { ...options, logger: options.logger.at("server/members/downgrade.ts") };
+    this.#options = options;
   }
 
   #linearize(): Promise<void> {

@@ -34,7 +34,6 @@ it("logs a time breakdown in etcd's format", () => {
   assert.deepEqual(line, {
     level: "info",
     ts: "2026-01-02T03:04:05.678250Z",
-    caller: "server/metrics/slow-traces.ts",
     msg: "trace",
     trace_id: 1,
     operation: "put",

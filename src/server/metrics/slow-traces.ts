@@ -49,7 +49,7 @@ export class SlowTraces {
   #linesInSecond = 0;
 
   constructor(options: SlowTracesOptions) {
-    this.#options = { ...options, logger: options.logger.at("server/metrics/slow-traces.ts") };
+    this.#options = options;
   }
 
   /** Traces a range that started reading at `readMs`. */

@@ -32,7 +32,7 @@ export class ApplyTimer {
   #applied: Applied[] = [];
 
   constructor(options: ApplyTimerOptions) {
-    this.#options = { ...options, logger: options.logger.at("state/apply/apply-timer.ts") };
+    this.#options = options;
   }
 
   /** Returns 1 if the warning threshold is low, because a group's mean would hide individual slow applies. */

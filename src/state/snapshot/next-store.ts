@@ -46,7 +46,7 @@ export async function fillNextStore(
     await stores.completeNext();
     const took = formatGoDuration(clock.monotonicMs() - startMs);
     logger
-      .at("state/snapshot/next-store.ts")
+      .at("mvcc")
       .info("received database snapshot", { "snapshot-index": metadata.index, versions, took });
   } finally {
     await file.close();

@@ -38,7 +38,7 @@ const lastMs = Date.UTC(9999, 11, 31, 23, 59, 59);
  */
 export async function selfSigned(options: SelfSignedOptions): Promise<CertificateFiles> {
   const { dir, hosts, validityYears, nowMs } = options;
-  const logger = options.logger.at("transport/tls/self-signed.ts");
+  const logger = options.logger.at("tls");
   if (validityYears === 0) {
     const error = "selfSignedCertValidity is invalid,it should be greater than 0";
     logger.warn("cannot generate cert", { error });

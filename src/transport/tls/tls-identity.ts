@@ -45,7 +45,7 @@ export class TlsIdentity implements TlsGate {
     first: { readonly material: TlsMaterial; readonly fingerprint: string },
   ) {
     this.settings = settings;
-    this.#logger = logger.at("transport/tls/tls-identity.ts");
+    this.#logger = logger.at("tls");
     this.#resolver = resolver;
     this.#files = filesOf(settings);
     this.#material = first.material;

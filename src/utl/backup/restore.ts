@@ -26,7 +26,7 @@ export async function restore(call: CommandCall): Promise<number> {
       `unknown argument "${args[0]}": specify the backup with --from`,
     );
   }
-  const logger = loggerTo(output, "utl/backup/restore.ts");
+  const logger = loggerTo(output);
   try {
     const member = await restoreMemberOf(call);
     const from = flags.string("from") || member.backupTo;

@@ -46,7 +46,7 @@ export class Admission {
   #isBusy = false;
 
   constructor(options: AdmissionOptions) {
-    this.#options = { ...options, logger: options.logger.at("replication/raft/auto/membership.ts") };
+    this.#options = options;
   }
 
   /**
@@ -195,7 +195,7 @@ export class MembershipReconciler {
   #isBusy = false;
 
   constructor(options: ReconcilerOptions) {
-    this.#options = { ...options, logger: options.logger.at("replication/raft/auto/membership.ts") };
+    this.#options = options;
   }
 
   /** Resolves when this member is a voter and the cluster has its current peer URLs. */
