@@ -2,8 +2,8 @@
  * Structured logging compatible with etcd's (zap), so that existing log tooling works: the same field names
  * and order, levels and formats. Output (`LogSink`) and time are injected.
  *
- * There are two deliberate differences from zap. Lines are never sampled, and `caller` is a name assigned to
- * the logger (such as `peers/peer.ts`) rather than a file and line from the stack.
+ * There are two deliberate differences from zap. Lines are never sampled, and `caller` is the name of a
+ * component (such as `raft`) rather than a file and line from the stack.
  */
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
 
