@@ -101,9 +101,9 @@ export interface ListenSettings {
 export class RpcServer implements AdmittingServer {
   readonly #grpc: GrpcService;
   readonly #fetchService: FetchService;
-  readonly #environment: Http2Environment;
+  readonly #environment: Http2Environment<Http2Connection>;
   /** The environment of TLS connections. */
-  readonly #secureEnvironment: Http2Environment;
+  readonly #secureEnvironment: Http2Environment<Http2Connection>;
   readonly #http1: Http1Server;
   /** Memory budget for the unsent responses of all connections. */
   readonly sendBudget: ServerSendBudget;
@@ -328,7 +328,7 @@ export class RpcServer implements AdmittingServer {
     if (this.#isStopping) connection.drain();
   }
 
-  #createApplication(): Http2Application {
+  #createApplication(): Http2Application<Http2Connection> {
     const fetchPlan = { kind: "fetch" } as const;
     return {
       createStream: (connection: Http2Connection, id: number, head: RequestHead): Http2Stream => {

@@ -89,15 +89,12 @@ describe("imports", () => {
       "src/raft/b.ts": to("./c.ts"),
       "src/raft/c.ts": to("./a.ts"),
     };
-    assertOneProblem(fileCycles(repo(files), []), /a\.ts -> .*b\.ts -> .*c\.ts -> .*a\.ts/);
-    assert.deepEqual(fileCycles(repo({ ...files, "src/raft/c.ts": "" }), []), []);
-    assertOneProblem(fileCycles(repo(files), ["src/raft"]), /^cycle/);
+    assertOneProblem(fileCycles(repo(files)), /a\.ts -> .*b\.ts -> .*c\.ts -> .*a\.ts/);
+    assert.deepEqual(fileCycles(repo({ ...files, "src/raft/c.ts": "" })), []);
   });
-  it("of types must not form a cycle, except in a listed directory", () => {
+  it("of types must not form a cycle", () => {
     const files = { "src/raft/a.ts": to("./b.ts"), "src/raft/b.ts": `import type { A } from "./a.ts";` };
-    assertOneProblem(fileCycles(repo(files), []), /^cycle/);
-    assert.deepEqual(fileCycles(repo(files), ["src/raft"]), []);
-    assertOneProblem(fileCycles(repo(files), ["src/raft", "src/wal"]), /src\/wal has no cycles/);
+    assertOneProblem(fileCycles(repo(files)), /^cycle/);
   });
   it("must not form a cycle between sibling directories", () => {
     const files = {

@@ -1,5 +1,5 @@
 /** Checks the import graph of src/ against the layer table. Each check returns a list of problems. */
-import { cyclicDirs, importersOf, layers, sideways } from "./layers.ts";
+import { importersOf, layers, sideways } from "./layers.ts";
 import { at, codeOf, inSrc, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
 
 export interface Import {
@@ -100,27 +100,17 @@ export function missingExtensions(sources: readonly Source[]): string[] {
   );
 }
 
-/** The imports of the files in src/, by default including type-only and dynamic ones. */
-function fileEdges(sources: readonly Source[], counts = (_: Import) => true): Edge[] {
+/** The imports of the files in src/, including type-only and dynamic ones. */
+function fileEdges(sources: readonly Source[]): Edge[] {
   const files = sources.filter((s) => inSrc(s) && isTypeScript(s));
   return files.flatMap((source) =>
-    importsOf(source)
-      .filter(counts)
-      .flatMap(({ target }): Edge[] => (target === undefined ? [] : [[source.path, target]])),
+    importsOf(source).flatMap(({ target }): Edge[] => (target === undefined ? [] : [[source.path, target]])),
   );
 }
 
-/** Reports import cycles between files, types included. Within `exempt`, only value imports count. */
-export function fileCycles(sources: readonly Source[], exempt = cyclicDirs): string[] {
-  const edges = fileEdges(sources);
-  const isWithin = (dir: string) => (edge: Edge) => edge.every((path) => path.startsWith(`${dir}/`));
-  const values = fileEdges(sources, (found) => !found.isTypeOnly);
-  const checked = edges.filter((edge) => !exempt.some((dir) => isWithin(dir)(edge)));
-  const stale = exempt.filter((dir) => cyclesOf(edges.filter(isWithin(dir))).length === 0);
-  return [
-    ...new Set([...cyclesOf(checked), ...cyclesOf(values)]),
-    ...stale.map((dir) => `${dir} has no cycles; remove it from cyclicDirs`),
-  ];
+/** Reports import cycles between files, types included. */
+export function fileCycles(sources: readonly Source[]): string[] {
+  return cyclesOf(fileEdges(sources));
 }
 
 /**

@@ -38,12 +38,6 @@ export const importersOf: Readonly<Record<string, readonly string[]>> = {
   utl: ["src/cmd/main.ts", "src/cmd/overview.ts"],
 };
 
-/**
- * The only directories whose files may form a cycle of type imports. In each, a few objects hold references
- * to one another: a connection, its streams and its frame handlers; the proxy's watches and their broadcasts.
- */
-export const cyclicDirs: readonly string[] = ["src/transport/http2", "src/proxy/grpc/watch"];
-
 /** Directories that use no clock, randomness, files, network or promises. See src/tsconfig.pure.json. */
 export const pureDirs: readonly string[] = [
   "raft",

@@ -28,7 +28,7 @@ const hopFields: ReadonlySet<string> = new Set([
 ]);
 
 /** One non-gRPC request over HTTP/2. Converts frames to a `Request`, and the `Response` back to frames. */
-export class Http2Exchange extends Http2Stream implements ResponseSink {
+export class Http2Exchange extends Http2Stream<Http2Connection> implements ResponseSink {
   readonly #service: FetchService;
   readonly #controller = new AbortController();
   #body: BodyQueue | undefined = undefined;

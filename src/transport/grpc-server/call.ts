@@ -31,7 +31,7 @@ type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 /**
  * One gRPC call: an HTTP/2 stream that extracts request messages from DATA frames and frames the responses.
  */
-export class Call extends Http2Stream implements GrpcCall, ReservationHolder, TimerTarget {
+export class Call extends Http2Stream<Http2Connection> implements GrpcCall, ReservationHolder, TimerTarget {
   readonly #plan: ServedCallPlan;
   #sink: StreamSink | undefined = undefined;
   #buffer: MessageBuffer | undefined = undefined;

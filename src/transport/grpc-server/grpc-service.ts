@@ -53,7 +53,7 @@ export class GrpcService implements ServiceContext {
 }
 
 /** A call that is rejected based on its headers alone. */
-class RejectedCall extends Http2Stream {
+class RejectedCall extends Http2Stream<Http2Connection> {
   readonly #plan: RejectedCallPlan;
 
   constructor(connection: Http2Connection, id: number, head: RequestHead, plan: RejectedCallPlan) {

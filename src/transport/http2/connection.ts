@@ -9,7 +9,7 @@ import type { Http2Environment } from "./environment.ts";
 import { FloodGuard } from "./flood-guard.ts";
 import { FrameWriter } from "./frame-writer.ts";
 import { dispatchFrame } from "./frames/dispatch.ts";
-import type { HeaderAssembly } from "./frames/headers.ts";
+import type { HeaderAssembly } from "./frames/frame-connection.ts";
 import { HeadMemo } from "./head-memo.ts";
 import { Input } from "./input.ts";
 import { Keepalive } from "./keepalive.ts";
@@ -44,7 +44,7 @@ const lingerAfterErrorMs = 1_000;
  * fields of this class.
  */
 export class Http2Connection {
-  readonly environment: Http2Environment;
+  readonly environment: Http2Environment<Http2Connection>;
   readonly limits: ConnectionLimits;
   readonly socket: Socket;
   /** Opaque information about the peer, for the application. */
@@ -83,7 +83,7 @@ export class Http2Connection {
   isClosed = false;
 
   constructor(
-    environment: Http2Environment,
+    environment: Http2Environment<Http2Connection>,
     socket: Socket,
     peer: { sendBudget: ConnectionSendBudget; requests: RequestAccount },
   ) {

@@ -1,6 +1,15 @@
-import type { TimerEntry } from "../timers/coarse-timers.ts";
-import type { Http2Connection } from "./connection.ts";
+import type { CoarseTimers, TimerEntry } from "../timers/coarse-timers.ts";
+import type { FrameWriter } from "./frame-writer.ts";
 import { ErrorCode, maxStreamId } from "./protocol.ts";
+
+interface DrainConnection {
+  readonly environment: { readonly timers: CoarseTimers };
+  readonly frames: FrameWriter;
+  readonly streams: { readonly size: number };
+  readonly isClosing: boolean;
+  readonly lastStreamId: number;
+  close(): void;
+}
 
 /** How long to wait for the acknowledgement of the ping between the two GOAWAY frames. */
 const drainPingTimeoutMs = 1_000;
@@ -13,11 +22,11 @@ const drainPing = Buffer.from("draining", "latin1");
  * have completed.
  */
 export class Drain {
-  readonly #connection: Http2Connection;
+  readonly #connection: DrainConnection;
   #state: "open" | "announced" | "final" = "open";
   #timer: TimerEntry | undefined = undefined;
 
-  constructor(connection: Http2Connection) {
+  constructor(connection: DrainConnection) {
     this.#connection = connection;
   }
 

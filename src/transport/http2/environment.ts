@@ -1,6 +1,5 @@
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
-import type { Http2Connection } from "./connection.ts";
 import type { KeepaliveLimits } from "./keepalive.ts";
 import type { ConnectionLimits } from "./limits.ts";
 import type { BufferPool, FlushQueue } from "./output.ts";
@@ -8,19 +7,19 @@ import type { RequestHead } from "./request-head.ts";
 import type { Http2Stream } from "./stream.ts";
 
 /** The application layer on top of HTTP/2. */
-export interface Http2Application {
+export interface Http2Application<Connection> {
   /** Creates the stream for a new request. Its `onOpen` is called once the connection has registered it. */
-  createStream(connection: Http2Connection, id: number, head: RequestHead): Http2Stream;
+  createStream(connection: Connection, id: number, head: RequestHead): Http2Stream;
   /** The peer set SETTINGS_HEADER_TABLE_SIZE (`connection.peerHeaderTableBytes`). */
-  onPeerHeaderTable(connection: Http2Connection): void;
+  onPeerHeaderTable(connection: Connection): void;
 }
 
 /** State shared by all connections of a server. */
-export interface Http2Environment {
+export interface Http2Environment<Connection> {
   readonly limits: ConnectionLimits;
   /** If undefined, pings are acknowledged, but neither sent nor rate-limited. */
   readonly keepalive: KeepaliveLimits | undefined;
-  readonly application: Http2Application;
+  readonly application: Http2Application<Connection>;
   readonly timers: CoarseTimers;
   /** Lets long-running work yield to the event loop. */
   readonly clock: YieldClock;
@@ -29,14 +28,14 @@ export interface Http2Environment {
   /** Counters for metrics. */
   readonly counters: Http2Counters;
   /** Receives internal errors and peer protocol errors, for logging. */
-  readonly onError: (cause: unknown, connection: Http2Connection) => void;
+  readonly onError: (cause: unknown, connection: Connection) => void;
   /**
    * Debugging hook that receives every decoded header list (alternating names and values). Setting it
    * bypasses the block cache.
    */
   readonly onFields: ((fields: readonly string[]) => void) | undefined;
   /** Called once the socket has closed and no streams remain. */
-  readonly onClosed: (connection: Http2Connection) => void;
+  readonly onClosed: (connection: Connection) => void;
 }
 
 export interface Http2Counters {

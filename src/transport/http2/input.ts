@@ -1,8 +1,22 @@
-import type { TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
-import type { Http2Connection } from "./connection.ts";
+import type { Socket } from "node:net";
+import type { YieldClock } from "../../lib/yielding-queue.ts";
+import type { RequestAccount } from "../request-budget.ts";
+import type { CoarseTimers, TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
+import type { FloodGuard } from "./flood-guard.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
-import { Preface } from "./preface.ts";
+import type { Output } from "./output.ts";
+import { Preface, type PrefaceConnection } from "./preface.ts";
 import { ConnectionError, defaultMaxFrameBytes, ErrorCode } from "./protocol.ts";
+
+interface InputConnection extends PrefaceConnection {
+  readonly environment: { readonly timers: CoarseTimers; readonly clock: YieldClock };
+  readonly socket: Socket;
+  readonly guard: FloodGuard;
+  readonly output: Output;
+  readonly requests: RequestAccount;
+  readonly isClosing: boolean;
+  readonly onFrame: FrameSink["onFrame"];
+}
 
 const framesPerClockCheck = 64;
 /** Minimum delay for a throttled connection, because many short pauses cost more than a few long ones. */
@@ -19,7 +33,7 @@ export class Input implements FrameSink, TimerTarget {
   readonly preface: Preface;
   /** When data last arrived, on the timers' clock. */
   lastReadMs: number;
-  readonly #connection: Http2Connection;
+  readonly #connection: InputConnection;
   readonly #reader: FrameReader;
   #ignoredBytes = 0;
   #framesLeft = framesPerClockCheck;
@@ -29,7 +43,7 @@ export class Input implements FrameSink, TimerTarget {
   /** Bytes of `#backlog` that are charged to the request budget while `#timer` is armed. */
   #heldBytes = 0;
 
-  constructor(connection: Http2Connection) {
+  constructor(connection: InputConnection) {
     this.#connection = connection;
     this.preface = new Preface(connection);
     this.#reader = new FrameReader(this, defaultMaxFrameBytes);

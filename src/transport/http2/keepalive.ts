@@ -1,6 +1,13 @@
 import type { CoarseTimers, TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
-import type { Http2Connection } from "./connection.ts";
+import type { FrameWriter } from "./frame-writer.ts";
 import { ConnectionError, ErrorCode } from "./protocol.ts";
+
+interface KeepaliveConnection {
+  readonly frames: FrameWriter;
+  readonly input: { readonly lastReadMs: number };
+  readonly streams: { readonly size: number };
+  abandon(reason: string): void;
+}
 
 export interface KeepaliveLimits {
   /** `--grpc-keepalive-min-time`: minimum interval between client pings. */
@@ -29,7 +36,7 @@ const pingPayload = Buffer.from("etclite\0", "latin1");
 export class Keepalive implements TimerTarget {
   /** Set whenever HEADERS or DATA is sent. The next ping is then allowed and resets the strike count. */
   hasSent = false;
-  readonly #connection: Http2Connection;
+  readonly #connection: KeepaliveConnection;
   readonly #limits: KeepaliveLimits | undefined;
   readonly #timers: CoarseTimers;
   #strikes = 0;
@@ -38,7 +45,7 @@ export class Keepalive implements TimerTarget {
   #pingedAtMs: number | undefined = undefined;
   #isRechecking = false;
 
-  constructor(connection: Http2Connection, limits: KeepaliveLimits | undefined, timers: CoarseTimers) {
+  constructor(connection: KeepaliveConnection, limits: KeepaliveLimits | undefined, timers: CoarseTimers) {
     this.#connection = connection;
     this.#limits = limits;
     this.#timers = timers;

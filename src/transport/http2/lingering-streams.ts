@@ -1,7 +1,10 @@
-import type { TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
-import type { Http2Connection } from "./connection.ts";
+import type { CoarseTimers, TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
 import { ErrorCode } from "./protocol.ts";
 import type { Http2Stream } from "./stream.ts";
+
+interface LingerConnection {
+  readonly environment: { readonly timers: CoarseTimers };
+}
 
 /** How long a client may continue sending a request after its response is complete. */
 const lingerMs = 1_000;
@@ -11,12 +14,12 @@ const lingerMs = 1_000;
  * afterwards. The rest are stopped with RST_STREAM and NO_ERROR (RFC 9113, 8.1).
  */
 export class LingeringStreams implements TimerTarget {
-  readonly #connection: Http2Connection;
+  readonly #connection: LingerConnection;
   /** Maps each stream to its deadline, in order of response completion. */
   readonly #streams = new Map<Http2Stream, number>();
   #timer: TimerEntry | undefined = undefined;
 
-  constructor(connection: Http2Connection) {
+  constructor(connection: LingerConnection) {
     this.#connection = connection;
   }
 

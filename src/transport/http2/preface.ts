@@ -1,6 +1,12 @@
-import type { TimerEntry } from "../timers/coarse-timers.ts";
-import type { Http2Connection } from "./connection.ts";
+import type { CoarseTimers, TimerEntry } from "../timers/coarse-timers.ts";
+import type { ConnectionLimits } from "./limits.ts";
 import { ConnectionError, clientPreface, ErrorCode, flagAck, frameSettings } from "./protocol.ts";
+
+export interface PrefaceConnection {
+  readonly environment: { readonly timers: CoarseTimers };
+  readonly limits: ConnectionLimits;
+  fail(cause: unknown): void;
+}
 
 /**
  * Validates the client connection preface (RFC 9113, 3.4): 24 fixed bytes and a SETTINGS frame, both within
@@ -11,7 +17,7 @@ export class Preface {
   #matched = 0;
   readonly #timer: TimerEntry;
 
-  constructor(connection: Http2Connection) {
+  constructor(connection: PrefaceConnection) {
     this.#timer = connection.environment.timers.arm(connection.limits.prefaceTimeoutMs, {
       onTimer: () =>
         connection.fail(

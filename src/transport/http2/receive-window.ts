@@ -1,6 +1,16 @@
+import type { RequestAccount } from "../request-budget.ts";
 import { throttledBytesMax } from "../request-budget.ts";
-import type { Http2Connection } from "./connection.ts";
+import type { FrameWriter } from "./frame-writer.ts";
+import type { ConnectionLimits } from "./limits.ts";
 import { ConnectionError, defaultInitialWindow, ErrorCode, settingInitialWindowSize } from "./protocol.ts";
+import type { StreamTable } from "./stream-table.ts";
+
+interface ReceiveConnection {
+  readonly frames: FrameWriter;
+  readonly limits: ConnectionLimits;
+  readonly requests: RequestAccount;
+  readonly streams: StreamTable;
+}
 
 /** The connection window until a client has used half of it. Most connections never do. */
 const firstWindowBytes = 256 * 1024;
@@ -13,14 +23,14 @@ const firstWindowBytes = 256 * 1024;
 export class ReceiveWindow {
   /** The current SETTINGS_INITIAL_WINDOW_SIZE. */
   streamBytes: number;
-  readonly #connection: Http2Connection;
+  readonly #connection: ReceiveConnection;
   #sizeBytes = defaultInitialWindow;
   #availableBytes = defaultInitialWindow;
   #isThrottled = false;
   /** Starts at 1 for the SETTINGS frame of the server preface. */
   #unacknowledgedSettings = 1;
 
-  constructor(connection: Http2Connection) {
+  constructor(connection: ReceiveConnection) {
     this.#connection = connection;
     this.streamBytes = connection.limits.streamWindowBytes;
   }

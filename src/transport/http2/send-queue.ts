@@ -1,7 +1,15 @@
-import type { Http2Connection } from "./connection.ts";
+import type { ConnectionSendBudget } from "../send-budget.ts";
+import type { FrameWriter } from "./frame-writer.ts";
+import type { Output } from "./output.ts";
 import { defaultInitialWindow, defaultMaxFrameBytes } from "./protocol.ts";
 import type { SendBuffer } from "./send-buffer.ts";
 import type { Http2Stream } from "./stream.ts";
+
+interface SendConnection {
+  readonly frames: FrameWriter;
+  readonly output: Output;
+  readonly sendBudget: ConnectionSendBudget;
+}
 
 /**
  * Bytes that one connection may encode per event-loop iteration. Copying them takes well under a millisecond.
@@ -18,12 +26,12 @@ const compactAfter = 256;
 export class SendQueue {
   /** The peer's connection-level flow-control window. */
   window = defaultInitialWindow;
-  readonly #connection: Http2Connection;
+  readonly #connection: SendConnection;
   #queue: Http2Stream[] = [];
   #first = 0;
   #isPumping = false;
 
-  constructor(connection: Http2Connection) {
+  constructor(connection: SendConnection) {
     this.#connection = connection;
   }
 

@@ -1,7 +1,21 @@
-import type { Http2Connection } from "./connection.ts";
+import type { ConnectionSendBudget } from "../send-budget.ts";
+import type { FrameWriter } from "./frame-writer.ts";
 import { type ErrorCode, maxWindow } from "./protocol.ts";
 import type { RequestHead } from "./request-head.ts";
 import { type BlockEncoder, SendBuffer } from "./send-buffer.ts";
+
+interface StreamConnection {
+  readonly frames: FrameWriter;
+  readonly input: { readonly lastReadMs: number };
+  readonly receiving: { readonly streamBytes: number };
+  readonly sendBudget: ConnectionSendBudget;
+  readonly peerInitialWindow: number;
+  addPending(bytes: number): void;
+  schedule(stream: Http2Stream): void;
+  resetStream(stream: Http2Stream, code: ErrorCode): void;
+  complete(stream: Http2Stream): void;
+  linger(stream: Http2Stream): void;
+}
 
 /**
  * One HTTP/2 stream: its state (RFC 9113, 5.1), both flow-control windows, and its queued output. The
@@ -12,9 +26,9 @@ import { type BlockEncoder, SendBuffer } from "./send-buffer.ts";
  * (`remoteClosed` or `localClosed`), or closed (both, or reset). Closed streams are removed from the
  * connection.
  */
-export abstract class Http2Stream {
+export abstract class Http2Stream<Connection extends StreamConnection = StreamConnection> {
   readonly id: number;
-  readonly connection: Http2Connection;
+  readonly connection: Connection;
   readonly head: RequestHead;
   /** When the HEADERS frame arrived, on the timers' clock. */
   readonly openedMs: number;
@@ -31,7 +45,7 @@ export abstract class Http2Stream {
   /** Output queued for sending. */
   outgoing: SendBuffer | undefined = undefined;
 
-  constructor(connection: Http2Connection, id: number, head: RequestHead) {
+  constructor(connection: Connection, id: number, head: RequestHead) {
     this.connection = connection;
     this.id = id;
     this.head = head;

@@ -1,11 +1,23 @@
 /** One upstream watch and the client watches that receive its events. */
-import type { Receiver } from "./receiver.ts";
 import type { UpstreamResponse } from "./upstream-response.ts";
-import type { WatchGroup } from "./watch-group.ts";
-import type { WatchSession } from "./watch-session.ts";
+import type { GroupOptions, WatchSession } from "./watch-session.ts";
 
-export class Broadcast {
-  readonly group: WatchGroup;
+interface BroadcastReceiver {
+  readonly broadcast: object | undefined;
+  sendEvents(response: UpstreamResponse): void;
+  sendProgress(response: UpstreamResponse): void;
+}
+
+interface BroadcastGroup<Receiver extends BroadcastReceiver> {
+  readonly options: GroupOptions;
+  readonly broadcasts: { readonly size: number };
+  countEvents(receivers: number): void;
+  onAdvance(broadcast: Broadcast<Receiver>, before: number): void;
+  onCanceled(broadcast: Broadcast<Receiver>, response: UpstreamResponse): void;
+}
+
+export class Broadcast<Receiver extends BroadcastReceiver> {
+  readonly group: BroadcastGroup<Receiver>;
   readonly receivers = new Set<Receiver>();
   readonly session: WatchSession;
   /** The upstream watch ID; undefined until the server has created the watch. */
@@ -15,7 +27,7 @@ export class Broadcast {
   /** The latest revision that the server has reported through events or progress; initially 0. */
   seenRevision = 0;
 
-  constructor(group: WatchGroup, session: WatchSession, nextRevision: number) {
+  constructor(group: BroadcastGroup<Receiver>, session: WatchSession, nextRevision: number) {
     this.group = group;
     this.session = session;
     this.nextRevision = nextRevision;

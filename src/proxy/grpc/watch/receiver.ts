@@ -1,17 +1,28 @@
 /** One client watch: its options and its delivery position. */
 import { emptyWatchResponse, encodeWatchHead, encodeWatchResponse } from "../../../codec/watch.ts";
 import type { Broadcast } from "./broadcast.ts";
-import type { ClientWatches } from "./client-watches.ts";
 import type { UpstreamResponse } from "./upstream-response.ts";
-import type { WatchGroup } from "./watch-group.ts";
+import type { GroupOptions, WatchSession } from "./watch-session.ts";
+
+interface ReceiverOwner {
+  readonly session: WatchSession;
+  send(head: Uint8Array, events?: readonly Uint8Array[]): void;
+  onCanceled(receiver: Receiver, message: Uint8Array): void;
+}
+
+interface ReceiverGroup {
+  readonly options: GroupOptions;
+  join(receiver: Receiver): void;
+  leave(receiver: Receiver): void;
+}
 
 /** Maximum fragment size for clients that request fragments: etcd's default `--max-request-bytes`. */
 const fragmentBytesMax = 1.5 * 1024 * 1024;
 
 export interface ReceiverOptions {
   readonly id: bigint;
-  readonly owner: ClientWatches;
-  readonly group: WatchGroup;
+  readonly owner: ReceiverOwner;
+  readonly group: ReceiverGroup;
   /** The first revision to deliver. */
   readonly nextRevision: number;
   /** The latest known store revision. */
@@ -22,9 +33,9 @@ export interface ReceiverOptions {
 
 export class Receiver {
   readonly id: bigint;
-  readonly owner: ClientWatches;
+  readonly owner: ReceiverOwner;
   /** Updated by `WatchHub.join`. */
-  group: WatchGroup;
+  group: ReceiverGroup;
   readonly #wantsProgress: boolean;
   readonly #wantsFragments: boolean;
   /** Only revisions from before the watch was created may share a response, as in etcd. */
@@ -38,7 +49,7 @@ export class Receiver {
    */
   from: number;
   /** The source of its events; undefined while its client is paused. */
-  broadcast: Broadcast | undefined;
+  broadcast: Broadcast<Receiver> | undefined;
 
   constructor(options: ReceiverOptions) {
     this.id = options.id;

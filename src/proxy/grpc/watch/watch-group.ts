@@ -2,20 +2,17 @@
  * All client watches with the same token, range and filters, which share one upstream watch. A watch that
  * starts at an earlier revision has its own upstream watch until it catches up.
  */
+
+import type { ProxyMetrics } from "../proxy-metrics.ts";
 import { Broadcast } from "./broadcast.ts";
 import type { Receiver } from "./receiver.ts";
 import type { UpstreamResponse } from "./upstream-response.ts";
-import type { WatchHub } from "./watch-hub.ts";
+import type { GroupOptions } from "./watch-session.ts";
 
-/** The parameters of the upstream watch, except for the start revision. */
-export interface GroupOptions {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-  readonly noPut: boolean;
-  readonly noDelete: boolean;
-  readonly prevKv: boolean;
-  /** The name of the clients' session. Watches of different tokens are never shared, so the server authorizes each one. */
-  readonly session: string;
+interface GroupHub {
+  readonly metrics: ProxyMetrics;
+  join(receiver: Receiver): void;
+  removeGroup(group: WatchGroup): void;
 }
 
 export function groupName(options: GroupOptions): string {
@@ -28,10 +25,10 @@ export function groupName(options: GroupOptions): string {
 export class WatchGroup {
   readonly name: string;
   readonly options: GroupOptions;
-  readonly broadcasts = new Set<Broadcast>();
-  readonly #hub: WatchHub;
+  readonly broadcasts = new Set<Broadcast<Receiver>>();
+  readonly #hub: GroupHub;
 
-  constructor(hub: WatchHub, name: string, options: GroupOptions) {
+  constructor(hub: GroupHub, name: string, options: GroupOptions) {
     this.#hub = hub;
     this.name = name;
     this.options = options;
@@ -49,7 +46,7 @@ export class WatchGroup {
 
   /** Attaches a receiver to a broadcast that delivers from its next revision, creating one if necessary. */
   join(receiver: Receiver): void {
-    let best: Broadcast | undefined;
+    let best: Broadcast<Receiver> | undefined;
     for (const broadcast of this.broadcasts) {
       if (broadcast.nextRevision > receiver.nextRevision) continue;
       if (best === undefined || broadcast.nextRevision > best.nextRevision) best = broadcast;
@@ -74,7 +71,7 @@ export class WatchGroup {
     else this.#drop(broadcast);
   }
 
-  #drop(broadcast: Broadcast): void {
+  #drop(broadcast: Broadcast<Receiver>): void {
     this.broadcasts.delete(broadcast);
     broadcast.session.cancel(broadcast);
     if (this.broadcasts.size === 0) this.#hub.removeGroup(this);
@@ -84,9 +81,9 @@ export class WatchGroup {
    * Merges `broadcast`, which has just advanced from revision `before`, into a broadcast that it has caught
    * up with.
    */
-  onAdvance(broadcast: Broadcast, before: number): void {
+  onAdvance(broadcast: Broadcast<Receiver>, before: number): void {
     if (this.broadcasts.size < 2 || !this.broadcasts.has(broadcast)) return;
-    let ahead: Broadcast | undefined;
+    let ahead: Broadcast<Receiver> | undefined;
     for (const other of this.broadcasts) {
       const { nextRevision } = other;
       if (other === broadcast || nextRevision < before || nextRevision > broadcast.nextRevision) continue;
@@ -104,7 +101,7 @@ export class WatchGroup {
     this.#drop(broadcast);
   }
 
-  onCanceled(broadcast: Broadcast, response: UpstreamResponse): void {
+  onCanceled(broadcast: Broadcast<Receiver>, response: UpstreamResponse): void {
     const receivers = [...broadcast.receivers];
     const { compactRevision } = response;
     this.#hub.metrics.watchersCoalescing.inc(-Math.max(0, receivers.length - 1));

@@ -6,8 +6,8 @@ import { event } from "../namespace/shapes.ts";
 import type { ProxyMetrics } from "../proxy-metrics.ts";
 import type { Upstream } from "../upstream.ts";
 import type { Receiver } from "./receiver.ts";
-import { type GroupOptions, groupName, WatchGroup } from "./watch-group.ts";
-import { WatchSession } from "./watch-session.ts";
+import { groupName, WatchGroup } from "./watch-group.ts";
+import { type GroupOptions, WatchSession } from "./watch-session.ts";
 
 export interface WatchHubOptions {
   readonly upstream: Upstream;

@@ -10,10 +10,41 @@ import type { EncodedEvents } from "../../../codec/watch-events.ts";
 import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
 import { type WatchRequest, WatchRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
 import type { Field } from "../../../transport/hpack/encoder.ts";
-import type { Broadcast } from "./broadcast.ts";
-import type { ClientWatches } from "./client-watches.ts";
+import type { Upstream } from "../upstream.ts";
 import { noHeader, readWatchResponse, type UpstreamResponse } from "./upstream-response.ts";
-import type { WatchHub } from "./watch-hub.ts";
+
+/** The parameters of the upstream watch, except for the start revision. */
+export interface GroupOptions {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+  readonly noPut: boolean;
+  readonly noDelete: boolean;
+  readonly prevKv: boolean;
+  /** The name of the clients' session. Watches of different tokens are never shared, so the server authorizes each one. */
+  readonly session: string;
+}
+
+/** One watch on the upstream stream. */
+interface UpstreamWatch {
+  readonly group: { readonly options: GroupOptions; readonly broadcasts: { readonly size: number } };
+  readonly nextRevision: number;
+  watchId: bigint | undefined;
+  onResponse(response: UpstreamResponse): void;
+  onProgress(revision: number): void;
+  onCanceled(response: UpstreamResponse): void;
+}
+
+interface SessionClient {
+  onProgress(session: WatchSession, header: HeaderFields): void;
+  onNoProgress(): void;
+  fail(error: EtcdError): void;
+}
+
+interface SessionHub {
+  readonly upstream: Upstream;
+  readonly editEvent: ((bytes: Uint8Array) => Uint8Array) | undefined;
+  removeSession(session: WatchSession): void;
+}
 
 export const watchPath = "/etcdserverpb.Watch/Watch";
 /** Backoff before reopening a broken stream. */
@@ -34,18 +65,18 @@ export interface SessionOptions {
 }
 
 interface PendingCreate {
-  readonly broadcast: Broadcast;
+  readonly broadcast: UpstreamWatch;
   isCanceled: boolean;
 }
 
 export class WatchSession {
   readonly options: SessionOptions;
-  readonly clients = new Set<ClientWatches>();
+  readonly clients = new Set<SessionClient>();
   /** The latest response header. */
   header: HeaderFields = noHeader;
-  readonly #hub: WatchHub;
-  readonly #broadcasts = new Set<Broadcast>();
-  readonly #live = new Map<bigint, Broadcast>();
+  readonly #hub: SessionHub;
+  readonly #broadcasts = new Set<UpstreamWatch>();
+  readonly #live = new Map<bigint, UpstreamWatch>();
   /** Create requests that await a response, in request order. */
   #pendingCreates: PendingCreate[] = [];
   #call: OpenCall | undefined;
@@ -60,23 +91,23 @@ export class WatchSession {
    * The progress request in flight. Its response covers only the broadcasts that were live when it was first
    * sent.
    */
-  #progressRequest: { readonly broadcasts: ReadonlySet<Broadcast>; atMs: number } | undefined;
+  #progressRequest: { readonly broadcasts: ReadonlySet<UpstreamWatch>; atMs: number } | undefined;
   /** Clients that wait for progress, with the time of their request. */
-  readonly #progressWaiters = new Map<ClientWatches, number>();
+  readonly #progressWaiters = new Map<SessionClient, number>();
 
-  constructor(hub: WatchHub, options: SessionOptions) {
+  constructor(hub: SessionHub, options: SessionOptions) {
     this.#hub = hub;
     this.options = options;
   }
 
   /** The first client opens the stream, so that a lost leader is detected even without watches. */
-  addClient(client: ClientWatches): void {
+  addClient(client: SessionClient): void {
     this.clients.add(client);
     this.#open();
   }
 
   /** The session closes with its last client. */
-  removeClient(client: ClientWatches): void {
+  removeClient(client: SessionClient): void {
     this.clients.delete(client);
     this.#progressWaiters.delete(client);
     if (this.clients.size > 0 || this.#isClosed) return;
@@ -89,12 +120,12 @@ export class WatchSession {
     this.#broadcasts.clear();
   }
 
-  create(broadcast: Broadcast): void {
+  create(broadcast: UpstreamWatch): void {
     this.#broadcasts.add(broadcast);
     if (this.#call !== undefined) this.#sendCreate(this.#call, broadcast);
   }
 
-  cancel(broadcast: Broadcast): void {
+  cancel(broadcast: UpstreamWatch): void {
     this.#broadcasts.delete(broadcast);
     const waiting = this.#pendingCreates.find(
       (pending) => pending.broadcast === broadcast && !pending.isCanceled,
@@ -122,7 +153,7 @@ export class WatchSession {
   }
 
   /** Requests the server's progress on behalf of `client`. */
-  requestProgress(client: ClientWatches): void {
+  requestProgress(client: SessionClient): void {
     this.#progressWaiters.set(client, performance.now());
     this.#sendProgressRequest();
     this.startProgressPolling();
@@ -157,7 +188,7 @@ export class WatchSession {
     this.#call?.send(encode(WatchRequestSchema, request));
   }
 
-  #sendCreate(call: OpenCall, broadcast: Broadcast): void {
+  #sendCreate(call: OpenCall, broadcast: UpstreamWatch): void {
     const { key, rangeEnd, noPut, noDelete, prevKv } = broadcast.group.options;
     this.#pendingCreates.push({ broadcast, isCanceled: false });
     call.send(

@@ -1,10 +1,11 @@
 /** Handlers of the small control frames: PING, GOAWAY, PRIORITY, RST_STREAM and WINDOW_UPDATE. */
-import type { Http2Connection } from "../connection.ts";
+
 import { ConnectionError, ErrorCode, flagAck, maxWindow, readUint32, StreamError } from "../protocol.ts";
+import type { FrameConnection } from "./frame-connection.ts";
 
 /** Handles a PING frame (RFC 9113, 6.7). */
 export function onPing(
-  connection: Http2Connection,
+  connection: FrameConnection,
   flags: number,
   streamId: number,
   bytes: Buffer,
@@ -27,7 +28,7 @@ export function onPing(
  * open calls continue.
  */
 export function onGoaway(
-  _connection: Http2Connection,
+  _connection: FrameConnection,
   _flags: number,
   streamId: number,
   _bytes: Buffer,
@@ -40,7 +41,7 @@ export function onGoaway(
 
 /** Validates a PRIORITY frame (RFC 9113, 6.3), which is deprecated and otherwise ignored. */
 export function onPriority(
-  _connection: Http2Connection,
+  _connection: FrameConnection,
   _flags: number,
   streamId: number,
   bytes: Buffer,
@@ -56,7 +57,7 @@ export function onPriority(
 
 /** Handles a RST_STREAM frame (RFC 9113, 6.4). */
 export function onRstStream(
-  connection: Http2Connection,
+  connection: FrameConnection,
   _flags: number,
   streamId: number,
   bytes: Buffer,
@@ -76,7 +77,7 @@ export function onRstStream(
 
 /** Handles a WINDOW_UPDATE frame (RFC 9113, 6.9). */
 export function onWindowUpdate(
-  connection: Http2Connection,
+  connection: FrameConnection,
   _flags: number,
   streamId: number,
   bytes: Buffer,

@@ -1,9 +1,9 @@
-import type { Http2Connection } from "../connection.ts";
 import { ConnectionError, ErrorCode, flagEndStream, flagPadded, StreamError } from "../protocol.ts";
+import type { FrameConnection } from "./frame-connection.ts";
 
 /** Handles a DATA frame (RFC 9113, 6.1). */
 export function onData(
-  connection: Http2Connection,
+  connection: FrameConnection,
   flags: number,
   streamId: number,
   bytes: Buffer,

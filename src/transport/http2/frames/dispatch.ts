@@ -1,4 +1,3 @@
-import type { Http2Connection } from "../connection.ts";
 import {
   ConnectionError,
   ErrorCode,
@@ -15,12 +14,13 @@ import {
 } from "../protocol.ts";
 import { onGoaway, onPing, onPriority, onRstStream, onWindowUpdate } from "./control.ts";
 import { onData } from "./data.ts";
+import type { FrameConnection } from "./frame-connection.ts";
 import { onContinuation, onHeaders } from "./headers.ts";
 import { onSettings } from "./settings.ts";
 
 /** Applies the checks common to all frames, then calls the handler for the frame type. */
 export function dispatchFrame(
-  connection: Http2Connection,
+  connection: FrameConnection,
   type: number,
   flags: number,
   streamId: number,

@@ -1,6 +1,5 @@
 import type { HeaderList } from "../../hpack/decoder.ts";
 import { HpackError } from "../../hpack/huffman.ts";
-import type { Http2Connection } from "../connection.ts";
 import {
   ConnectionError,
   ErrorCode,
@@ -12,22 +11,14 @@ import {
   StreamError,
 } from "../protocol.ts";
 import { checkTrailers, type RequestHead } from "../request-head.ts";
+import type { FrameConnection } from "./frame-connection.ts";
 
 /** Cost of one CONTINUATION frame, in control frames. */
 const controlFramesPerContinuation = 4;
 
-/** A partial header block that is waiting for CONTINUATION frames. */
-export interface HeaderAssembly {
-  readonly streamId: number;
-  readonly isEnd: boolean;
-  readonly dependsOnItself: boolean;
-  block: Buffer;
-  frames: number;
-}
-
 /** Handles a HEADERS frame (RFC 9113, 6.2). */
 export function onHeaders(
-  connection: Http2Connection,
+  connection: FrameConnection,
   flags: number,
   streamId: number,
   bytes: Buffer,
@@ -59,7 +50,7 @@ export function onHeaders(
  * Handles a CONTINUATION frame (RFC 9113, 6.10). `dispatchFrame` has checked that no other frame intervened.
  */
 export function onContinuation(
-  connection: Http2Connection,
+  connection: FrameConnection,
   flags: number,
   streamId: number,
   bytes: Buffer,
@@ -86,7 +77,7 @@ export function onContinuation(
 
 /** Handles a complete header block, which is either a new request or trailers. */
 function onBlock(
-  connection: Http2Connection,
+  connection: FrameConnection,
   streamId: number,
   isEnd: boolean,
   dependsOnItself: boolean,
@@ -126,7 +117,7 @@ function onBlock(
 
 /** Returns the cached head for an identical block, or decodes and validates the block. */
 function readHead(
-  connection: Http2Connection,
+  connection: FrameConnection,
   streamId: number,
   block: Buffer,
   start: number,
@@ -145,7 +136,7 @@ function readHead(
   return head;
 }
 
-function decode(connection: Http2Connection, block: Buffer, start: number, end: number): HeaderList {
+function decode(connection: FrameConnection, block: Buffer, start: number, end: number): HeaderList {
   try {
     const list = connection.hpack.decode(block, start, end);
     connection.environment.onFields?.(list.fields);

@@ -1,4 +1,3 @@
-import type { Http2Connection } from "../connection.ts";
 import {
   ConnectionError,
   defaultMaxFrameBytes,
@@ -12,10 +11,11 @@ import {
   settingInitialWindowSize,
   settingMaxFrameSize,
 } from "../protocol.ts";
+import type { FrameConnection } from "./frame-connection.ts";
 
 /** Handles a SETTINGS frame (RFC 9113, 6.5). */
 export function onSettings(
-  connection: Http2Connection,
+  connection: FrameConnection,
   flags: number,
   streamId: number,
   bytes: Buffer,
@@ -44,7 +44,7 @@ export function onSettings(
   connection.frames.settingsAck();
 }
 
-function apply(connection: Http2Connection, id: number, value: number): void {
+function apply(connection: FrameConnection, id: number, value: number): void {
   switch (id) {
     case settingHeaderTableSize:
       connection.onPeerHeaderTable(value);
@@ -72,7 +72,7 @@ function checkedWindow(value: number): number {
 const streamsPerControlFrame = 8;
 
 /** Adjusts the windows of all open streams, possibly below zero (RFC 9113, 6.9.2). */
-function setInitialWindow(connection: Http2Connection, value: number): void {
+function setInitialWindow(connection: FrameConnection, value: number): void {
   const change = value - connection.peerInitialWindow;
   connection.peerInitialWindow = value;
   if (change === 0) return;
