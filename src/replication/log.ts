@@ -103,6 +103,11 @@ export interface TailOptions {
   readonly onBacklog: () => void;
 }
 
+/** `ReplicatedLog.readIndex` as a promise. */
+export function linearize(log: Pick<ReplicatedLog, "readIndex">): Promise<void> {
+  return new Promise((resolve, reject) => log.readIndex(resolve, reject));
+}
+
 /** Receives the events of a `ReplicatedLog`. */
 export interface LogListener {
   /** Called once per heartbeat interval. */

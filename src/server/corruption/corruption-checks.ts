@@ -6,7 +6,7 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
-import { type ReplicatedLog, requestTimeoutMs, type Timing } from "../../replication/log.ts";
+import { linearize, type ReplicatedLog, requestTimeoutMs, type Timing } from "../../replication/log.ts";
 import { alarmChange } from "../../requests/alarm/alarm.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
@@ -63,7 +63,7 @@ export class CorruptionChecks {
       hashNow: () => machine.scheduler.toPromise(machine.storage.store.hashByRevision(0)),
       compactionHashes: () => machine.storage.hashes.latestFirst(),
       fetchPeerHashes: (revision) => fetchPeerHashes({ cluster, peers, logger: log }, revision),
-      linearize: () => new Promise((resolve, reject) => options.log.readIndex(resolve, reject)),
+      linearize: () => linearize(options.log),
       raiseAlarm: (id) => this.#raise(id),
     };
   }

@@ -8,6 +8,7 @@ import { forEachYielding } from "../../lib/yielding-queue.ts";
 import type { Member } from "../../membership/member.ts";
 import type { LeaderCalls } from "../../replication/leader-calls.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
+import { linearize } from "../../replication/log.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import { type LeaseTimes, type PeerQueries, renewalBatchMax } from "../peers.ts";
 import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
@@ -56,7 +57,7 @@ export class LeaseCalls {
   async timesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
     const { machine, log, manager } = this.#options;
     const { lessor, scheduler } = machine;
-    await new Promise<void>((resolve, reject) => log.readIndex(resolve, reject));
+    await linearize(log);
     const keys = withKeys ? await scheduler.toPromise(machine.storage.store.keysOfLease(id)) : [];
     const lease = lessor.timeToLive(id, manager.nowMs());
     if (!lessor.isPrimary) throw errors.notLeader();

@@ -9,6 +9,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { formatMinor, type MinorVersion, parseVersion } from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
+import { linearize } from "../../replication/log.ts";
 import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
@@ -25,10 +26,6 @@ export class Downgrades {
 
   constructor(options: DowngradesOptions) {
     this.#options = options;
-  }
-
-  #linearize(): Promise<void> {
-    return new Promise((resolve, reject) => this.#options.log.readIndex(resolve, reject));
   }
 
   /**
@@ -53,7 +50,7 @@ export class Downgrades {
   async cancel(): Promise<void> {
     const { cluster, logger } = this.#options;
     try {
-      await this.#linearize();
+      await linearize(this.#options.log);
       if (!cluster.downgrade.enabled) throw errors.noInflightDowngrade();
       await this.#set({ enabled: false, ver: "" });
     } catch (error) {
@@ -66,7 +63,7 @@ export class Downgrades {
     const target = parseVersion(version) ?? parseVersion(`${version}.0`);
     if (target === undefined) throw errors.wrongDowngradeVersionFormat();
     if (cluster.version === undefined) throw errors.clusterVersionUnavailable();
-    await this.#linearize();
+    await linearize(this.#options.log);
     const current = parseVersion(cluster.version);
     if (target.major !== current?.major || target.minor !== current.minor - 1) {
       throw errors.invalidDowngradeTargetVersion();

@@ -12,7 +12,7 @@ import type { Cluster } from "../../../membership/cluster.ts";
 import { formatId, type Member } from "../../../membership/member.ts";
 import type { RequestOrigin } from "../../../requests/request-kind.ts";
 import type { LeaderCalls } from "../../leader-calls.ts";
-import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../../log.ts";
+import { electionTimeoutMs, linearize, type ReplicatedLog, type Timing } from "../../log.ts";
 import type { MemberChanges } from "../member-changes.ts";
 import type { RaftPeers } from "../options.ts";
 import type { AutoSettings, MembershipAudit } from "./protocol.ts";
@@ -71,7 +71,7 @@ export class Admission {
     if (this.#isBusy) return rejected("the cluster is adding another member");
     this.#isBusy = true;
     try {
-      await this.#linearize();
+      await linearize(this.#options.log);
       return await this.#admit(request, callOf(origin));
     } catch (error) {
       if (isStrictCheckError(error)) return rejected((error as Error).message + this.#adviceOnInactive());
@@ -150,7 +150,7 @@ export class Admission {
     const endMs = clock.monotonicMs() + 2 * electionTimeoutMs(settings);
     while (peers.activeSinceMs(id) === undefined) {
       if (clock.monotonicMs() >= endMs) {
-        await this.#linearize();
+        await linearize(this.#options.log);
         return peers.activeSinceMs(id) === undefined;
       }
       await new Promise<void>((resolve) => clock.after(settings.tickMs, resolve));
@@ -171,10 +171,6 @@ export class Admission {
   /** A former leader's proposal would go to the next leader, which may have admitted another member meanwhile. */
   #requireLeader(): void {
     if (!this.#options.log.isLeader) throw errors.notLeader();
-  }
-
-  #linearize(): Promise<void> {
-    return new Promise((resolve, reject) => this.#options.log.readIndex(resolve, reject));
   }
 }
 
