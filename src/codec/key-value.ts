@@ -38,12 +38,16 @@ function numbersSize(kv: Omit<KeyValue, "key" | "value">): number {
 }
 
 export function writeKeyValue(buffer: Uint8Array, at: number, kv: KeyValue): number {
+  at = writeBytesField(buffer, writeKeyValueHead(buffer, at, kv), 0x2a, kv.value);
+  return writeBigField(buffer, at, 0x30, kv.lease);
+}
+
+/** Writes the fields that precede the value. */
+export function writeKeyValueHead(buffer: Uint8Array, at: number, kv: KeyValue): number {
   at = writeBytesField(buffer, at, 0x0a, kv.key);
   at = writeNumberField(buffer, at, 0x10, kv.createRevision);
   at = writeNumberField(buffer, at, 0x18, kv.modRevision);
-  at = writeNumberField(buffer, at, 0x20, kv.version);
-  at = writeBytesField(buffer, at, 0x2a, kv.value);
-  return writeBigField(buffer, at, 0x30, kv.lease);
+  return writeNumberField(buffer, at, 0x20, kv.version);
 }
 
 /** Encoded size in bytes, including the tag and length prefix. */

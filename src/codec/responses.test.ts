@@ -28,7 +28,7 @@ import {
 } from "./testing/plain.ts";
 import { forSeeds, randomBytes, randomMessage } from "./testing/random-message.ts";
 import { encodeTxnResponse, encodeTxnResponseChunks } from "./txn-response.ts";
-import { encodeWatchEvent, encodeWatchResponse } from "./watch.ts";
+import { encodeWatchEvents, encodeWatchResponse, type WatchEvent } from "./watch.ts";
 
 const rounds = 300;
 const options = { wide: false, depth: 6 };
@@ -236,7 +236,7 @@ describe("watch responses", () => {
         compactRevision: Number(message.compactRevision),
         cancelReason: message.cancelReason,
         fragment: message.fragment,
-        events: message.events.map(encodeEvent),
+        events: encodeWatchEvents(message.events.map(plainEvent), 1 + random.below(40)).parts,
       };
       const bytes = encodeWatchResponse(fields, response);
       assert.deepEqual(bytes, toBinary(pb.WatchResponseSchema, message));
@@ -248,11 +248,11 @@ describe("watch responses", () => {
     return event;
   }
 
-  function encodeEvent(event: Event): Uint8Array {
-    return encodeWatchEvent({
+  function plainEvent(event: Event): WatchEvent {
+    return {
       kind: event.type === 1 ? "delete" : "put",
       kv: plainKeyValue(event.kv!),
       prevKv: event.prevKv && plainKeyValue(event.prevKv),
-    });
+    };
   }
 });

@@ -3,6 +3,7 @@
  * use it, so both apply etcd's rules for message boundaries.
  */
 import { concatBytes } from "../lib/bytes.ts";
+import type { EventRun } from "./watch.ts";
 
 /** Small events are copied into chunks of about this size; an event of this size is a chunk of its own. */
 const chunkBytes = 64 * 1024;
@@ -64,11 +65,28 @@ export class EncodedEvents {
   append(revision: number, event: Uint8Array): void {
     if (event.length >= chunkBytes) this.#closeChunk();
     this.#pending.push(event);
-    this.#offsets.push(this.byteLength + event.length);
-    const last = this.#revisions.at(-1);
+    this.#record(revision, event.length);
+    if (this.byteLength - (this.#chunkEnds.at(-1) ?? 0) >= chunkBytes) this.#closeChunk();
+  }
+
+  /** Appends the encoding of `events` without copying it. Revisions must not decrease. */
+  appendRun(events: readonly { readonly modRevision: number }[], { sizes, parts }: EventRun): void {
+    this.#closeChunk();
+    let end = this.byteLength;
+    for (const part of parts) {
+      end += part.length;
+      this.#chunks.push(part);
+      this.#chunkEnds.push(end);
+    }
+    for (let index = 0; index < events.length; index++)
+      this.#record(events[index]!.modRevision, sizes[index]!);
+  }
+
+  #record(revision: number, eventBytes: number): void {
+    this.#offsets.push(this.byteLength + eventBytes);
+    const last = this.#revisions[this.#revisions.length - 1];
     if (last?.revision === revision) last.end++;
     else this.#revisions.push({ revision, end: this.count });
-    if (this.byteLength - (this.#chunkEnds.at(-1) ?? 0) >= chunkBytes) this.#closeChunk();
     this.#latest = undefined;
   }
 
@@ -122,12 +140,19 @@ export class EncodedEvents {
   #parts(first: number, end: number): Uint8Array[] {
     const from = this.#offsets[first]!;
     const to = this.#offsets[end]!;
+    const ends = this.#chunkEnds;
+    // Find the first chunk that ends after `from`.
+    let index = 0;
+    for (let high = ends.length; index < high; ) {
+      const middle = (index + high) >>> 1;
+      if (ends[middle]! <= from) index = middle + 1;
+      else high = middle;
+    }
     const parts: Uint8Array[] = [];
-    for (const [index, chunk] of this.#chunks.entries()) {
-      const chunkStart = this.#chunkEnds[index]! - chunk.length;
-      if (chunkStart >= to) break;
-      if (chunkStart + chunk.length <= from) continue;
-      parts.push(chunk.subarray(Math.max(0, from - chunkStart), to - chunkStart));
+    for (let at = from; at < to; at = ends[index++]!) {
+      const chunk = this.#chunks[index]!;
+      const start = ends[index]! - chunk.length;
+      parts.push(at === start && ends[index]! <= to ? chunk : chunk.subarray(at - start, to - start));
     }
     return parts;
   }

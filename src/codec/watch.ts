@@ -1,9 +1,9 @@
 /**
- * WatchRequest and WatchResponse. An event is encoded once (`encodeWatchEvent`), however many watchers
+ * WatchRequest and WatchResponse. An event is encoded once (`encodeWatchEvents`), however many watchers
  * receive it. A response consists of a few fields of its own, followed by the encoded events.
  */
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
-import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
+import { keyValueFieldSize, keyValueSize, writeKeyValueHead } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";
 import { type Mutable, noBytes, Reader } from "./protowire-read.ts";
 import {
@@ -120,18 +120,86 @@ export interface WatchEvent {
   readonly prevKv: KeyValue | undefined;
 }
 
-/** Encodes an event as a field of a WatchResponse, including the tag and length prefix. */
-export function encodeWatchEvent(event: WatchEvent): Uint8Array {
-  const size =
-    (event.kind === "delete" ? 2 : 0) +
-    keyValueFieldSize(event.kv) +
-    (event.prevKv === undefined ? 0 : keyValueFieldSize(event.prevKv));
-  const buffer = new Uint8Array(lengthFieldSize(size));
-  let at = writeLength(buffer, 0, 0x5a, size);
-  at = writeNumberField(buffer, at, 0x08, event.kind === "delete" ? 1 : 0);
-  at = writeKeyValueField(buffer, at, 0x12, event.kv);
-  if (event.prevKv !== undefined) at = writeKeyValueField(buffer, at, 0x1a, event.prevKv);
-  return checkFilled(buffer, at);
+/** Consecutive events, each encoded as a field of a WatchResponse, including the tag and length prefix. */
+export interface EventRun {
+  /** The encoded size of each event in bytes. */
+  readonly sizes: readonly number[];
+  /** Chunks that form the events when concatenated. They are shared and must not be modified. */
+  readonly parts: readonly Uint8Array[];
+}
+
+/** From this size on, a view of a value costs less than a copy. */
+const sharedValueBytesMin = 2048;
+
+/**
+ * Encodes events into one buffer. A value of at least `sharedBytesMin` bytes is not copied: it becomes a part
+ * of its own.
+ */
+export function encodeWatchEvents(
+  events: readonly WatchEvent[],
+  sharedBytesMin = sharedValueBytesMin,
+): EventRun {
+  const bodySizes = events.map(eventBodySize);
+  const sizes = bodySizes.map(lengthFieldSize);
+  let copiedBytes = 0;
+  for (let index = 0; index < events.length; index++) {
+    const { kv, prevKv } = events[index]!;
+    copiedBytes += sizes[index]!;
+    if (kv.value.length >= sharedBytesMin) copiedBytes -= kv.value.length;
+    if (prevKv !== undefined && prevKv.value.length >= sharedBytesMin) copiedBytes -= prevKv.value.length;
+  }
+  const writer = new EventWriter(copiedBytes, sharedBytesMin);
+  for (let index = 0; index < events.length; index++) writer.write(events[index]!, bodySizes[index]!);
+  return { sizes, parts: writer.finish() };
+}
+
+function eventBodySize({ kind, kv, prevKv }: WatchEvent): number {
+  return (
+    (kind === "delete" ? 2 : 0) +
+    keyValueFieldSize(kv) +
+    (prevKv === undefined ? 0 : keyValueFieldSize(prevKv))
+  );
+}
+
+class EventWriter {
+  readonly #buffer: Uint8Array;
+  readonly #sharedBytesMin: number;
+  readonly #parts: Uint8Array[] = [];
+  /** The bytes in [#partStart, #at) are written but not in a part yet. */
+  #partStart = 0;
+  #at = 0;
+
+  constructor(copiedBytes: number, sharedBytesMin: number) {
+    this.#buffer = new Uint8Array(copiedBytes);
+    this.#sharedBytesMin = sharedBytesMin;
+  }
+
+  write({ kind, kv, prevKv }: WatchEvent, bodySize: number): void {
+    const at = writeLength(this.#buffer, this.#at, 0x5a, bodySize);
+    this.#at = writeNumberField(this.#buffer, at, 0x08, kind === "delete" ? 1 : 0);
+    this.#writeKeyValue(0x12, kv);
+    if (prevKv !== undefined) this.#writeKeyValue(0x1a, prevKv);
+  }
+
+  finish(): Uint8Array[] {
+    const buffer = checkFilled(this.#buffer, this.#at);
+    if (this.#partStart === 0) return [buffer];
+    if (this.#partStart < buffer.length) this.#parts.push(buffer.subarray(this.#partStart));
+    return this.#parts;
+  }
+
+  #writeKeyValue(tag: number, kv: KeyValue): void {
+    const buffer = this.#buffer;
+    let at = writeKeyValueHead(buffer, writeLength(buffer, this.#at, tag, keyValueSize(kv)), kv);
+    if (kv.value.length < this.#sharedBytesMin) {
+      at = writeBytesField(buffer, at, 0x2a, kv.value);
+    } else {
+      at = writeLength(buffer, at, 0x2a, kv.value.length);
+      this.#parts.push(buffer.subarray(this.#partStart, at), kv.value);
+      this.#partStart = at;
+    }
+    this.#at = writeBigField(buffer, at, 0x30, kv.lease);
+  }
 }
 
 export interface WatchResponse {
@@ -141,7 +209,7 @@ export interface WatchResponse {
   readonly compactRevision: number;
   readonly cancelReason: string;
   readonly fragment: boolean;
-  /** From `encodeWatchEvent`. */
+  /** The parts from `encodeWatchEvents`. */
   readonly events: readonly Uint8Array[];
 }
 

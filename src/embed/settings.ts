@@ -34,6 +34,7 @@ export function settingsOf(config: Config): RaftServerSettings {
     logBytesMax: 64 * MiB,
     cacheBytes: 4 * MiB,
     rowCacheBytes: capByMemory(rowCacheBytesMax, 16),
+    historyCacheBytes: capByMemory(128 * MiB, 32),
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,

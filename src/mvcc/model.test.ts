@@ -185,13 +185,17 @@ class Run {
       assert.ok(slice.upTo > after, "a slice makes progress");
       for (const version of slice.versions) {
         assert.ok(version.modRevision > after && version.modRevision <= slice.upTo);
-        found.push(`${version.modRevision}.${version.sub} ${version.key} ${version.version}`);
+        found.push(
+          `${version.modRevision}.${version.sub} ${version.key} ${version.version} ${version.value}`,
+        );
       }
       after = slice.upTo;
     }
     assert.deepEqual(
       found,
-      expected.map((change) => `${change.revision}.${change.sub} ${change.key} ${change.kv.version}`),
+      expected.map(
+        (change) => `${change.revision}.${change.sub} ${change.key} ${change.kv.version} ${change.kv.value}`,
+      ),
     );
   }
 }

@@ -169,6 +169,7 @@ export class MvccStore implements KeyValueStore {
   }
 
   evictUnusedRows(): boolean {
+    this.#layers.history.evictUnused();
     return this.#layers.rows.evictUnused();
   }
 
@@ -307,6 +308,7 @@ export class MvccStore implements KeyValueStore {
     if (revision <= layers.compactRevision) throw errors.compacted();
     if (revision > layers.revision) throw errors.futureRev();
     layers.compactRevision = revision;
+    layers.history.compact(revision);
   }
 
   applyMeta(changes: readonly MetaChange[], index: RaftIndex, term: Term): void {

@@ -21,6 +21,7 @@ import type {
 } from "../codec/kv.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../lib/ids.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
+import type { CachedEvent } from "./overlay/history-cache.ts";
 import type { EncodedRangeBatches } from "./read/encoded-range.ts";
 import type { FindRequest, FoundKeys } from "./read/find-keys.ts";
 import type { Level, LevelRequest } from "./read/level.ts";
@@ -41,14 +42,11 @@ export interface StoreEvent {
   readonly kv: KeyValue;
   /**
    * The key-value pair at the previous revision, if the key was live then and that revision is not compacted.
-   * Undefined for a put that creates its key. Looked up lazily.
+   * Undefined for a put that creates its key. Looked up on first use.
    */
   readonly prevKv: KeyValue | undefined;
-  /**
-   * Returns the event encoded as a WatchResponse field, including the tag. Each form is encoded once and
-   * shared by all watchers.
-   */
-  bytes(withPrevKv: boolean): Uint8Array;
+  /** Set if the history cache holds this event, encoded without its previous value. */
+  readonly cached: CachedEvent | undefined;
 }
 
 /**
@@ -136,8 +134,8 @@ export interface KeyValueStore {
     isStreamed?: boolean,
   ): EncodedRangeBatches;
   /**
-   * Evicts cached rows that no `encodedRange` has read since the last call. Returns true if the cache is now
-   * empty.
+   * Evicts the cached rows and history that were not read since the last call. Returns true if the row cache is
+   * now empty.
    */
   evictUnusedRows(): boolean;
 

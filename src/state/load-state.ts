@@ -10,6 +10,7 @@ import type { Steps } from "../lib/steps.ts";
 import { Cluster, membershipBuckets } from "../membership/cluster.ts";
 import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
+import type { CacheLimits } from "../mvcc/overlay/layers.ts";
 import { MvccStore } from "../mvcc/store.ts";
 import type { KeyValueStore } from "../mvcc/types.ts";
 import { Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
@@ -34,7 +35,7 @@ export interface OpenStateOptions {
   readonly localId: MemberId;
   readonly maxLearners: number;
   readonly minLeaseTtlSeconds: number;
-  readonly settings: { readonly cacheBytes: number; readonly rowCacheBytes: number };
+  readonly settings: CacheLimits;
   readonly logger: Logger;
 }
 

@@ -23,6 +23,8 @@ export class ListReader {
   /** The last rows returned by `history` and `historySizes`. */
   #historyEnd: LogPosition | undefined;
   #sizesEnd: LogPosition | undefined;
+  /** The position before the last revision that `history` entered. Watchers resume there. */
+  #revisionEnd: LogPosition | undefined;
   readonly #history: SqliteStatement<LogRow>;
   readonly #historySizes: SqliteStatement<LogSizeRow>;
   readonly #leased: SqliteStatement<LeasedRow>;
@@ -76,7 +78,8 @@ export class ListReader {
     onCorruption: ((error: unknown) => void) | undefined,
   ): void {
     const { writtenRevision, writtenSeq, compactRevision } = this.#horizon;
-    const afterSeq = this.#seqOf(after, this.#historyEnd);
+    const last = after.sub === Number.MAX_SAFE_INTEGER ? this.#revisionEnd : this.#historyEnd;
+    const afterSeq = this.#seqOf(after, last);
     // There are no gaps above the compact revision.
     let expected = after.revision > compactRevision ? afterSeq + 1 : undefined;
     let size = 0;
@@ -85,6 +88,8 @@ export class ListReader {
       if (row.main > writtenRevision) return;
       if (expected !== undefined && row.seq !== expected) throw this.#gapError(expected, row.seq);
       if (row.main > compactRevision) expected = row.seq + 1;
+      if (row.sub === 0)
+        this.#revisionEnd = { seq: row.seq - 1, main: row.main - 1, sub: Number.MAX_SAFE_INTEGER };
       const version = this.#versionOf(row, onCorruption);
       versions.push(version);
       size += row.key.length + version.value.length;

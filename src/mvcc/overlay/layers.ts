@@ -11,6 +11,7 @@ import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { detached, OverlayGeneration, tombstone } from "./generation.ts";
+import { HistoryCache } from "./history-cache.ts";
 import { HotCache } from "./hot-cache.ts";
 import { LiveCounts } from "./live-counts.ts";
 import { PastCounts } from "./past-counts.ts";
@@ -36,6 +37,8 @@ export interface CacheLimits {
   readonly cacheBytes?: number;
   /** Size of the row cache for large ranges. Default: 0 (disabled). */
   readonly rowCacheBytes?: number;
+  /** Size of the cache of history that watchers replay. Default: 0 (disabled). */
+  readonly historyCacheBytes?: number;
   /** Maximum number of key ranges whose key count is cached. Default: 16,384. */
   readonly countSegmentsMax?: number;
 }
@@ -44,6 +47,7 @@ export class Layers {
   readonly backend: ReadableBackend;
   readonly cache: HotCache;
   readonly rows: RowCache;
+  readonly history: HistoryCache;
   /** Key counts of the latest state, including the changes of the transaction in progress. */
   readonly liveCounts: LiveCounts;
   readonly pastCounts = new PastCounts();
@@ -80,6 +84,7 @@ export class Layers {
     this.backend = backend;
     this.cache = new HotCache(limits.cacheBytes);
     this.rows = new RowCache(limits.rowCacheBytes ?? 0);
+    this.history = new HistoryCache(limits.historyCacheBytes ?? 0);
     this.liveCounts = new LiveCounts(limits.countSegmentsMax);
     this.revision = position.revision;
     this.compactRevision = position.compactRevision > 0 ? position.compactRevision : (-1 as Revision);

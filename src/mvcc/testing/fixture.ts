@@ -2,13 +2,14 @@
 import type { DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest } from "../../codec/kv.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
+import type { CacheLimits } from "../overlay/layers.ts";
 import { MvccStore } from "../store.ts";
 import { PlainBackend } from "./plain-backend.ts";
 import { deleteRequest, indexes, putRequest, rangeRequest, term, text, txnRequest } from "./requests.ts";
 
-export function storeFixture(leases: LeaseId[] = []) {
+export function storeFixture(leases: LeaseId[] = [], limits: CacheLimits = {}) {
   const backend = new PlainBackend();
-  const store = new MvccStore({ backend, leases: { has: (id) => leases.includes(id) } });
+  const store = new MvccStore({ ...limits, backend, leases: { has: (id) => leases.includes(id) } });
   const next = indexes();
   return {
     backend,

@@ -1,7 +1,9 @@
 /** A sink that records its responses and signals backpressure when the test configures it to. */
+import { concatBytes } from "../../lib/bytes.ts";
 import type { Revision } from "../../lib/ids.ts";
+import { finish } from "../../lib/steps.ts";
 import type { StoreEvent } from "../types.ts";
-import type { EventBatch } from "../watch/event-batch.ts";
+import { EventBatch } from "../watch/event-batch.ts";
 import type { WatcherInfo, WatchSink } from "../watch/types.ts";
 import type { WatchHub } from "../watch/watch-hub.ts";
 
@@ -21,6 +23,19 @@ export function deliverAll(hub: WatchHub): void {
     if (hub.hasSyncedWork) hub.stepSynced();
     else hub.stepCatchUp();
   }
+}
+
+/** Returns the bytes that a client receives for `events`, without the response headers. */
+export function wireOf(events: readonly StoreEvent[], withPrevKv: boolean): Uint8Array {
+  const batch = new EventBatch(events);
+  finish(batch.encode(withPrevKv));
+  const options = { fromRevision: 0, replayUpTo: 0, fragmentBytes: Number.POSITIVE_INFINITY };
+  return concatBytes(
+    batch
+      .encoded(withPrevKv)!
+      .split(options)
+      .flatMap(({ parts }) => parts),
+  );
 }
 
 export class RecordingSink implements WatchSink {

@@ -3,6 +3,7 @@
  * key, which also reads the previous values that they need. Then each watcher of those groups receives its events.
  */
 import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
+import { keyValueFieldSize } from "../../codec/key-value.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { ChangeSlice, StoreEvent } from "../types.ts";
@@ -114,7 +115,7 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
       else needsPrevKv = true;
     });
     if (needsPrevKv) {
-      const length = unlessCorrupt(() => event!.bytes(true).length) ?? 0;
+      const length = unlessCorrupt(() => bytesWithPrevKv(event!)) ?? 0;
       prevKvBytes += length;
       prevKvsWeight += prevKvWeight(length);
       weight += prevKvWeight(length);
@@ -124,6 +125,11 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
     yield;
   }
   return matches;
+}
+
+/** Reads the event's previous value, and returns the encoded size of both key-value pairs. */
+function bytesWithPrevKv({ kv, prevKv }: StoreEvent): number {
+  return keyValueFieldSize(kv) + (prevKv === undefined ? 0 : keyValueFieldSize(prevKv));
 }
 
 /**

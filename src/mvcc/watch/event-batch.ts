@@ -1,11 +1,15 @@
 /** The events of one slice of history for one range and filter. Watchers share the batch, so it is encoded once. */
+import { type EventRun, encodeWatchEvents, type WatchEvent } from "../../codec/watch.ts";
 import { EncodedEvents } from "../../codec/watch-events.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { StoreEvent } from "../types.ts";
 
-/** Maximum number of events, and of bytes, encoded in one step. */
+/** Maximum number of events encoded in one step. Large values are not copied, so a step copies about 1 MiB at most. */
 const eventsPerStep = 256;
-const bytesPerStep = 256 * 1024;
+/** A step also ends after keys of this total length. */
+const keyBytesPerStep = 256 * 1024;
+/** Fewer cached bytes than this are copied, because a view would retain their entire block. */
+const sharedRunBytesMin = 16 * 1024;
 
 export class EventBatch {
   /** The events in order; never empty. */
@@ -24,14 +28,42 @@ export class EventBatch {
 
   *encode(withPrevKv: boolean): Steps<void> {
     const encoded = new EncodedEvents();
-    let pauseAtBytes = bytesPerStep;
-    for (const event of this.events) {
-      encoded.append(event.modRevision, event.bytes(withPrevKv));
-      if (encoded.count % eventsPerStep !== 0 && encoded.byteLength < pauseAtBytes) continue;
-      pauseAtBytes = encoded.byteLength + bytesPerStep;
-      yield;
+    const cached = withPrevKv ? undefined : cachedRun(this.events);
+    if (cached !== undefined) encoded.appendRun(this.events, cached);
+    while (encoded.count < this.events.length) {
+      if (encoded.count > 0) yield;
+      const events = this.#stepFrom(encoded.count);
+      encoded.appendRun(events, encodeWatchEvents(events.map(withPrevKv ? withPrevious : withoutPrevious)));
     }
     if (withPrevKv) this.#withPrevKv = encoded;
     else this.#plain = encoded;
   }
+
+  /** Returns the events that one step encodes, starting at index `first`. */
+  #stepFrom(first: number): readonly StoreEvent[] {
+    const { events } = this;
+    const endMax = Math.min(events.length, first + eventsPerStep);
+    let end = first;
+    for (let bytes = 0; end < endMax && bytes < keyBytesPerStep; end++)
+      bytes += events[end]!.binaryKey.length;
+    return events.slice(first, end);
+  }
+}
+
+const withPrevious = ({ kind, kv, prevKv }: StoreEvent): WatchEvent => ({ kind, kv, prevKv });
+const withoutPrevious = ({ kind, kv }: StoreEvent): WatchEvent => ({ kind, kv, prevKv: undefined });
+
+/** Returns a view of the history cache if it holds exactly these events in a row. */
+function cachedRun(events: readonly StoreEvent[]): EventRun | undefined {
+  const first = events[0]!.cached;
+  if (first === undefined) return undefined;
+  const sizes: number[] = [];
+  let end = first.start;
+  for (const { cached } of events) {
+    if (cached?.block !== first.block || cached.start !== end) return undefined;
+    sizes.push(cached.end - end);
+    end = cached.end;
+  }
+  if (end - first.start < sharedRunBytesMin) return undefined;
+  return { sizes, parts: [first.block.subarray(first.start, end)] };
 }

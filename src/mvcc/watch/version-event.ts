@@ -1,9 +1,9 @@
-/** A version as an event. Only its encodings are cached, so a previous value is held in memory once. */
+/** A version as an event. All watchers of its key share it, so the previous value is read once. */
 import type { CorruptVersion, Version } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
-import { encodeWatchEvent } from "../../codec/watch.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { keyBytesOf, OverlayVersion, toKeyValue } from "../overlay/generation.ts";
+import { type CachedEvent, CachedVersion } from "../overlay/history-cache.ts";
 import type { StoreEvent } from "../types.ts";
 import type { WatchSource } from "./types.ts";
 
@@ -11,8 +11,9 @@ export class VersionEvent implements StoreEvent {
   readonly kind: "put" | "delete";
   readonly #version: Version;
   readonly #source: Pick<WatchSource, "keyValueAt">;
-  #bytes: Uint8Array | undefined;
-  #bytesWithPrevKv: Uint8Array | undefined;
+  #kv: KeyValue | undefined = undefined;
+  /** `null` until it is needed. */
+  #prevKv: KeyValue | undefined | null = null;
 
   constructor(version: Version, source: Pick<WatchSource, "keyValueAt">) {
     this.kind = version.version === 0 ? "delete" : "put";
@@ -35,16 +36,12 @@ export class VersionEvent implements StoreEvent {
   get kv(): KeyValue {
     const { corruption } = this.#version as Partial<CorruptVersion>;
     if (corruption !== undefined) throw corruption;
-    return toKeyValue(this.#version, keyBytesOf(this.#version));
+    this.#kv ??= toKeyValue(this.#version, keyBytesOf(this.#version));
+    return this.#kv;
   }
 
-  bytes(withPrevKv: boolean): Uint8Array {
-    if (withPrevKv) {
-      this.#bytesWithPrevKv ??= encodeWatchEvent({ kind: this.kind, kv: this.kv, prevKv: this.prevKv });
-      return this.#bytesWithPrevKv;
-    }
-    this.#bytes ??= encodeWatchEvent({ kind: this.kind, kv: this.kv, prevKv: undefined });
-    return this.#bytes;
+  get cached(): CachedEvent | undefined {
+    return this.#version instanceof CachedVersion ? this.#version : undefined;
   }
 
   /**
@@ -52,6 +49,11 @@ export class VersionEvent implements StoreEvent {
    * transaction.
    */
   get prevKv(): KeyValue | undefined {
+    if (this.#prevKv === null) this.#prevKv = this.#readPrevKv();
+    return this.#prevKv;
+  }
+
+  #readPrevKv(): KeyValue | undefined {
     const version = this.#version;
     if (version.version !== 0 && version.createRevision === version.modRevision) return undefined;
     if (version instanceof OverlayVersion) {

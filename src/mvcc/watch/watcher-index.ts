@@ -39,7 +39,8 @@ export class WatcherIndex {
 
   /** Calls `visit` with each group that watches `key`. */
   match(key: BinaryKey, visit: (group: WatcherGroup) => void): void {
-    const group = this.#keys.get(key);
+    // A lookup hashes the key even if the map is empty.
+    const group = this.#keys.size > 0 ? this.#keys.get(key) : undefined;
     if (group !== undefined) visit(group);
     if (this.#ranges.size > 0) this.#ranges.stab(key, visit);
   }

@@ -35,6 +35,7 @@ const settings: StateMachineSettings = {
   snapshotCount: Number.POSITIVE_INFINITY,
   cacheBytes: 4 * mebibyte,
   rowCacheBytes: 0,
+  historyCacheBytes: 0,
   warningApplyDurationMs: Number.POSITIVE_INFINITY,
 };
 

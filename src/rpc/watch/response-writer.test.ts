@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { fromBinary } from "@bufbuild/protobuf";
 import { headerPrefix } from "../../codec/header.ts";
 import { type WatchResponse, WatchResponseSchema } from "../../gen/etcdserverpb/rpc_pb.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -9,6 +9,7 @@ import type { StoreEvent } from "../../mvcc/types.ts";
 import { EventBatch } from "../../mvcc/watch/event-batch.ts";
 import type { WatcherInfo } from "../../mvcc/watch/types.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
+import { ServerSendBudget } from "../../transport/send-budget.ts";
 import type { WatchService } from "../rpc-server.ts";
 import { WatchResponseWriter } from "./response-writer.ts";
 
@@ -45,9 +46,9 @@ function callAccepting(capacity: number) {
 function batchOf(valueBytes: readonly number[], revisionOf = (_index: number) => 9): EventBatch {
   const batch = new EventBatch(
     valueBytes.map((length, i) => {
-      const kv = { key: Uint8Array.of(i), value: new Uint8Array(length) };
-      const encoded = toBinary(WatchResponseSchema, create(WatchResponseSchema, { events: [{ kv }] }));
-      return { modRevision: revisionOf(i), bytes: () => encoded } as unknown as StoreEvent;
+      const head = { createRevision: 0, modRevision: 0, version: 0, lease: 0n };
+      const kv = { ...head, key: Uint8Array.of(i), value: new Uint8Array(length) };
+      return { kind: "put", modRevision: revisionOf(i), binaryKey: "k", kv } as unknown as StoreEvent;
     }),
   );
   finish(batch.encode(false));
@@ -160,6 +161,23 @@ describe("A watch stream whose client does not read", () => {
     );
     assert.equal(writer.events(watcher(3n), batch, revision), false);
     assert.deepEqual(ids(), [3n]);
+  });
+
+  it("accepts large new events above its high-water mark while the send budget has a surplus", () => {
+    const accepts = (valueBytes: number, replayUpTo: number, usedBytes: number, isOwn: boolean) => {
+      const server = new ServerSendBudget({} as never, { connectionBytes: 4000, serverBytes: 80_000 });
+      const { call, writer } = callAccepting(0);
+      const sendBudget = server.open();
+      call.peer = { sendBudget };
+      (isOwn ? sendBudget : server.open()).changePending(usedBytes);
+      return writer.events({ ...watcher(1n), replayUpTo }, batchOf([valueBytes]), revision);
+    };
+    assert.equal(accepts(5000, 0, 999, true), true);
+    assert.equal(accepts(5000, 0, 1000, true), false, "a quarter of the connection limit");
+    assert.equal(accepts(5000, 0, 9999, false), true);
+    assert.equal(accepts(5000, 0, 10_000, false), false, "an eighth of the server limit");
+    assert.equal(accepts(10, 0, 0, true), false, "a small event");
+    assert.equal(accepts(5000, 9, 0, true), false, "a replayed event");
   });
 
   it("shares the retained batch between all watchers and accepts no other", () => {
