@@ -161,6 +161,12 @@ export class ConnectionSendBudget {
     return !this.allows(thresholds.stream);
   }
 
+  /** Whether so little of both limits is in use that a stream may queue more than its high-water mark. */
+  get hasSurplus(): boolean {
+    const { connectionBytes, serverBytes } = this.#server.limits;
+    return this.heldBytes < connectionBytes / 4 && this.#server.usedBytes < serverBytes / 8;
+  }
+
   /** Whether unread streams hold so much that each stops at its first unread byte instead of at its high-water mark. */
   get isBacklogged(): boolean {
     return this.unreadBytes > this.#server.limits.connectionBytes / 2;

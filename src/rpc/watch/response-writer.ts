@@ -13,12 +13,17 @@ import { StreamBudget } from "../../transport/backpressure.ts";
 import { type GrpcCall, grpcOverheadBytes } from "../../transport/grpc.ts";
 import type { WatchService } from "../rpc-server.ts";
 
+/** A smaller response would use much more memory in the send queue than it is charged for. */
+const largeResponseBytesMin = 1024;
+
 /** The responses of one watcher to one batch. They are shared with other watchers and only get a header when written. */
 interface EventResponses {
   readonly watchId: bigint;
   readonly responses: readonly ResponseEvents[];
   /** The revision in the header of the last response. */
   readonly lastRevision: number;
+  /** See `WatcherInfo`. */
+  readonly replayUpTo: number;
   /** The index of the next response to write. */
   next: number;
 }
@@ -97,7 +102,13 @@ export class WatchResponseWriter implements WatchSink {
     const responses = batch.encoded(prevKv)!.split({ fromRevision: 0, replayUpTo, fragmentBytes });
     // As in etcd, the header of a new event has that event's revision, and the header of replayed events may have a later one.
     const last = responses.at(-1)!.revision;
-    this.#send({ watchId, responses, lastRevision: last <= replayUpTo ? revision : last, next: 0 });
+    this.#send({
+      watchId,
+      responses,
+      lastRevision: last <= replayUpTo ? revision : last,
+      replayUpTo,
+      next: 0,
+    });
     if (this.isFull) this.#kept = batch;
     return !this.isFull;
   }
@@ -124,13 +135,24 @@ export class WatchResponseWriter implements WatchSink {
       this.isFull = !this.#call.writeSharedPayload(output, []);
       return true;
     }
-    const { watchId, responses, lastRevision } = output;
+    const { watchId, responses, lastRevision, replayUpTo } = output;
     const last = responses.at(-1)!.revision;
     while (!this.isFull && output.next < responses.length) {
       const { revision, parts, fragment } = responses[output.next++]!;
       const header = this.#server.headerAt(revision === last ? lastRevision : revision);
-      this.isFull = !this.#call.writeSharedPayload(encodeWatchHead(header, watchId, fragment), parts);
+      const head = encodeWatchHead(header, watchId, fragment);
+      this.isFull =
+        !this.#call.writeSharedPayload(head, parts) && !(revision > replayUpTo && this.#absorbs(parts));
     }
     return output.next === responses.length;
+  }
+
+  /**
+   * Whether the stream continues above its high-water mark after a new event. One group commit of large values
+   * exceeds that mark, and a watcher that falls behind has to read them from the backend again.
+   */
+  #absorbs(parts: readonly Uint8Array[]): boolean {
+    if (this.#call.peer.sendBudget?.hasSurplus !== true) return false;
+    return parts.reduce((sum, { length }) => sum + length, 0) >= largeResponseBytesMin;
   }
 }
