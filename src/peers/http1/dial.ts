@@ -4,6 +4,7 @@ import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { hostForRequest } from "../../lib/request-host.ts";
+import { useDirectIo } from "../../runtime/direct-socket.ts";
 import { LookupError, lookupForSocket } from "../../runtime/lookup-host.ts";
 import { certificateErrorOf } from "../../transport/tls/client-error.ts";
 import { connectVerified, verified } from "../../transport/tls/connect-verified.ts";
@@ -70,6 +71,7 @@ function connected(
       socket.setNoDelay(true);
       socket.setKeepAlive(true, keepAliveDelayMs);
       socket.pause();
+      useDirectIo(socket);
       resolve(socket);
     };
     const timer = clock.after(timeoutMs, () => fail(new Error(`dial ${describeAddress(url)}: i/o timeout`)));

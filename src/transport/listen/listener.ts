@@ -1,5 +1,6 @@
 import { createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket, TlsOptions } from "node:tls";
+import { useDirectIo } from "../../runtime/direct-socket.ts";
 import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import type { Admission } from "./admission.ts";
@@ -11,7 +12,10 @@ import { addressOf, plainPeer, securePeer } from "./peer.ts";
 import { type Protocol, sniff } from "./sniff.ts";
 import { isGate, plainGate, type TlsGate } from "./tls-gate.ts";
 
-/** Receives connections once their protocol is known. `first` holds the bytes that were read to detect it. */
+/**
+ * Receives connections once their protocol is known. `first` holds the bytes that were read to detect it. The sockets are
+ * paused, and already use direct I/O (see `useDirectIo`).
+ */
 export interface ConnectionSink {
   onHttp2(socket: Socket, peer: Peer, first: Buffer): void;
   onHttp1(socket: Socket, peer: Peer, first: Buffer): void;
@@ -194,6 +198,7 @@ export class Listener {
     const { sink } = this.#options;
     const remoteAddress = this.#remoteAddresses.get(socket) ?? "";
     this.undecided.delete(socket);
+    useDirectIo(socket);
     if (!this.#allowsPlain) {
       this.#gate!.rejected(notTls, undefined, remoteAddress);
       if (protocol === "http1") {
@@ -234,6 +239,7 @@ export class Listener {
     sniff(socket, { timers, timeoutMs: prefaceTimeoutMs }, (protocol, first) => {
       this.undecided.delete(socket);
       socket.removeListener("end", onEnd);
+      useDirectIo(socket);
       // If ALPN negotiated h2, the connection must be HTTP/2. Otherwise the first bytes decide.
       if (protocol === "http2" || socket.alpnProtocol === "h2") sink.onHttp2(socket, peer, first);
       else if (protocol === "http1") sink.onHttp1(socket, peer, first);

@@ -1,0 +1,59 @@
+/**
+ * Shortens the path between a `node:net` or `node:tls` socket and the kernel.
+ *
+ * On Bun these sockets are JavaScript streams around a native socket. For every chunk the stream runs its state machine and
+ * schedules a tick, which costs about as much as the native read and write together and is a lot of code for the JIT compiler.
+ * The stream is needed only to buffer, so chunks bypass it whenever nothing is buffered. That is as fast as `Bun.listen`, and
+ * leaves connecting, TLS handshakes, backpressure, errors and closing to one implementation on all runtimes.
+ */
+import { Socket } from "node:net";
+
+/** The part of Bun's native socket (`Bun.Socket`) that is used here. */
+interface NativeSocket {
+  /** Returns the number of bytes accepted, which is negative if the socket is closed. Does not buffer the rest. */
+  write(bytes: Uint8Array): number;
+}
+
+type BunSocket = Socket & { readonly _handle?: NativeSocket | null };
+type WriteCallback = (error?: Error | null) => void;
+
+const isBun = "bun" in process.versions;
+const { push: pushToStream, write: writeToStream } = Socket.prototype;
+
+/**
+ * Speeds up `write` and the "data" event of a connected socket without changing their contracts. Call it after the TLS
+ * handshake, if there is one, and do not use `setEncoding` afterwards. It has no effect on Node and Deno.
+ *
+ * A write takes the direct path if it is a `Uint8Array` without a callback. As on any socket, the caller may reuse the array
+ * if `writableLength` is 0 after the write; on a direct TLS socket that is the normal case.
+ */
+export function useDirectIo(socket: Socket): void {
+  if (!isBun) return;
+  socket.push = push;
+  socket.write = write;
+}
+
+function push(this: Socket, chunk: Buffer | null): boolean {
+  if (chunk === null || this.readableFlowing !== true || this.readableLength > 0 || this.destroyed) {
+    return pushToStream.call(this, chunk);
+  }
+  // Without a listener, the stream keeps the chunk.
+  return this.emit("data", chunk) || pushToStream.call(this, chunk);
+}
+
+function write(
+  this: BunSocket,
+  chunk: Uint8Array | string,
+  encoding?: BufferEncoding | WriteCallback,
+  callback?: WriteCallback,
+): boolean {
+  const handle = this._handle;
+  const isIdle = this.writableLength === 0 && this.writableCorked === 0 && this.writable;
+  if (isIdle && handle && typeof chunk !== "string" && encoding === undefined && callback === undefined) {
+    const written = handle.write(chunk);
+    if (written === chunk.length) return true;
+    // The stream buffers the rest, or reports the error.
+    if (written > 0) chunk = chunk.subarray(written);
+  }
+  return writeToStream.call(this, chunk, encoding as BufferEncoding, callback);
+}
