@@ -1,5 +1,6 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
+import { restartWithEngineOptions } from "../runtime/engine-options.ts";
 import { ignoreHarmlessSignals } from "../runtime/harmless-signals.ts";
 import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
@@ -61,6 +62,7 @@ async function start(argList: readonly string[]): Promise<number> {
     const { handleHelpOrUnknownCommand } = await import("./overview.ts");
     return handleHelpOrUnknownCommand(args, output, start);
   }
+  await restartWithEngineOptions();
   const { runServer } = await import("./run-server.ts");
   // Omit the banner when invoked as etcd: tools that parse its output, such as etcd's tests in a terminal,
   // expect only log lines.

@@ -1,5 +1,7 @@
 /** `npm run suite -- compiled [--server PATH]`: smoke test of the compiled binary. Part of `.ci/run`. */
 import assert from "node:assert/strict";
+import { readFileSync, realpathSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
   PutRequestSchema,
@@ -7,6 +9,7 @@ import {
   RangeRequestSchema,
   RangeResponseSchema,
 } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { engineOptions } from "../../../src/runtime/engine-options.ts";
 import { exec } from "../../support/exec.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { httpGet, postJson } from "../../support/http.ts";
@@ -85,6 +88,30 @@ await report.check("exits on SIGINT", async () => {
   server.signal("SIGINT");
   await server.exited;
 });
+if (process.platform === "linux") {
+  await report.check(
+    "applies the engine options, and keeps its name, descriptors and variables",
+    async () => {
+      const link = join(dir, "etcd");
+      symlinkSync(binary, link);
+      const [overridden, ...others] = Object.entries(engineOptions);
+      const restarted = await ServerProcess.ready({
+        binary: "/bin/sh",
+        leadingArgs: ["-c", 'exec "$0" "$@" 9<"$0"', link],
+        dir,
+        env: { [overridden![0]]: "123456" },
+      });
+      const proc = `/proc/${restarted.pid}`;
+      assert.equal(readFileSync(`${proc}/comm`, "utf8"), "etcd\n");
+      assert.equal(realpathSync(`${proc}/fd/9`), realpathSync(binary));
+      const variables = readFileSync(`${proc}/environ`, "utf8").split("\0");
+      for (const [name, text] of [[overridden![0], "123456"], ...others]) {
+        assert.ok(variables.includes(`${name}=${text}`), `${name}=${text}`);
+      }
+      await restarted.stop();
+    },
+  );
+}
 
 report.finish();
 process.exit();
