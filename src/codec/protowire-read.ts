@@ -106,6 +106,11 @@ export class Reader {
     return this.#low;
   }
 
+  /** The high 32 bits, signed, of the varint whose low bits `enum` has just returned. */
+  get high(): number {
+    return this.#high;
+  }
+
   bool(): boolean {
     this.#varint();
     return (this.#low | this.#high) !== 0;

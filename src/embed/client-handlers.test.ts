@@ -12,6 +12,7 @@ import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import { joinParts, LocalCall } from "../transport/local/local-call.ts";
+import { callHandler } from "../transport/testing/standard-fetch.ts";
 import { createClientHandlers } from "./client-handlers.ts";
 
 it("health checks wait for startup and fail during shutdown", async () => {
@@ -28,7 +29,7 @@ it("health checks wait for startup and fail during shutdown", async () => {
   });
   const peer = { address: "test", secure: false };
   const statusOf = async (path: string) =>
-    (await served.fetch(new Request(`http://localhost${path}`), peer)).status;
+    (await callHandler(served.fetch, new Request(`http://localhost${path}`), peer)).status;
   const grpcStatus = async () => {
     const metadata = { get: () => undefined, entries: () => [] };
     const call = new LocalCall(served.routes, { path: "/grpc.health.v1.Health/Check", metadata, peer });

@@ -10,8 +10,9 @@ import { createMetricsHandler } from "../http/app.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { methods } from "../rpc/services.ts";
-import type { FetchHandler, GrpcHandler } from "../transport/grpc.ts";
+import type { GrpcHandler } from "../transport/grpc.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
+import type { FetchHandler } from "../transport/http.ts";
 import { registerCorruptionMetric } from "./client-handlers.ts";
 import { openPorts } from "./listen.ts";
 import { openTls } from "./tls.ts";
@@ -54,9 +55,8 @@ export async function serveHalted(
   };
   const routes = new Map(methods.map(({ path }) => [path, handler]));
   const fetch: FetchHandler = async (request, ...rest) => {
-    const { pathname } = new URL(request.url);
-    const isGateway = pathname.startsWith("/v3");
-    if (!isGateway && !routes.has(pathname)) return fetchMetrics(request, ...rest);
+    const isGateway = request.path.startsWith("/v3");
+    if (!isGateway && !routes.has(request.path)) return fetchMetrics(request, ...rest);
     // gRPC-web and streaming Connect clients derive Unavailable from the HTTP status.
     const code = isGateway ? error.code : "unavailable";
     return Response.json({ code, message: error.message }, { status: 503 });

@@ -2,8 +2,9 @@
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { openFilesMax } from "../runtime/process-stats.ts";
-import { type FetchHandler, type GrpcLimits, type GrpcRoutes, grpcOverheadBytes } from "../transport/grpc.ts";
+import { type GrpcLimits, type GrpcRoutes, grpcOverheadBytes } from "../transport/grpc.ts";
 import type { CallRecords } from "../transport/grpc-server/call-records.ts";
+import type { FetchHandler } from "../transport/http.ts";
 import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "../transport/listen/admission.ts";
 import { probeListen } from "../transport/listen/bind.ts";
 import type { Listener } from "../transport/listen/listener.ts";

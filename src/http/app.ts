@@ -1,20 +1,23 @@
 /**
  * Serves everything on the client port except gRPC: health checks, metrics, the version and the JSON gateway.
- * It is a Hono application, so it can be tested without a socket (`app.request("/version")`).
+ * Hono routes the requests. The checks that apply to all of them run before it as plain functions, because
+ * middleware would cost every request several promises.
  */
-import { type Context, Hono, type MiddlewareHandler } from "hono";
+import type { Hono } from "hono";
 import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { type MemberVersions, versionPage } from "../lib/versions.ts";
-import type { FetchHandler, GrpcRoutes, Peer, WebSocketGuard } from "../transport/grpc.ts";
+import type { GrpcRoutes, Peer } from "../transport/grpc.ts";
 import type { CallRecords } from "../transport/grpc-server/call-records.ts";
+import type { FetchHandler, HttpRequest, HttpResponse, WebSocketGuard } from "../transport/http.ts";
 import { addConsole } from "./console/console.ts";
-import { allowOrigin, isOriginAllowed } from "./cors.ts";
+import { Cors } from "./cors.ts";
 import { addPprof, type Profiles } from "./debug/pprof.ts";
 import { addVariables, type Variables } from "./debug/vars.ts";
 import { addHealth, type HealthSource, rejectOtherMethods } from "./health.ts";
-import { checkHost } from "./host-whitelist.ts";
+import { createHostCheck } from "./host-whitelist.ts";
+import { createApp, handlerOf, routedPath } from "./routing.ts";
 import { addScrape } from "./scrape.ts";
 import { addServices, type ServicesOptions } from "./services.ts";
 import { httpError, redirectToCleanPath, textResponse } from "./text-response.ts";
@@ -51,11 +54,9 @@ export interface HttpOptions {
   readonly maxReceiveBytes: number;
 }
 
-type Bindings = { peer: Peer };
-
 /** Creates the handler that `transport` calls for each HTTP request on the client port. */
 export function createHttpHandler(options: HttpOptions): FetchHandler {
-  const app = createBaseApp(options);
+  const app = createLoggingApp(options.logger);
   app.get("/version", () =>
     textResponse(versionPage(options.versions()), 200, { "Content-Type": "application/json" }),
   );
@@ -65,38 +66,45 @@ export function createHttpHandler(options: HttpOptions): FetchHandler {
   addVariables(app, options.variables ?? {});
   if (options.profiles) addPprof(app, options.profiles);
   if (options.console) addConsole(app, options.gateway);
-  if (options.gateway) addServices(app, options, addNotFoundHandler);
-  const handler = toFetchHandler(app, options.logger);
-  return options.gateway ? Object.assign(handler, { webSockets: createWebSocketGuard(options) }) : handler;
+  if (options.gateway) addServices(app, options);
+  const cors = new Cors(options.cors);
+  const checkAccess = createAccessCheck(options, cors);
+  const route = handlerOf(app, options.gateway);
+  const handler: FetchHandler = (request, peer) => {
+    const early = checkAccess(request, peer);
+    if (early !== undefined) return early;
+    const response = route(request, peer);
+    if (response instanceof Promise) return response.then((later) => cors.addHeaders(request, later));
+    return cors.addHeaders(request, response);
+  };
+  return options.gateway
+    ? Object.assign(handler, { webSockets: createWebSocketGuard(checkAccess, cors) })
+    : handler;
 }
 
-/** Creates an application with the middleware that applies to every request. */
-function createBaseApp(options: HttpOptions): Hono {
-  const app = new Hono();
-  const peerOf = (context: Context) => (context.env as Bindings).peer;
-  app.use(checkHost(options.hostWhitelist, (context) => peerOf(context).secure, options.logger));
-  if (options.gateway) {
-    const rejectCommonName: MiddlewareHandler = async (context, next) => {
+/** Returns the response to a request that is rejected or is a CORS preflight, and undefined for one to be routed. */
+type AccessCheck = (request: HttpRequest, peer: Peer) => HttpResponse | undefined;
+
+const gatewayPath = /^\/v3(?:beta)?(?:\/|$)/;
+
+function createAccessCheck(options: HttpOptions, cors: Cors): AccessCheck {
+  const checkHost = createHostCheck(options.hostWhitelist, options.logger);
+  const disabledPaths = new Set(
+    options.gateway ? [] : options.services.flatMap(methodsOf).map(({ path }) => path),
+  );
+  return (request, peer) => {
+    const rejection = checkHost(request.headers, peer);
+    if (rejection !== undefined) return rejection;
+    if (!options.gateway) {
+      // This precedes CORS, so that a browser's preflight for these paths fails too.
+      if (disabledPaths.has(routedPath(request))) return gatewayDisabled();
+    } else if (peer.certificateCommonName && options.isAuthEnabled?.() === true) {
       // etcd rejects these too, because its gateway would call the server with its own certificate instead of
       // the client's.
-      const hasCommonName = Boolean(peerOf(context).certificateCommonName);
-      if (hasCommonName && options.isAuthEnabled?.() === true) return commonNameError();
-      return next();
-    };
-    app.use("/v3/*", rejectCommonName);
-    app.use("/v3beta/*", rejectCommonName);
-  } else {
-    // Registered before the CORS middleware, so that a browser's preflight for these paths fails too.
-    for (const { path } of options.services.flatMap(methodsOf)) app.all(path, gatewayDisabled);
-  }
-  app.use(async (context, next) => {
-    if (context.req.method === "OPTIONS") return allowOrigin(context, options.cors, textResponse("", 200));
-    await next();
-    allowOrigin(context, options.cors, context.res);
-    return undefined;
-  });
-  app.use(redirectToCleanPath(options.gateway));
-  return app;
+      if (gatewayPath.test(routedPath(request))) return commonNameError();
+    }
+    return request.method === "OPTIONS" ? cors.addHeaders(request, textResponse("", 200)) : undefined;
+  };
 }
 
 /**
@@ -104,19 +112,15 @@ function createBaseApp(options: HttpOptions): Hono {
  * Browsers enforce CORS for HTTP responses but not for WebSockets, so the server has to. etcd accepts every
  * origin.
  */
-function createWebSocketGuard(options: HttpOptions): WebSocketGuard {
-  const app = createBaseApp(options);
-  app.use(async (context, next) => {
-    return isOriginAllowed(context, options.cors)
-      ? next()
-      : httpError("403 origin not allowed by --cors\n", 403);
-  });
-  app.all("*", () => new Response(null, { status: 204 }));
+function createWebSocketGuard(checkAccess: AccessCheck, cors: Cors): WebSocketGuard {
   return {
     hasPath: (path) => path.startsWith("/v3/") || path.startsWith("/v3beta/"),
-    check: async (request, peer) => {
-      const response = await app.fetch(request, { peer } satisfies Bindings);
-      return response.status === 204 ? undefined : response;
+    check(request, peer) {
+      const early = checkAccess(request, peer);
+      if (early !== undefined) return early;
+      const redirect = redirectToCleanPath(request, true);
+      if (redirect !== undefined) return cors.addHeaders(request, redirect);
+      return cors.allows(request) ? undefined : httpError("403 origin not allowed by --cors\n", 403);
     },
   };
 }
@@ -128,11 +132,10 @@ function createWebSocketGuard(options: HttpOptions): WebSocketGuard {
 export function createMetricsHandler(
   options: Pick<HttpOptions, "metrics" | "health" | "logger">,
 ): FetchHandler {
-  const app = new Hono();
-  app.use(redirectToCleanPath(false));
+  const app = createLoggingApp(options.logger);
   addScrape(app, options.metrics);
   addHealth(app, options.health, options.metrics, options.logger);
-  return toFetchHandler(app, options.logger);
+  return handlerOf(app);
 }
 
 /** The error is in Connect's format, so that a console that is still open can display it. */
@@ -149,15 +152,9 @@ function commonNameError(): Response {
   return httpError(text, 400);
 }
 
-function addNotFoundHandler(app: Hono): void {
-  app.notFound(() => httpError("404 page not found\n", 404));
-}
-
-function toFetchHandler(app: Hono, logger: Logger): FetchHandler {
-  addNotFoundHandler(app);
-  app.onError((error, context) => {
+function createLoggingApp(logger: Logger): Hono {
+  return createApp().onError((error, context) => {
     logger.warn("failed to serve HTTP request", { path: context.req.path, error: error.message });
     return httpError("Internal Server Error\n", 500);
   });
-  return (request, peer) => app.fetch(request, { peer } satisfies Bindings);
 }

@@ -1,5 +1,11 @@
 /** `--cors`: the origins that may call the server from a browser. */
-import type { Context } from "hono";
+import {
+  CompleteResponse,
+  type HeaderFields,
+  type HttpRequest,
+  type HttpResponse,
+} from "../transport/http.ts";
+import { routedPath } from "./routing.ts";
 
 /** The values that etcd sends. */
 const etcdMethods = "POST, GET, OPTIONS, PUT, DELETE";
@@ -24,23 +30,46 @@ const rpcHeaders = [
 const rpcExposed =
   "Grpc-Status, Grpc-Message, Grpc-Status-Details-Bin, Content-Encoding, Connect-Content-Encoding";
 
-/** Adds the CORS headers to `response` if `allowed` contains the request's origin or `*`. */
-export function allowOrigin(context: Context, allowed: readonly string[], response: Response): Response {
-  const origin = context.req.header("origin");
-  const any = allowed.includes("*");
-  if (!any && !(origin !== undefined && allowed.includes(origin))) return response;
-  const { headers } = response;
-  const isRpc = /^\/[\w.]+\.\w+\/\w+$/.test(context.req.path);
-  headers.set("Access-Control-Allow-Methods", etcdMethods);
-  headers.set("Access-Control-Allow-Origin", any ? "*" : origin!);
-  headers.set("Access-Control-Allow-Headers", isRpc ? rpcHeaders : etcdHeaders);
-  if (isRpc) headers.set("Access-Control-Expose-Headers", rpcExposed);
-  return response;
-}
+const rpcPath = /^\/[\w.]+\.\w+\/\w+$/;
 
-/** Whether the request has an allowed origin, this server's own origin, or no `Origin` header. */
-export function isOriginAllowed(context: Context, allowed: readonly string[]): boolean {
-  const origin = context.req.header("origin");
-  if (origin === undefined || allowed.includes("*") || allowed.includes(origin)) return true;
-  return URL.parse(origin)?.host === context.req.header("host");
+export class Cors {
+  /** The response headers for each allowed origin, on Connect and gRPC-web paths and on other paths. */
+  readonly #origins = new Map<string, { readonly rpc: HeaderFields; readonly other: HeaderFields }>();
+
+  /** `allowed` lists origins; `*` allows all. */
+  constructor(allowed: readonly string[]) {
+    for (const origin of allowed) {
+      const other = {
+        "Access-Control-Allow-Methods": etcdMethods,
+        "Access-Control-Allow-Origin": origin,
+        "Access-Control-Allow-Headers": etcdHeaders,
+      };
+      const rpc = {
+        ...other,
+        "Access-Control-Allow-Headers": rpcHeaders,
+        "Access-Control-Expose-Headers": rpcExposed,
+      };
+      this.#origins.set(origin, { rpc, other });
+    }
+  }
+
+  /** Adds the CORS headers to `response` if the request's origin is allowed. */
+  addHeaders(request: HttpRequest, response: HttpResponse): HttpResponse {
+    const origin = this.#origins.has("*") ? "*" : request.headers.get("origin");
+    const allowed = origin === undefined ? undefined : this.#origins.get(origin);
+    if (allowed === undefined) return response;
+    const fields = rpcPath.test(routedPath(request)) ? allowed.rpc : allowed.other;
+    if (response instanceof CompleteResponse)
+      return new CompleteResponse(response.head.with(fields), response.parts);
+    for (const [name, value] of Object.entries(fields)) response.headers.set(name, value);
+    return response;
+  }
+
+  /** Whether the request has an allowed origin, this server's own origin, or no `Origin` header. */
+  allows({ headers }: HttpRequest): boolean {
+    const origin = headers.get("origin");
+    if (origin === undefined || this.#origins.has("*") || this.#origins.has(origin)) return true;
+    const host = URL.parse(origin)?.host;
+    return host !== undefined && host === headers.get("host");
+  }
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { callHandler } from "../transport/testing/standard-fetch.ts";
 import { createHttpHandler } from "./app.ts";
 import { testHttpOptions } from "./testing/test-app.ts";
 
@@ -11,7 +12,10 @@ describe("--enable-grpc-gateway=false", () => {
     console: true,
   });
   const request = async (path: string, init: RequestInit = {}) =>
-    handler(new Request(`http://localhost${path}`, init), { address: "127.0.0.1:1", secure: false });
+    callHandler(handler, new Request(`http://localhost${path}`, init), {
+      address: "127.0.0.1:1",
+      secure: false,
+    });
 
   it("rejects Connect, gRPC-web and their preflight requests, and names the flag", async () => {
     const types = ["application/json", "application/connect+json", "application/grpc-web+proto"];

@@ -1,18 +1,14 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { Hono } from "hono";
 import { silentLogger } from "../lib/logger.ts";
-import { checkHost } from "./host-whitelist.ts";
+import { createHostCheck } from "./host-whitelist.ts";
 
-function appFor(allowed: readonly string[], secure = false): Hono {
-  const app = new Hono();
-  app.use(checkHost(allowed, () => secure, silentLogger));
-  app.get("/version", (context) => context.text("ok"));
-  return app;
+function appFor(allowed: readonly string[], secure = false): (host?: string) => Response | undefined {
+  const check = createHostCheck(allowed, silentLogger);
+  return (host) => check(new Map(host === undefined ? [] : [["host", host]]), { address: "", secure });
 }
 
-const request = (app: Hono, host?: string) =>
-  app.request("http://localhost/version", { headers: host === undefined ? {} : { host } });
+const request = async (app: ReturnType<typeof appFor>, host?: string) => app(host) ?? new Response("ok");
 
 it("rejects hosts that are not whitelisted, with etcd's text", async () => {
   const app = appFor(["localhost", "::1"]);

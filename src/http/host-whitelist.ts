@@ -3,31 +3,33 @@
  * to this server's address and reach the server through its visitors' browsers, but such requests still carry
  * that domain in the Host header.
  */
-import type { Context, MiddlewareHandler } from "hono";
 import { goQuote } from "../lib/go-quote.ts";
 import type { Logger } from "../lib/logger.ts";
+import type { Peer } from "../transport/grpc.ts";
+import type { HttpHeaders } from "../transport/http.ts";
 import { httpError } from "./text-response.ts";
 
-/** Rejects non-TLS requests whose host is not in `allowed`. An empty list or "*" allows every host. */
-export function checkHost(
+/**
+ * Returns a check that rejects non-TLS requests whose host is not in `allowed`, by returning the response. An empty list
+ * or "*" allows every host.
+ */
+export function createHostCheck(
   allowed: readonly string[],
-  isSecure: (context: Context) => boolean,
   logger: Logger,
-): MiddlewareHandler {
-  if (allowed.length === 0 || allowed.includes("*")) return (_, next) => next();
+): (headers: HttpHeaders, peer: Peer) => Response | undefined {
+  if (allowed.length === 0 || allowed.includes("*")) return () => undefined;
   const names = new Set(allowed);
-  return async (context, next) => {
-    if (isSecure(context)) return next();
-    const host = hostName(context);
-    if (names.has(host)) return next();
+  return (headers, peer) => {
+    if (peer.secure) return undefined;
+    const host = hostName(headers.get("host") ?? "");
+    if (names.has(host)) return undefined;
     logger.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
     return httpError(`${unrecognizedHostText(host)}\n`, 421);
   };
 }
 
 /** Returns the Host header without its port. A value that is not `host:port` is returned unchanged. */
-function hostName(context: Context): string {
-  const host = context.req.header("host") ?? "";
+function hostName(host: string): string {
   const match = /^(?:\[([^[\]]*)\]|([^:[\]]*)):[^:[\]]*$/.exec(host);
   return match ? (match[1] ?? match[2] ?? "") : host;
 }

@@ -1,9 +1,11 @@
 /** Incomplete JSON, Connect and gRPC-web requests count against the request budget. */
+
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { systemClock } from "../runtime/system-clock.ts";
 import { RequestAccount, RequestBudget } from "../transport/request-budget.ts";
 import { grpcMessage } from "../transport/testing/raw-client.ts";
+import { callHandler } from "../transport/testing/standard-fetch.ts";
 import { waitFor } from "../transport/testing/wait-for.ts";
 import { createHttpHandler } from "./app.ts";
 import { startTestApp, type TestApp, testHttpOptions } from "./testing/test-app.ts";
@@ -41,7 +43,7 @@ describe("a large request body", () => {
       const init = { method: "POST", headers: { "content-type": type }, body, duplex: "half" };
       const request = new Request(`http://localhost${path}`, init as RequestInit);
       const handler = createHttpHandler(testHttpOptions(app.routes));
-      const responding = handler(request, { address: "", secure: false, requests });
+      const responding = callHandler(handler, request, { address: "", secure: false, requests });
       await waitFor("the request to wait", () => requests.next !== undefined);
       assert.ok(sentBytes < valueBytes / 2, `${sentBytes} bytes`);
       releaseOther();
@@ -63,7 +65,11 @@ describe("a large request body", () => {
       bodies[count]!.enqueue(json.subarray(0, 100_000));
       const init = { method: "POST", body, duplex: "half" };
       const peer = { address: "", secure: false, requests: new RequestAccount(budget, 2 ** 20) };
-      const response = handler(new Request("http://localhost/v3/kv/put", init as RequestInit), peer);
+      const response = callHandler(
+        handler,
+        new Request("http://localhost/v3/kv/put", init as RequestInit),
+        peer,
+      );
       void Promise.resolve(response).then(({ status }) => statuses.push(status));
     }
     await waitFor("the last four to be rejected", () => statuses.length === 4);

@@ -1,4 +1,5 @@
 import type { Peer } from "../transport/grpc.ts";
+import type { HttpRequest } from "../transport/http.ts";
 import {
   overflowError,
   type Reservation,
@@ -22,13 +23,11 @@ export interface BodyOptions {
  *   memory, or if too many requests are waiting.
  */
 export async function* readBody(
-  request: Request,
+  { body, headers }: HttpRequest,
   options: BodyOptions,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const reader = request.body?.getReader();
-  if (reader === undefined) return;
   const account = options.peer.requests;
-  const length = Number(request.headers.get("content-length")) || Number.POSITIVE_INFINITY;
+  const length = Number(headers.get("content-length")) || Number.POSITIVE_INFINITY;
   let reservation: Reservation | undefined;
   let chargedBytes = 0;
   let isEvicted = false;
@@ -41,14 +40,14 @@ export async function* readBody(
     onGranted: () => wake(),
     onEvicted: () => {
       isEvicted = true;
-      reader.cancel().catch(() => {});
+      body.cancel();
     },
   };
   try {
     for (let totalBytes = 0; ; ) {
-      const { done, value } = await reader.read();
+      const value = await body.read();
       if (isEvicted) throw stalledRequestError();
-      if (done) return;
+      if (value === undefined) return;
       yield value;
       totalBytes += value.length;
       if (account === undefined || totalBytes >= length) continue;
@@ -69,7 +68,7 @@ export async function* readBody(
         await new Promise<void>((resolve) => {
           wake = resolve;
           // The body closes or fails when the client disconnects; the next read reports which.
-          reader.closed.then(wake, wake);
+          body.onClosed(resolve);
         });
       }
       if (reservation !== undefined) reservation.receivedBytes = bytes;
@@ -78,6 +77,6 @@ export async function* readBody(
   } finally {
     if (reservation !== undefined) account?.release(reservation);
     charge(0);
-    reader.cancel().catch(() => {});
+    body.cancel();
   }
 }

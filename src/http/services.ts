@@ -2,44 +2,40 @@
  * Serves the API over JSON, gRPC-web and Connect. Many servers only ever receive gRPC, so the code for these
  * protocols is loaded on first use.
  */
-import { type Context, Hono } from "hono";
+import type { Hono } from "hono";
 import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
-import type { Peer } from "../transport/grpc.ts";
+import type { FetchHandler } from "../transport/http.ts";
 import type { ConnectOptions } from "./connect/connect.ts";
+import { addRoute } from "./routing.ts";
 
 export interface ServicesOptions extends ConnectOptions {
   readonly services: readonly ServiceTable[];
 }
 
-/**
- * Adds the services' paths to `app`. `configure` gives the lazily loaded gateway the same fallback handler as
- * `app`.
- */
-export function addServices(app: Hono, options: ServicesOptions, configure: (subApp: Hono) => void): void {
-  const peerOf = (context: Context) => (context.env as { peer: Peer }).peer;
-  let connect: typeof import("./connect/connect.ts") | undefined;
+/** Adds the services' paths to `app`. */
+export function addServices(app: Hono, options: ServicesOptions): void {
   for (const method of options.services.flatMap(methodsOf)) {
-    app.all(method.path, async (context) => {
-      connect ??= await import("./connect/connect.ts");
-      return connect.serveConnect(context.req.raw, method, peerOf(context), options);
-    });
+    const load = async (): Promise<FetchHandler> => {
+      const { serveConnect } = await import("./connect/connect.ts");
+      return (request, peer) => serveConnect(request, method, peer, options);
+    };
+    addRoute(app, method.path, lazily(load));
   }
-  const loadGateway = async (): Promise<Hono> => {
-    const { addGateway } = await import("./json/gateway.ts");
-    const subApp = new Hono();
-    addGateway(subApp, { ...options, peerOf });
-    configure(subApp);
-    // The enclosing application handles errors.
-    subApp.onError((error) => {
-      throw error;
+  const gateway = lazily(async () => (await import("./json/gateway.ts")).createGateway(options));
+  addRoute(app, "/v3/*", gateway);
+  addRoute(app, "/v3beta/*", gateway);
+}
+
+/** Calls `load` at the first request. Once it has resolved, requests reach its handler synchronously. */
+function lazily(load: () => Promise<FetchHandler>): FetchHandler {
+  let loading: Promise<FetchHandler> | undefined;
+  let loaded: FetchHandler | undefined;
+  return (request, peer) => {
+    if (loaded !== undefined) return loaded(request, peer);
+    loading ??= load();
+    return loading.then((handler) => {
+      loaded = handler;
+      return handler(request, peer);
     });
-    return subApp;
   };
-  let loaded: Promise<Hono> | undefined;
-  const gateway = async (context: Context): Promise<Response> => {
-    loaded ??= loadGateway();
-    return (await loaded).fetch(context.req.raw, context.env);
-  };
-  app.all("/v3/*", gateway);
-  app.all("/v3beta/*", gateway);
 }

@@ -1,5 +1,5 @@
 /** Short text responses and redirects. */
-import type { MiddlewareHandler } from "hono";
+import type { HttpRequest } from "../transport/http.ts";
 
 /**
  * Creates a short text response with explicit headers. Without Content-Length it would use chunked encoding,
@@ -25,14 +25,13 @@ export const httpError = (
 ): Response => textResponse(text, status, { ...extraHeaders, "X-Content-Type-Options": "nosniff" });
 
 /**
- * Redirects paths with repeated slashes, as Go's `ServeMux` does. They typically come from a base URL with a trailing slash.
- * Uses status 307, which preserves the POST method. With `hasGateway`, `/v3` is also redirected to `/v3/`.
+ * Returns a redirect for a path with repeated slashes, as Go's `ServeMux` does. They typically come from a
+ * base URL with a trailing slash. Uses status 307, which preserves the POST method. With `hasGateway`, `/v3` is
+ * also redirected to `/v3/`.
  */
-export function redirectToCleanPath(hasGateway: boolean): MiddlewareHandler {
-  return async (context, next) => {
-    const { pathname, search } = new URL(context.req.url);
-    const clean = hasGateway && pathname === "/v3" ? "/v3/" : pathname.replaceAll(/\/{2,}/g, "/");
-    if (clean === pathname) return next();
-    return textResponse("", 307, { Location: `${clean}${search}` });
-  };
+export function redirectToCleanPath({ path, url }: HttpRequest, hasGateway: boolean): Response | undefined {
+  const isGatewayRoot = hasGateway && path === "/v3";
+  if (!isGatewayRoot && !path.includes("//")) return undefined;
+  const clean = isGatewayRoot ? "/v3/" : path.replaceAll(/\/{2,}/g, "/");
+  return textResponse("", 307, { Location: `${clean}${new URL(url).search}` });
 }

@@ -46,16 +46,15 @@ export function streamOf(
   );
 }
 
-/** Encodes and concatenates `texts` as UTF-8, yielding to the event loop whenever its budget is spent. */
-export async function encodeJoined(texts: Iterable<string>): Promise<Uint8Array> {
+/** Concatenates the chunks of `source`, yielding to the event loop whenever its budget is spent. */
+export async function joinChunks(source: Iterable<Uint8Array>): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
-  for (const text of texts) {
-    const chunk = encoder.encode(text);
+  for (const chunk of source) {
     length += chunk.length;
-    if (chunks.push(chunk) > 1) await yieldIfOverBudget();
+    chunks.push(chunk);
+    await yieldIfOverBudget();
   }
-  if (chunks.length === 1) return chunks[0]!;
   const joined = Buffer.allocUnsafeSlow(length);
   for (let chunk = chunks.pop(); chunk !== undefined; chunk = chunks.pop()) {
     length -= chunk.length;

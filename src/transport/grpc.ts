@@ -172,20 +172,3 @@ export interface GrpcLimits {
   /** If set, the three keepalive settings apply only to connections without TLS. */
   readonly isKeepalivePlaintextOnly?: boolean;
 }
-
-/** Handles all non-gRPC requests on the port. Compatible with Hono's `fetch`. */
-export interface FetchHandler {
-  (request: Request, peer: Peer): Response | Promise<Response>;
-  /** Controls WebSocket upgrades. If absent, upgrade requests are handled as ordinary requests. */
-  readonly webSockets?: WebSocketGuard;
-}
-
-/**
- * Decides which WebSocket upgrades are allowed. A WebSocket carries a POST to its path, with one message per
- * line of the request or response body.
- */
-export interface WebSocketGuard {
-  hasPath(path: string): boolean;
-  /** Resolves to an error response if the upgrade is denied, otherwise undefined. */
-  check(request: Request, peer: Peer): Promise<Response | undefined>;
-}

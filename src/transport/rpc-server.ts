@@ -5,12 +5,14 @@ import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { defaultFetchLimits, type FetchLimits } from "./fetch/fetch-limits.ts";
 import { Http1Server } from "./fetch/http1-server.ts";
-import { type FetchService, Http2Exchange } from "./fetch/http2-exchange.ts";
-import type { FetchHandler, GrpcLimits, GrpcRoutes, Peer } from "./grpc.ts";
+import { type FetchPlan, Http2Exchange, planFetch } from "./fetch/http2-exchange.ts";
+import type { FetchService } from "./fetch/respond.ts";
+import type { GrpcLimits, GrpcRoutes, Peer } from "./grpc.ts";
 import type { CallRecords, MethodCounters } from "./grpc-server/call-records.ts";
 import { GrpcService } from "./grpc-server/grpc-service.ts";
 import { type CallPlan, isGrpc } from "./grpc-server/plan.ts";
 import { ResponseBlocks } from "./grpc-server/response-blocks.ts";
+import type { FetchHandler } from "./http.ts";
 import { Http2Connection } from "./http2/connection.ts";
 import type { Http2Application, Http2Environment } from "./http2/environment.ts";
 import { type ConnectionLimits, defaultConnectionLimits } from "./http2/limits.ts";
@@ -163,7 +165,7 @@ export class RpcServer implements AdmittingServer {
     this.#secureEnvironment = limits.isKeepalivePlaintextOnly
       ? { ...this.#environment, keepalive: undefined }
       : this.#environment;
-    this.#http1 = new Http1Server(this.#fetchService, timers, () => this.#onIdle?.());
+    this.#http1 = new Http1Server(this.#fetchService, timers, clock, () => this.#onIdle?.());
     this.#admission = options.admission;
     this.#admission?.join(this);
   }
@@ -251,7 +253,7 @@ export class RpcServer implements AdmittingServer {
     if (inFlight.size > 0) {
       for (const connection of this.#connections) if (!hasFetches(connection)) connection.destroy();
       const stopped = errors.stopped();
-      forEachYielding([...inFlight], this.#environment.clock, (controller) => controller.abort(stopped));
+      forEachYielding([...inFlight], this.#environment.clock, (request) => request.abort(stopped));
       await this.#untilIdle(abortFlushMs);
     }
     for (const connection of this.#connections) connection.destroy();
@@ -329,13 +331,14 @@ export class RpcServer implements AdmittingServer {
   }
 
   #createApplication(): Http2Application<Http2Connection> {
-    const fetchPlan = { kind: "fetch" } as const;
     return {
       createStream: (connection: Http2Connection, id: number, head: RequestHead): Http2Stream => {
         if (head.plan === undefined) {
-          head.plan = isGrpc(head.contentType) ? this.#grpc.plan(head, head.contentType) : fetchPlan;
+          head.plan = isGrpc(head.contentType)
+            ? this.#grpc.plan(head, head.contentType)
+            : planFetch(head, (connection.peer as Peer).secure, this.#fetchService.limits);
         }
-        const plan = head.plan as CallPlan | typeof fetchPlan;
+        const plan = head.plan as CallPlan | FetchPlan;
         if (plan.kind === "fetch") return new Http2Exchange(connection, id, head, this.#fetchService);
         return this.#grpc.createStream(connection, id, head, plan);
       },

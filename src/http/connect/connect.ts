@@ -8,12 +8,14 @@
 import type { TableMethod } from "../../codec/message-table.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { GrpcCall, GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
+import type { GrpcCall, GrpcRoutes, Peer } from "../../transport/grpc.ts";
 import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
-import { Deframer } from "../../transport/grpc-server/deframer.ts";
+import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
+import { CompleteResponse, type HttpRequest, type HttpResponse } from "../../transport/http.ts";
 import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/local-call.ts";
+import { parseCommon } from "../json/parse-common.ts";
 import { jsonBytesMax, parseDocument } from "../json/parse-message.ts";
-import { writeMessage } from "../json/write-message.ts";
+import { messageJson, singleStepBytesMax, writeMessage } from "../json/write-message.ts";
 import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
@@ -35,38 +37,48 @@ const chunkBytes = 64 * 1024;
 const unauthenticatedJsonBytesMax = 16 * 1024;
 /** The JSON of a larger response message is generated twice, to measure and to send it, rather than held in memory. */
 const heldJsonBytesMax = 1024 * 1024;
+const jsonOptions = { camelCase: true };
 
 /** Serves one Connect or gRPC-web call. RPC errors are reported in the protocol's format. */
-export async function serveConnect(
-  request: Request,
+export function serveConnect(
+  request: HttpRequest,
   method: TableMethod,
   peer: Peer,
   options: ConnectOptions,
-): Promise<Response> {
+): HttpResponse | Promise<HttpResponse> {
   if (request.method !== "POST") return new Response(null, { status: 405, headers: { Allow: "POST" } });
-  const { headers, signal } = request;
+  const { headers, body } = request;
   const protocol = protocolOf(headers.get("content-type") ?? "", method.kind === "unary");
   if (protocol === undefined) return new Response(null, { status: 415 });
   try {
     const { routes, records } = options;
     const timeoutMs = checkHeaders(protocol, headers);
-    const metadata: Metadata = {
-      get: (name) => headers.get(name) ?? undefined,
-      entries: () => headers.entries(),
-    };
-    const call = new LocalCall(routes, { path: method.path, metadata, peer, timeoutMs, records });
-    if (signal.aborted) call.cancel(signal.reason);
-    else signal.addEventListener("abort", () => call.cancel(signal.reason), { once: true });
+    const call = new LocalCall(routes, { path: method.path, metadata: headers, peer, timeoutMs, records });
+    request.onAbort((reason) => call.cancel(reason));
     const exchange = { call, method, protocol, options };
+    const message = method.kind === "unary" ? commonMessage(exchange, body.peek()) : undefined;
+    if (message !== undefined) {
+      body.cancel();
+      return call.invoke(message, (outcome) =>
+        outcome instanceof EtcdError ? errorResponse(protocol, outcome) : respond(exchange, outcome),
+      );
+    }
     forwardRequests(exchange, request).catch((error: unknown) => call.fail(EtcdError.from(error)));
-    return await respond(exchange);
+    return call.next().then(
+      (first) => respond(exchange, first),
+      (cause: unknown) => errorResponse(protocol, cause),
+    );
   } catch (cause) {
-    const error = EtcdError.from(cause);
-    if (protocol.trailer) return completeResponse(protocol, [protocol.trailer(error)]);
-    return textResponse(JSON.stringify(connectError(error)), httpStatusOf(error.code), {
-      "Content-Type": "application/json",
-    });
+    return errorResponse(protocol, cause);
   }
+}
+
+function errorResponse(protocol: Protocol, cause: unknown): HttpResponse {
+  const error = EtcdError.from(cause);
+  if (protocol.trailer) return new CompleteResponse(protocol.head, [protocol.trailer(error)]);
+  return textResponse(JSON.stringify(connectError(error)), httpStatusOf(error.code), {
+    "Content-Type": "application/json",
+  });
 }
 
 interface Exchange {
@@ -76,8 +88,29 @@ interface Exchange {
   readonly options: ConnectOptions;
 }
 
+/**
+ * The message of a unary request whose entire `body` has arrived and needs no waiting. Returns undefined for any other
+ * request, including every invalid one, which `forwardRequests` then reads.
+ */
+function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8Array | undefined {
+  const { method, protocol, options } = exchange;
+  let message = body;
+  if (body !== undefined && protocol.trailer !== undefined) {
+    const length = body.length - messagePrefixBytes;
+    const isOneMessage =
+      length >= 0 &&
+      body[0] === 0 &&
+      ((body[1]! << 24) | (body[2]! << 16) | (body[3]! << 8) | body[4]!) === length;
+    message = isOneMessage ? body.subarray(messagePrefixBytes) : undefined;
+  }
+  if (message !== undefined && protocol.isJson) {
+    message = message.length > unauthenticatedJsonBytesMax ? undefined : parseCommon(method.input, message);
+  }
+  return message !== undefined && message.length <= options.maxReceiveBytes ? message : undefined;
+}
+
 /** Passes the messages of the request body to the handler. A method with one request runs only once the body is complete. */
-async function forwardRequests(exchange: Exchange, request: Request): Promise<void> {
+async function forwardRequests(exchange: Exchange, request: HttpRequest): Promise<void> {
   const { call, method, protocol, options } = exchange;
   const bytesMax = protocol.isJson ? jsonBytesMax(options.maxReceiveBytes) : options.maxReceiveBytes;
   const send = async (message: Uint8Array) =>
@@ -128,25 +161,26 @@ const cardinalityError = (count: string) =>
 
 async function toProtobuf({ call, method, options }: Exchange, json: Uint8Array): Promise<Uint8Array> {
   if (json.length > unauthenticatedJsonBytesMax) await options.authenticate?.(call);
-  const message = await runSteps(parseDocument(method.input, json));
+  const message = parseCommon(method.input, json) ?? (await runSteps(parseDocument(method.input, json)));
   if (message.length > options.maxReceiveBytes)
     throw messageTooLarge(message.length, options.maxReceiveBytes);
   return message;
 }
 
-/** Waits for the first response message, then streams the rest as the client reads. Rejects if the call fails before that. */
-async function respond(exchange: Exchange): Promise<Response> {
+/** Responds once the first response message is known. `first` is undefined if the call ended without one. */
+function respond(exchange: Exchange, first: MessageParts | undefined): HttpResponse {
   const { call, method, protocol } = exchange;
-  const first = await call.next();
-  const parts = first === undefined ? [] : await encode(exchange, first);
-  if (method.kind === "unary" && sizeOf(first ?? []) <= chunkBytes) {
+  if (method.kind === "unary" && first !== undefined && sizeOf(first) <= singleStepBytesMax) {
     call.release();
-    return completeResponse(
-      protocol,
-      protocol.trailer ? [...parts, protocol.trailer(undefined)] : [...parts],
-    );
+    const parts = protocol.isJson ? [messageJson(method.output, first, jsonOptions)] : first;
+    if (protocol.trailer === undefined) return new CompleteResponse(protocol.head, parts);
+    return new CompleteResponse(protocol.head, [
+      envelopePrefix(0, sizeOf(parts)),
+      ...parts,
+      protocol.trailer(undefined),
+    ]);
   }
-  const chunks = responseChunks(exchange, parts);
+  const chunks = responseChunks(exchange, first);
   const body = streamOf(
     async () => (await chunks.next()).value,
     () => call.cancel(),
@@ -154,24 +188,20 @@ async function respond(exchange: Exchange): Promise<Response> {
   return new Response(body, { headers: { "Content-Type": protocol.contentType, [bufferingHeader]: "no" } });
 }
 
-function completeResponse({ contentType }: Protocol, parts: MessageParts): Response {
-  const body = Buffer.concat(parts);
-  return new Response(body, { headers: { "Content-Type": contentType, "Content-Length": `${body.length}` } });
-}
-
 /** Every message starts a new chunk. A message counts against the connection's send budget until its last chunk is read. */
 async function* responseChunks(
   exchange: Exchange,
-  first: Iterable<Uint8Array>,
+  first: MessageParts | undefined,
 ): AsyncGenerator<Uint8Array, undefined> {
   const { call, protocol } = exchange;
   let error: EtcdError | undefined;
-  yield* coalesce(first);
   try {
-    for (let message = await call.next(); message; message = await call.next()) {
+    for (let message = first; message; message = await call.next()) {
       yield* coalesce(await encode(exchange, message));
     }
   } catch (cause) {
+    // Without a trailer, only an aborted response shows that the body is incomplete.
+    if (protocol.trailer === undefined) throw cause;
     error = EtcdError.from(cause);
   }
   if (protocol.trailer) yield protocol.trailer(error);
@@ -181,9 +211,7 @@ async function* responseChunks(
 /** One response message in the protocol's encoding, with its envelope prefix if the protocol has one. */
 async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Iterable<Uint8Array>> {
   if (!protocol.isJson) return protocol.trailer ? prefixed(sizeOf(message), message) : message;
-  function* json(): Generator<Uint8Array> {
-    for (const text of writeMessage(method.output, message, { camelCase: true })) yield Buffer.from(text);
-  }
+  const json = () => writeMessage(method.output, message, jsonOptions);
   if (protocol.trailer === undefined) return json();
   const { length, parts } = await runSteps(measure(json()));
   return prefixed(length, parts ?? json());

@@ -7,10 +7,14 @@ import { codeNames } from "../../errors/table.ts";
 import { messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
 import { encodeGrpcMessage } from "../../transport/grpc-server/response-blocks.ts";
 import { parseGrpcTimeout } from "../../transport/grpc-server/timeout.ts";
+import { type HttpHeaders, PreparedHead } from "../../transport/http.ts";
+import { putUint32 } from "../../transport/http2/frame-writer.ts";
 
 export interface Protocol {
   readonly contentType: string;
   readonly isJson: boolean;
+  /** The head of a response with status 200 that is sent at once. */
+  readonly head: PreparedHead;
   /** The request header that names a compression algorithm. */
   readonly encodingHeader: string;
   readonly timeoutHeader: string;
@@ -23,7 +27,7 @@ export interface Protocol {
   readonly trailer: ((error: EtcdError | undefined) => Uint8Array) | undefined;
 }
 
-type Family = Omit<Protocol, "contentType" | "isJson">;
+type Family = Omit<Protocol, "contentType" | "isJson" | "head">;
 
 const connectUnary: Family = {
   encodingHeader: "content-encoding",
@@ -59,7 +63,12 @@ const grpcWeb: Family = {
 function byContentType(connect: Family, connectPrefix: string): ReadonlyMap<string, Protocol> {
   const protocols = new Map<string, Protocol>();
   const add = (family: Family, contentType: string) =>
-    protocols.set(contentType, { ...family, contentType, isJson: contentType.endsWith("json") });
+    protocols.set(contentType, {
+      ...family,
+      contentType,
+      isJson: contentType.endsWith("json"),
+      head: new PreparedHead(200, { "Content-Type": contentType }),
+    });
   for (const codec of ["proto", "json"]) {
     add(connect, `${connectPrefix}${codec}`);
     add(grpcWeb, `application/grpc-web+${codec}`);
@@ -82,7 +91,7 @@ export function protocolOf(contentType: string, isUnary: boolean): Protocol | un
  * Validates the protocol's request headers and returns the timeout in milliseconds, if there is one.
  * @throws EtcdError Unimplemented for a compressed request, InvalidArgument for a malformed timeout.
  */
-export function checkHeaders(protocol: Protocol, headers: Headers): number | undefined {
+export function checkHeaders(protocol: Protocol, headers: HttpHeaders): number | undefined {
   const encoding = headers.get(protocol.encodingHeader) ?? "identity";
   if (encoding !== "identity") {
     throw new EtcdError(
@@ -91,7 +100,7 @@ export function checkHeaders(protocol: Protocol, headers: Headers): number | und
     );
   }
   const timeout = headers.get(protocol.timeoutHeader);
-  if (timeout === null) return undefined;
+  if (timeout === undefined) return undefined;
   const timeoutMs = protocol.parseTimeout(timeout);
   if (timeoutMs !== undefined) return timeoutMs;
   throw new EtcdError(GrpcCode.invalidArgument, `invalid ${protocol.timeoutHeader}: ${timeout}`);
@@ -105,9 +114,9 @@ export function connectError({ code, message }: EtcdError): { code: string; mess
 
 /** The five bytes that precede a message of `length` bytes. */
 export function envelopePrefix(flags: number, length: number): Uint8Array {
-  const prefix = Buffer.allocUnsafe(messagePrefixBytes);
+  const prefix = new Uint8Array(messagePrefixBytes);
   prefix[0] = flags;
-  prefix.writeUInt32BE(length, 1);
+  putUint32(prefix, 1, length);
   return prefix;
 }
 

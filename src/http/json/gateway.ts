@@ -6,53 +6,65 @@
  *
  * etclite extension: with `?keys=utf8`, bytes are plain text in both directions (see `plainTextOf`).
  */
-import type { Context, Hono } from "hono";
+import { getQueryParam } from "hono/utils/url";
 import { methodsOf, type ServiceTable, type TableMethod } from "../../codec/message-table.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
 import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { parseGrpcTimeout } from "../../transport/grpc-server/timeout.ts";
-import { LocalCall } from "../../transport/local/local-call.ts";
+import {
+  CompleteResponse,
+  type FetchHandler,
+  type HttpHeaders,
+  type HttpRequest,
+  type HttpResponse,
+  PreparedHead,
+} from "../../transport/http.ts";
+import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/local-call.ts";
 import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
-import { bufferingHeader, encodeJoined, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { bufferingHeader, joinChunks, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { parseCommon } from "./parse-common.ts";
 import { fromBase64, jsonBytesMax, parseMessage } from "./parse-message.ts";
 import { gatewayPaths } from "./paths.ts";
 import { ValueSplitter } from "./value-splitter.ts";
-import { chunkCharacters, escapeHtml, type WriteOptions, writeMessage } from "./write-message.ts";
+import {
+  escapeHtml,
+  messageJson,
+  singleStepBytesMax,
+  type WriteOptions,
+  writeMessage,
+} from "./write-message.ts";
 
 export interface GatewayOptions {
   readonly services: readonly ServiceTable[];
   readonly routes: GrpcRoutes;
-  readonly peerOf: (context: Context) => Peer;
   /** Records call statistics. */
   readonly records?: CallRecords | undefined;
   /** Maximum size of a request message, as protobuf. */
   readonly maxReceiveBytes: number;
 }
 
-/** Adds the gateway's paths to `app`. */
-export function addGateway(app: Hono, options: GatewayOptions): void {
+/** Creates the handler for all paths below /v3/ and /v3beta/. */
+export function createGateway(options: GatewayOptions): FetchHandler {
   const methods = new Map(options.services.flatMap(methodsOf).map((method) => [method.path, method]));
   const served = new Map<string, TableMethod>();
   for (const [path, name] of Object.entries(gatewayPaths)) {
     const method = methods.get(`/${name}`);
-    if (method) served.set(path, method);
+    if (method) served.set(path, method).set(path.replace("/v3/", "/v3beta/"), method);
   }
-  const serve = async (context: Context, prefix: string): Promise<Response> => {
-    const method = served.get(`/v3${unescaped(new URL(context.req.url).pathname).slice(prefix.length)}`);
+  return (request, peer) => {
+    const method = served.get(request.path) ?? served.get(unescaped(request.path));
     if (method === undefined) return errorResponse(new EtcdError(GrpcCode.notFound, "Not Found"));
-    if (context.req.method !== "POST") {
+    if (request.method !== "POST") {
       return errorResponse(new EtcdError(GrpcCode.unimplemented, "Method Not Allowed"));
     }
     try {
-      return await new Exchange(context, method, options).respond();
+      return new Exchange(request, peer, method, options).respond();
     } catch (error) {
-      return errorResponse(EtcdError.from(error));
+      return errorResponse(error);
     }
   };
-  app.all("/v3/*", (context) => serve(context, "/v3"));
-  app.all("/v3beta/*", (context) => serve(context, "/v3beta"));
 }
 
 /**
@@ -62,41 +74,64 @@ export function addGateway(app: Hono, options: GatewayOptions): void {
 class Exchange {
   readonly #method: TableMethod;
   readonly #options: GatewayOptions;
-  readonly #request: Request;
+  readonly #request: HttpRequest;
+  readonly #timeoutMs: number | undefined;
   readonly #isPlain: boolean;
   readonly #peer: Peer;
 
-  constructor(context: Context, method: TableMethod, options: GatewayOptions) {
+  /** @throws EtcdError InvalidArgument for a malformed timeout. */
+  constructor(request: HttpRequest, peer: Peer, method: TableMethod, options: GatewayOptions) {
     this.#method = method;
     this.#options = options;
-    this.#request = context.req.raw;
-    this.#isPlain = context.req.query("keys") === "utf8";
+    this.#request = request;
+    this.#timeoutMs = timeoutOf(request.headers);
+    this.#isPlain = request.url.includes("?") && getQueryParam(request.url, "keys") === "utf8";
     // As in etcd, whose gateway is a proxy, a client certificate does not identify a user here. Users must
     // send a token.
-    this.#peer = { ...options.peerOf(context), certificateCommonName: undefined };
+    this.#peer =
+      peer.certificateCommonName === undefined ? peer : { ...peer, certificateCommonName: undefined };
   }
 
-  async respond(): Promise<Response> {
-    const timeoutMs = timeoutOf(this.#request);
+  respond(): HttpResponse | Promise<HttpResponse> {
     if (this.#method.kind === "bidi_streaming") {
-      const call = this.#open(timeoutMs);
+      const call = this.#open();
       void this.#sendAll(call);
       return this.#streamingResponse(call);
     }
-    const message = await this.#firstMessage();
-    const call = this.#open(timeoutMs);
-    void call.send(message);
-    return this.#method.kind === "unary" ? this.#unaryResponse(call) : this.#streamingResponse(call);
+    const { body } = this.#request;
+    const json = body.peek();
+    const message = json && this.#parseCommon(json);
+    if (message !== undefined) {
+      body.cancel();
+      return this.#respondTo(message);
+    }
+    return this.#firstMessage()
+      .then((first) => this.#respondTo(first))
+      .catch(errorResponse);
   }
 
-  #open(timeoutMs: number | undefined): LocalCall {
+  #respondTo(message: Uint8Array): HttpResponse | Promise<HttpResponse> {
+    const { maxReceiveBytes } = this.#options;
+    if (message.length > maxReceiveBytes) throw messageTooLarge(message.length, maxReceiveBytes);
+    const call = this.#open();
+    if (this.#method.kind === "unary")
+      return call.invoke(message, (outcome) => this.#unaryResponse(call, outcome));
+    void call.send(message);
+    return this.#streamingResponse(call);
+  }
+
+  #open(): LocalCall {
     const { routes, records } = this.#options;
-    const { signal, headers } = this.#request;
     const { path } = this.#method;
-    const metadata = metadataOf(headers);
-    const call = new LocalCall(routes, { path, metadata, peer: this.#peer, timeoutMs, records });
-    if (signal.aborted) call.cancel(signal.reason);
-    else signal.addEventListener("abort", () => call.cancel(signal.reason), { once: true });
+    const metadata = metadataOf(this.#request.headers);
+    const call = new LocalCall(routes, {
+      path,
+      metadata,
+      peer: this.#peer,
+      timeoutMs: this.#timeoutMs,
+      records,
+    });
+    this.#request.onAbort((reason) => call.cancel(reason));
     return call;
   }
 
@@ -118,6 +153,7 @@ class Exchange {
   async #sendAll(call: LocalCall): Promise<void> {
     try {
       for await (const message of this.#messages()) {
+        if (message.length > this.#options.maxReceiveBytes) break;
         await call.send(message);
         if (call.isOver) return;
       }
@@ -134,46 +170,39 @@ class Exchange {
     for await (const chunk of readBody(this.#request, options)) {
       for (const value of splitter.pushInSteps(chunk)) {
         if (value === undefined) await yieldIfOverBudget();
-        else yield this.#parse(value);
+        else yield this.#parseCommon(value) ?? this.#parse(value);
       }
     }
     const last = splitter.end();
     if (last !== undefined) yield this.#parse(last);
   }
 
-  async #parse(value: Uint8Array): Promise<Uint8Array> {
-    const bytesOf = this.#isPlain ? bytesOfPlainText : fromBase64;
-    const message = await runSteps(parseMessage(this.#method.input, value, bytesOf));
-    const { maxReceiveBytes } = this.#options;
-    if (message.length > maxReceiveBytes) throw messageTooLarge(message.length, maxReceiveBytes);
-    return message;
+  #parseCommon(value: Uint8Array): Uint8Array | undefined {
+    return this.#isPlain ? undefined : parseCommon(this.#method.input, value);
+  }
+
+  #parse(value: Uint8Array): Promise<Uint8Array> {
+    return runSteps(parseMessage(this.#method.input, value, this.#isPlain ? bytesOfPlainText : fromBase64));
   }
 
   // ---- response ----
 
-  async #unaryResponse(call: LocalCall): Promise<Response> {
-    const message = (await call.next()) ?? [];
-    const chunks = writeMessage(this.#method.output, message, this.#writeOptions);
-    const first = chunks.next().value as string;
-    const second = chunks.next();
-    if (second.done) {
+  #unaryResponse(call: LocalCall, outcome: MessageParts | EtcdError): HttpResponse {
+    if (outcome instanceof EtcdError) return errorResponse(outcome);
+    const { output } = this.#method;
+    if (sizeOf(outcome) <= singleStepBytesMax) {
       call.release();
-      return new Response(first, { headers: { ...okHeaders, ...lengthOf(first) } });
+      return new CompleteResponse(okHead, [messageJson(output, outcome, this.#writeOptions)]);
     }
-    const all = (function* () {
-      yield first;
-      yield second.value;
-      yield* chunks;
-    })();
+    const chunks = writeMessage(output, outcome, this.#writeOptions);
+    const next = async (): Promise<Uint8Array | undefined> => {
+      const { done, value } = chunks.next();
+      if (!done) return value;
+      call.release();
+      return undefined;
+    };
     return new Response(
-      streamOf(
-        async () => {
-          const chunk = all.next().value as string | undefined;
-          if (chunk === undefined) call.release();
-          return chunk;
-        },
-        () => call.release(),
-      ),
+      streamOf(next, () => call.release()),
       { headers: okHeaders },
     );
   }
@@ -194,7 +223,7 @@ class Exchange {
       try {
         const message = first ?? (await call.next());
         first = undefined;
-        return message && (await encodeJoined(this.#line(message)));
+        return message && (await this.#line(message));
       } catch (error) {
         if (failed) return undefined;
         failed = true;
@@ -209,23 +238,29 @@ class Exchange {
     );
   }
 
-  *#line(message: readonly Uint8Array[]): Generator<string, void, undefined> {
+  #line(message: MessageParts): Uint8Array | Promise<Uint8Array> {
+    const { output } = this.#method;
     const options = { ...this.#writeOptions, escapeHtml: true };
-    let buffered = '{"result":';
-    for (const chunk of writeMessage(this.#method.output, message, options)) {
-      if (buffered.length >= chunkCharacters) {
-        yield buffered;
-        buffered = "";
-      }
-      buffered += chunk;
+    if (sizeOf(message) <= singleStepBytesMax) {
+      return Buffer.concat([lineStart, messageJson(output, message, options), lineEnd]);
     }
-    yield `${buffered}}\n`;
+    function* chunks(): Generator<Uint8Array> {
+      yield lineStart;
+      yield* writeMessage(output, message, options);
+      yield lineEnd;
+    }
+    return joinChunks(chunks());
   }
 
   get #writeOptions(): WriteOptions {
-    return this.#isPlain ? { textOf: plainTextOf } : {};
+    return this.#isPlain ? plainOptions : base64Options;
   }
 }
+
+const base64Options: WriteOptions = {};
+const plainOptions: WriteOptions = { textOf: plainTextOf };
+const lineStart = Buffer.from('{"result":');
+const lineEnd = Buffer.from("}\n");
 
 function unescaped(path: string): string {
   try {
@@ -240,15 +275,15 @@ const okHeaders = {
   "Grpc-Metadata-Content-Type": "application/grpc",
 };
 
-const lengthOf = (text: string) => ({ "Content-Length": String(Buffer.byteLength(text)) });
+const okHead = new PreparedHead(200, okHeaders);
 
 /**
  * Returns the `Grpc-Timeout` header in milliseconds.
  * @throws EtcdError InvalidArgument if it is malformed.
  */
-function timeoutOf(request: Request): number | undefined {
-  const text = request.headers.get("grpc-timeout");
-  if (text === null) return undefined;
+function timeoutOf(headers: HttpHeaders): number | undefined {
+  const text = headers.get("grpc-timeout");
+  if (text === undefined) return undefined;
   const timeout = parseGrpcTimeout(text);
   if (typeof timeout === "number") return timeout;
   throw new EtcdError(GrpcCode.invalidArgument, `invalid grpc-timeout: ${text}`);
@@ -257,11 +292,12 @@ function timeoutOf(request: Request): number | undefined {
 const errorLine = (code: number, message: string): string =>
   `${escapeHtml(JSON.stringify({ error: { code, message } }))}\n`;
 
-function errorResponse({ code, message }: EtcdError): Response {
-  const body = JSON.stringify({ code, message });
-  const headers: Record<string, string> = { "Content-Type": "application/json", ...lengthOf(body) };
+function errorResponse(error: unknown): CompleteResponse {
+  const { code, message } = EtcdError.from(error);
+  const headers: Record<string, string> = { "Content-Type": "application/json" };
   if (code === GrpcCode.unauthenticated) headers["WWW-Authenticate"] = message;
-  return new Response(body, { status: httpStatusOf(code), headers });
+  const body = Buffer.from(JSON.stringify({ code, message }));
+  return new CompleteResponse(new PreparedHead(httpStatusOf(code), headers), [body]);
 }
 
 const prefix = "grpc-metadata-";
@@ -270,13 +306,14 @@ const prefix = "grpc-metadata-";
  * Converts HTTP headers to gRPC metadata as grpc-gateway does: `Authorization` is kept, and `Grpc-Metadata-X`
  * becomes `x`.
  */
-function metadataOf(headers: Headers): Metadata {
-  const entries = new Map<string, string>();
-  for (const [name, value] of headers) {
-    if (name === "authorization") entries.set(name, value);
-    else if (name.startsWith(prefix)) entries.set(name.slice(prefix.length), value);
+function metadataOf(headers: HttpHeaders): Metadata {
+  const metadata = new Map<string, string>();
+  const authorization = headers.get("authorization");
+  if (authorization !== undefined) metadata.set("authorization", authorization);
+  for (const name of headers.keys()) {
+    if (name.startsWith(prefix)) metadata.set(name.slice(prefix.length), headers.get(name)!);
   }
-  return { get: (name) => entries.get(name), entries: () => entries };
+  return metadata;
 }
 
 const marker = "base64:";

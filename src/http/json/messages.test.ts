@@ -10,6 +10,8 @@ import {
   toJson,
 } from "@bufbuild/protobuf";
 import type { MessageTable } from "../../codec/message-table.ts";
+import { randomMessage } from "../../codec/testing/random-message.ts";
+import * as pb from "../../gen/etcdserverpb/rpc_pb.ts";
 import {
   LeaseTimeToLiveResponseSchema,
   MemberListResponseSchema,
@@ -23,9 +25,10 @@ import {
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
 import { Prng } from "../../lib/prng.ts";
 import { finish } from "../../lib/steps.ts";
-import { parseMessage } from "./parse-message.ts";
+import { parseCommon } from "./parse-common.ts";
+import { parseDocument, parseMessage } from "./parse-message.ts";
 import { ValueSplitter } from "./value-splitter.ts";
-import { writeMessage } from "./write-message.ts";
+import { messageJson, writeMessage } from "./write-message.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 const tableOf = (desc: DescMessage): MessageTable =>
@@ -84,6 +87,85 @@ describe("JSON transcoding", () => {
         const parts = [0, ...splits].map((start, i) => bytes.subarray(start, splits[i]));
         assert.equal(written(desc, parts), expected, `seed ${seed}`);
       }
+    }
+  });
+
+  const schemasNamed = (suffix: string) =>
+    Object.entries(pb).flatMap(([name, desc]) => (name.endsWith(suffix) ? [desc as DescMessage] : []));
+
+  it("writes random responses, integers of any size and values of any length as the library does", () => {
+    const seed = 3;
+    const prng = new Prng(seed);
+    const check = (desc: DescMessage, bytes: Uint8Array) => {
+      const expected = JSON.stringify(toJson(desc, fromBinary(desc, bytes)));
+      const options = { camelCase: true };
+      assert.equal(`${messageJson(tableOf(desc), [bytes], options)}`, expected, `seed ${seed}`);
+      assert.equal([...writeMessage(tableOf(desc), [bytes], options)].join(""), expected, `seed ${seed}`);
+    };
+    for (const desc of schemasNamed("ResponseSchema")) {
+      check(desc, toBinary(desc, randomMessage(prng, desc, { wide: true, depth: 2 })));
+    }
+    const checkRange = (init: Parameters<typeof create<typeof RangeResponseSchema>>[1]) =>
+      check(RangeResponseSchema, toBinary(RangeResponseSchema, create(RangeResponseSchema, init)));
+    for (let exponent = 0n; exponent < 64n; exponent++) {
+      for (const value of [2n ** exponent, 10n ** (exponent % 20n)].flatMap((power) => [power - 1n, power])) {
+        checkRange({ header: { clusterId: value, revision: BigInt.asIntN(64, -value) } });
+      }
+    }
+    for (const length of [1, 2, 3, 1023, 1024, 1025, 73_700, 200_000]) {
+      const value = Uint8Array.from({ length }, (_, at) => at * 37);
+      checkRange({ kvs: [{ value, lease: 1n }, { value }], count: 2n });
+    }
+  });
+
+  it("parses common JSON in one pass to the same bytes, and accepts nothing that is invalid", () => {
+    const seed = 5;
+    const prng = new Prng(seed);
+    const isAccepted = (desc: DescMessage, text: string): boolean => {
+      const actual = parseCommon(tableOf(desc), encode(text));
+      if (actual === undefined) return false;
+      assert.deepEqual(actual, finish(parseDocument(tableOf(desc), encode(text))), `${text} (seed ${seed})`);
+      return true;
+    };
+    const put = { key: "YQ==", value: "QUJD".repeat(60), lease: "9223372036854775807", prev_kv: false };
+    const common: readonly (readonly [DescMessage, JsonValue])[] = [
+      [RangeRequestSchema, { key: "YWI=", rangeEnd: "", limit: 0, sort_order: "DESCEND", sortTarget: 0 }],
+      [TxnRequestSchema, { compare: [{ version: "0" }, {}], success: [{ request_put: put }], failure: [] }],
+      [WatchRequestSchema, { create_request: { filters: ["NODELETE", 0], fragment: true, watch_id: 12 } }],
+      [pb.MemberAddRequestSchema, { peerURLs: ["http://a", ""] }],
+      [pb.MemberRemoveRequestSchema, { ID: "18446744073709551615" }],
+    ];
+    const edits = [
+      "",
+      "",
+      " ",
+      ...'{}[],:"\\=019-.e_é\n\0',
+      "null",
+      '"key":"",',
+      '"lease":1,',
+      '"value":"",',
+    ];
+    for (const [desc, json] of common) {
+      assert.ok(isAccepted(desc, JSON.stringify(json, undefined, 1)), desc.name);
+      const text = JSON.stringify(json);
+      for (let round = 0; round < 1_500; round++) {
+        const at = prng.below(text.length + 1);
+        isAccepted(
+          desc,
+          text.slice(0, at) + edits[prng.below(edits.length)] + text.slice(at + prng.below(2)),
+        );
+      }
+    }
+    for (const text of [
+      '{"key":"","key":""}',
+      '{"range_end":"","rangeEnd":""}',
+      '{"limit":9223372036854775808}',
+    ]) {
+      assert.equal(isAccepted(RangeRequestSchema, text), false);
+    }
+    assert.equal(isAccepted(TxnRequestSchema, '{"compare":[{"version":1,"lease":1}]}'), false);
+    for (const desc of schemasNamed("RequestSchema")) {
+      isAccepted(desc, JSON.stringify(toJson(desc, randomMessage(prng, desc, { wide: false, depth: 2 }))));
     }
   });
 

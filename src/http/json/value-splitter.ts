@@ -46,6 +46,14 @@ const isHex = (code: number): boolean =>
   isDigit(code) || (code >= 0x41 && code <= 0x46) || (code >= 0x61 && code <= 0x66);
 const isE = (code: number): boolean => code === 0x45 || code === 0x65;
 
+/** Whether a byte stands for itself in a string. */
+const isPlain = (code: number): boolean => code !== quote && code !== backslash && code >= 0x20;
+
+function skipPlain(chunk: Uint8Array, at: number): number {
+  while (at < chunk.length && isPlain(chunk[at]!)) at++;
+  return at;
+}
+
 export class ValueSplitter {
   readonly #valueBytesMax: number;
   #expect: Expect = Expect.value;
@@ -86,8 +94,8 @@ export class ValueSplitter {
         this.#isInValue = true;
         start = at;
       }
-      if (this.#expect === Expect.string && code !== quote && code !== backslash && code >= 0x20) {
-        at++;
+      if (this.#expect === Expect.string && isPlain(code)) {
+        at = skipPlain(chunk, at);
         continue;
       }
       const isConsumed = this.#step(code);

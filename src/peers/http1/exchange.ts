@@ -1,7 +1,8 @@
 /** One request and its response, as seen by a handler. */
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../lib/bytes.ts";
-import { HttpError, type HttpHeaders, type RequestHead } from "./head.ts";
+import type { HttpHeaders } from "../../transport/http.ts";
+import { HttpError, type RequestHead } from "../../transport/http1/head.ts";
 
 /** Receives a request body. Exactly one of `end` and `fail` is called, and nothing after it. */
 export interface BodyConsumer {

@@ -1,10 +1,7 @@
+import type { ParserLimits } from "../../transport/http1/head.ts";
+
 /** Limits of HTTP/1.1 between members. */
-export interface Http1Limits {
-  /** Maximum size of the start line plus headers, and of all trailers together. */
-  readonly headBytes: number;
-  readonly headers: number;
-  /** Maximum length of a chunk size line, including extensions. */
-  readonly chunkLineBytes: number;
+export interface Http1Limits extends ParserLimits {
   /** How long the server waits for a request head, including between requests on one connection. */
   readonly headTimeoutMs: number;
   /** Idle timeout while reading a body. Time during which the reader has paused the body does not count. */

@@ -1,5 +1,5 @@
 /** The client's request and buffered response types. */
-import type { HttpHeaders } from "./head.ts";
+import type { HttpHeaders } from "../../transport/http.ts";
 
 export interface HttpRequest {
   readonly method: string;

@@ -5,19 +5,19 @@
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import { Exchange, type ExchangeConnection, type OutgoingStream } from "./exchange.ts";
+import type { HttpHeaders } from "../../transport/http.ts";
 import {
   HttpError,
-  type HttpHeaders,
   parseRequestHead,
   type RequestHead,
   reasonOf,
   writeHead,
-} from "./head.ts";
+} from "../../transport/http1/head.ts";
+import { HttpParser } from "../../transport/http1/parser.ts";
+import { Exchange, type ExchangeConnection, type OutgoingStream } from "./exchange.ts";
 import { IdleTimer } from "./idle-timer.ts";
 import type { Http1Limits } from "./limits.ts";
 import { plain } from "./messages.ts";
-import { HttpParser } from "./parser.ts";
 
 export interface ServerConnectionOptions {
   readonly socket: Socket;

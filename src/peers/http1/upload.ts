@@ -2,9 +2,9 @@
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
+import type { HttpHeaders } from "../../transport/http.ts";
 import type { ClientConnection } from "./client-connection.ts";
 import { aborted } from "./dial.ts";
-import type { HttpHeaders } from "./head.ts";
 import type { HttpResponse } from "./messages.ts";
 
 export interface UploadBody {

@@ -5,9 +5,9 @@
 import { createHash, type Hash } from "node:crypto";
 import type { Message } from "../../codec/raftpb/message.ts";
 import { concatBytes } from "../../lib/bytes.ts";
+import type { HttpHeaders } from "../../transport/http.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
 import type { Exchange } from "../http1/exchange.ts";
-import type { HttpHeaders } from "../http1/head.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { SnapshotFile } from "./snapshot-dir.ts";
 import { snapshotDigestTrailer } from "./snapshot-uploader.ts";

@@ -1,57 +1,34 @@
+import type { RequestBody } from "../http.ts";
+
 /** Chunks of at least this size are kept by reference instead of being copied. */
 const uncopiedBytesMin = 32 * 1024;
+const noBytes = new Uint8Array(0);
+
+/** The connection or stream that fills a `BodyQueue`. */
+export interface BodySource {
+  /** Receives the number of bytes that left the queue, whether read or discarded. */
+  onBodyRemoved(bytes: number): void;
+  /** Called when the reader has to wait for more data. */
+  onBodyStarved?(): void;
+}
 
 /**
  * Buffers a request body between the connection and its reader. Small chunks are coalesced, so a body that
  * arrives one byte at a time uses no more memory than one that arrives at once.
  */
-export class BodyQueue {
-  /** The body to pass to the `Request` constructor. */
-  readonly stream: ReadableStream<Uint8Array>;
-  #bytes: Uint8Array = new Uint8Array(0);
+export class BodyQueue implements RequestBody {
+  readonly #source: BodySource;
+  #bytes: Uint8Array = noBytes;
   #length = 0;
   #isEnded = false;
   #isClosed = false;
+  #wasRead = false;
+  #failure: string | undefined = undefined;
   #wake: (() => void) | undefined = undefined;
-  #controller: ReadableStreamDefaultController<Uint8Array> | undefined = undefined;
+  #onClosed: (() => void) | undefined = undefined;
 
-  readonly #onRemoved: (bytes: number) => void;
-
-  /**
-   * `onRemoved` receives the number of bytes that left the queue, whether read or discarded. `onStarved` is
-   * called when the reader has to wait for more data.
-   */
-  constructor(onRemoved: (bytes: number) => void, onStarved?: () => void) {
-    this.#onRemoved = onRemoved;
-    this.stream = new ReadableStream<Uint8Array>(
-      {
-        start: (controller) => {
-          this.#controller = controller;
-        },
-        pull: async (controller) => {
-          if (this.#length === 0 && !this.#isEnded && !this.#isClosed) {
-            await new Promise<void>((resolve) => {
-              this.#wake = resolve;
-              onStarved?.();
-            });
-          }
-          if (this.#isClosed) return;
-          if (this.#length > 0) {
-            const chunk = this.#bytes.subarray(0, this.#length);
-            this.#bytes = new Uint8Array(0);
-            this.#length = 0;
-            controller.enqueue(chunk);
-            this.#onRemoved(chunk.length);
-          }
-          if (this.#isEnded && this.#length === 0) {
-            this.#isClosed = true;
-            controller.close();
-          }
-        },
-        cancel: () => this.#close(),
-      },
-      { highWaterMark: 0 },
-    );
+  constructor(source: BodySource) {
+    this.#source = source;
   }
 
   /** False once the body has been fully read, was cancelled, or has failed. */
@@ -59,19 +36,55 @@ export class BodyQueue {
     return !this.#isClosed;
   }
 
+  // ---- the reader's side ----
+
+  peek(): Uint8Array | undefined {
+    return this.#isEnded && !this.#wasRead && !this.#isClosed ? this.#buffered : undefined;
+  }
+
+  async read(): Promise<Uint8Array | undefined> {
+    this.#wasRead = true;
+    while (this.#length === 0 && !this.#isEnded && !this.#isClosed) {
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+        this.#source.onBodyStarved?.();
+      });
+    }
+    if (this.#failure !== undefined) throw new Error(this.#failure);
+    const chunk = this.#length > 0 ? this.#buffered : undefined;
+    if (this.#isEnded) this.cancel();
+    else this.#empty();
+    return chunk;
+  }
+
+  cancel(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#empty();
+    this.#notify();
+    this.#onClosed?.();
+  }
+
+  onClosed(listener: () => void): void {
+    if (this.#isClosed) listener();
+    else this.#onClosed = listener;
+  }
+
+  // ---- the connection's side ----
+
+  /** Appends bytes. Requires `isOpen`. */
   push(source: Uint8Array): void {
-    if (this.#length === 0 && source.length >= uncopiedBytesMin) {
-      this.#bytes = source;
-      this.#length = source.length;
-      this.#notify();
-      return;
+    if (this.#length === 0) {
+      // A view of a few bytes would keep an entire socket chunk alive.
+      this.#bytes = source.length >= uncopiedBytesMin ? source : new Uint8Array(source);
+    } else {
+      if (this.#bytes.length - this.#length < source.length) {
+        const larger = new Uint8Array(Math.max(this.#length * 2, this.#length + source.length));
+        larger.set(this.#buffered);
+        this.#bytes = larger;
+      }
+      this.#bytes.set(source, this.#length);
     }
-    if (this.#bytes.length - this.#length < source.length) {
-      const larger = new Uint8Array(Math.max(this.#length * 2, this.#length + source.length));
-      larger.set(this.#bytes.subarray(0, this.#length));
-      this.#bytes = larger;
-    }
-    this.#bytes.set(source, this.#length);
     this.#length += source.length;
     this.#notify();
   }
@@ -81,20 +94,22 @@ export class BodyQueue {
     this.#notify();
   }
 
-  /** Fails the stream with `cause` and discards buffered data. */
-  fail(cause: Error): void {
+  /** Discards buffered data, and makes `read` reject with an error that has this message. */
+  fail(message: string): void {
     if (this.#isClosed) return;
-    this.#close();
-    this.#controller?.error(cause);
-    this.#notify();
+    this.#failure = message;
+    this.cancel();
   }
 
-  #close(): void {
-    const dropped = this.#length;
-    this.#isClosed = true;
+  get #buffered(): Uint8Array {
+    return this.#length === this.#bytes.length ? this.#bytes : this.#bytes.subarray(0, this.#length);
+  }
+
+  #empty(): void {
+    const removed = this.#length;
     this.#length = 0;
-    this.#bytes = new Uint8Array(0);
-    this.#onRemoved(dropped);
+    this.#bytes = noBytes;
+    this.#source.onBodyRemoved(removed);
   }
 
   #notify(): void {

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { describe, it } from "node:test";
-import type { FetchHandler } from "../grpc.ts";
 import { RawClient, requestFields } from "../testing/raw-client.ts";
+import { standardHandler } from "../testing/standard-fetch.ts";
 import { TestServer } from "../testing/test-server.ts";
 import { waitFor } from "../testing/wait-for.ts";
 
@@ -52,7 +52,7 @@ async function http2(port: number, testRequest: TestRequest = {}): Promise<TestR
   return { status: Number(response.status), headers: response.headers, body: response.body.toString() };
 }
 
-const handler: FetchHandler = async (request, peer) => {
+const handler = standardHandler(async (request, peer) => {
   const url = new URL(request.url);
   switch (url.pathname) {
     case "/echo":
@@ -98,7 +98,7 @@ const handler: FetchHandler = async (request, peer) => {
     default:
       return new Response("hello\n");
   }
-};
+});
 
 for (const [version, send] of [
   ["HTTP/1.1", http1],
@@ -253,12 +253,12 @@ describe("fetch over HTTP/2", () => {
     let read: (() => void) | undefined;
     const server = await TestServer.start({
       connectionLimits: { streamWindowBytes: 65_535 },
-      fetch: async (request) => {
+      fetch: standardHandler(async (request) => {
         await new Promise<void>((resolve) => {
           read = resolve;
         });
         return new Response(`${(await request.arrayBuffer()).byteLength}`);
-      },
+      }),
     });
     const client = await RawClient.open(server.port);
     client.headers(1, requestFields("POST", "/"), false);
@@ -375,7 +375,7 @@ describe("fetch over HTTP/1.1", () => {
 
   it("does not limit the request body once the response has started", async () => {
     const server = await TestServer.start({
-      fetch: (request) => new Response(request.body),
+      fetch: standardHandler((request) => new Response(request.body)),
       fetchLimits: { maxBodyBytes: 1000 },
     });
     const socket = connect(server.port, "127.0.0.1");

@@ -1,89 +1,164 @@
-import type { ServerResponse } from "node:http";
-import type { UnsentBytes } from "../http2/unsent-bytes.ts";
+import type { CompleteResponse } from "../http.ts";
+import { reasonOf } from "../http1/head.ts";
 import type { ResponseSink } from "./respond.ts";
 
-export interface Http1ResponseOptions {
-  /** Bytes that may be buffered in the socket before `write` applies backpressure. */
-  readonly highWaterBytes: number;
-  readonly unsent: UnsentBytes;
-  /** Whether to close the connection after this response. Called when the response head is built. */
-  readonly isLast: () => boolean;
+/** The connection on which a response is sent. */
+export interface ResponseConnection {
+  readonly isClosed: boolean;
+  /** Whether the socket holds so much that the producer must wait. */
+  readonly isFull: boolean;
+  /** Whether the server is shutting down. */
+  readonly isStopping: boolean;
+  send(bytes: Uint8Array): void;
+  onResponseEnd(): void;
+  destroy(): void;
 }
 
-/** Sends a `Response` over HTTP/1.1. */
+/** The properties of a request that determine the framing of its response. */
+export interface ResponseFraming {
+  readonly isHead: boolean;
+  readonly isHttp10: boolean;
+  readonly keepAlive: boolean;
+}
+
+/** A larger body or chunk is written separately from its framing, instead of being copied. */
+const copiedBytesMax = 128 * 1024;
+
+/** Sends one response over HTTP/1.1. */
 export class Http1Response implements ResponseSink {
-  readonly #outgoing: ServerResponse;
-  readonly #options: Http1ResponseOptions;
+  /** Whether the connection closes after this response. */
+  isLast: boolean;
+  isHeadSent = false;
+  isEnded = false;
+  readonly #connection: ResponseConnection;
+  readonly #framing: ResponseFraming;
+  /** The head, while it waits for the first chunk. */
+  #head = "";
+  #isChunked = false;
   #writable: (() => void) | undefined = undefined;
 
-  constructor(outgoing: ServerResponse, options: Http1ResponseOptions) {
-    this.#outgoing = outgoing;
-    this.#options = options;
-    const wake = (): void => {
-      const writable = this.#writable;
-      this.#writable = undefined;
-      writable?.();
-    };
-    outgoing.on("drain", wake);
-    outgoing.on("close", wake);
-    outgoing.on("error", () => {});
+  constructor(connection: ResponseConnection, framing: ResponseFraming) {
+    this.#connection = connection;
+    this.#framing = framing;
+    this.isLast = !framing.keepAlive;
   }
 
   get isClosed(): boolean {
-    return this.#outgoing.destroyed || this.#outgoing.socket?.destroyed === true;
+    return this.isEnded || this.#connection.isClosed;
   }
 
-  /** Whether the response carried `Connection: close`. */
-  get wasLast(): boolean {
-    return this.#outgoing.getHeader("connection") === "close";
+  sendComplete({ head, parts, bodyBytes }: CompleteResponse): void {
+    head.http1 ??= headText(head.status, head.fields);
+    this.#head = `${head.http1}content-length: ${bodyBytes}\r\n${this.#headEnd()}`;
+    if (this.#framing.isHead) this.#send("", [], 0, "");
+    else this.#send("", parts, bodyBytes, "");
+    this.#finish();
   }
 
   writeHead(status: number, headers: Headers, hasBody: boolean): void {
-    if (this.#options.isLast()) this.#outgoing.setHeader("connection", "close");
-    const cookies = headers.getSetCookie();
-    for (const [name, value] of headers) {
-      if (name !== "set-cookie") this.#outgoing.setHeader(name, value);
+    let text = headText(status, headers);
+    if (!headers.has("content-length")) {
+      if (!hasBody) {
+        if (!this.#framing.isHead && status !== 204 && status !== 304) text += "content-length: 0\r\n";
+      } else if (this.#framing.isHttp10) {
+        this.isLast = true;
+      } else {
+        // As in etcd, a response without a Content-Length is chunked even if the entire body is available.
+        this.#isChunked = true;
+        text += "Transfer-Encoding: chunked\r\n";
+      }
     }
-    if (cookies.length > 0) this.#outgoing.setHeader("set-cookie", cookies);
-    this.#outgoing.statusCode = status;
-    if (!hasBody) this.#outgoing.end();
+    this.#head = text + this.#headEnd();
+    if (!hasBody) this.end();
+  }
+
+  #headEnd(): string {
+    this.isLast ||= this.#connection.isStopping;
+    if (this.isLast) return `connection: close\r\n${dateAndEmptyLine()}`;
+    return this.#framing.isHttp10 ? `connection: keep-alive\r\n${dateAndEmptyLine()}` : dateAndEmptyLine();
   }
 
   flush(): void {
-    if (!this.#outgoing.headersSent && !this.isClosed) this.#outgoing.flushHeaders();
+    this.#send("", [], 0, "");
   }
 
   write(bytes: Uint8Array): Promise<void> | undefined {
-    const hasCapacity = this.#corked(() => this.#outgoing.write(bytes));
-    if (hasCapacity || this.isClosed || this.#outgoing.writableLength < this.#options.highWaterBytes)
-      return undefined;
+    this.#sendChunk(bytes, "");
+    if (this.isClosed || !this.#connection.isFull) return undefined;
     return new Promise((resolve) => {
       this.#writable = resolve;
     });
   }
 
-  end(last?: Uint8Array): void {
-    this.#corked(() => {
-      // As in etcd, a response without a Content-Length is chunked even if the entire body is available.
-      if (last !== undefined) this.#outgoing.write(last);
-      this.#outgoing.end();
-    });
+  /** Resumes a producer that waits in `write`, because the socket has drained or closed. */
+  wake(): void {
+    const writable = this.#writable;
+    this.#writable = undefined;
+    writable?.();
   }
 
-  /**
-   * Runs `write` with the socket corked. Otherwise Bun sends the head, chunk sizes and chunks in separate
-   * packets.
-   */
-  #corked<Result>(write: () => Result): Result {
-    const { socket } = this.#outgoing;
-    socket?.cork();
-    const result = write();
-    socket?.uncork();
-    this.#options.unsent.count();
-    return result;
+  end(last?: Uint8Array): void {
+    this.#sendChunk(last, this.#isChunked ? "0\r\n\r\n" : "");
+    this.#finish();
   }
 
   abort(): void {
-    this.#outgoing.destroy();
+    this.#connection.destroy();
   }
+
+  #finish(): void {
+    if (this.isClosed) return;
+    this.isEnded = true;
+    this.#connection.onResponseEnd();
+  }
+
+  #sendChunk(bytes: Uint8Array | undefined, suffix: string): void {
+    // An empty chunk would end the body.
+    if (bytes === undefined || bytes.length === 0) this.#send("", [], 0, suffix);
+    else if (!this.#isChunked) this.#send("", [bytes], bytes.length, suffix);
+    else this.#send(`${bytes.length.toString(16)}\r\n`, [bytes], bytes.length, `\r\n${suffix}`);
+  }
+
+  /** Sends the head if it is still unsent, then `prefix`, the `length` bytes of `parts`, and `suffix`. */
+  #send(prefix: string, parts: readonly Uint8Array[], length: number, suffix: string): void {
+    const before = this.#head + prefix;
+    const totalBytes = before.length + length + suffix.length;
+    if (this.isClosed || totalBytes === 0) return;
+    this.#head = "";
+    this.isHeadSent = true;
+    const connection = this.#connection;
+    if (length > copiedBytesMax) {
+      for (const part of [Buffer.from(before, "latin1"), ...parts, Buffer.from(suffix, "latin1")]) {
+        if (part.length > 0) connection.send(part);
+      }
+      return;
+    }
+    const bytes = Buffer.allocUnsafe(totalBytes);
+    let at = bytes.write(before, 0, "latin1");
+    for (const part of parts) {
+      bytes.set(part, at);
+      at += part.length;
+    }
+    for (let index = 0; index < suffix.length; index++) bytes[at + index] = suffix.charCodeAt(index);
+    connection.send(bytes);
+  }
+}
+
+/** `Headers` and `PreparedHead` both guarantee that a field has no line break. */
+function headText(status: number, fields: Iterable<readonly [string, string]>): string {
+  let text = `HTTP/1.1 ${status} ${reasonOf(status)}\r\n`;
+  for (const [name, value] of fields) text += `${name}: ${value}\r\n`;
+  return text;
+}
+
+let dateSeconds = 0;
+let dateText = "";
+
+function dateAndEmptyLine(): string {
+  const seconds = Math.floor(Date.now() / 1000);
+  if (seconds !== dateSeconds) {
+    dateSeconds = seconds;
+    dateText = `Date: ${new Date(seconds * 1000).toUTCString()}\r\n\r\n`;
+  }
+  return dateText;
 }

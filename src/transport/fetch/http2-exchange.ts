@@ -1,21 +1,32 @@
-import type { FetchHandler, Peer } from "../grpc.ts";
+import type { Peer } from "../grpc.ts";
 import { encodeFields, type Field } from "../hpack/encoder.ts";
+import { CompleteResponse, HeaderMap, type HttpRequestHead } from "../http.ts";
 import type { Http2Connection } from "../http2/connection.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import { Http2Stream } from "../http2/stream.ts";
-import { BodyQueue } from "./body-queue.ts";
+import { BodyQueue, type BodySource } from "./body-queue.ts";
 import type { FetchLimits } from "./fetch-limits.ts";
+import { IncomingRequest } from "./incoming-request.ts";
 import { parseTarget } from "./request-target.ts";
-import { plainResponse, type ResponseSink, runHandler } from "./respond.ts";
+import { badRequest, bodyTooLarge, type FetchService, type ResponseSink, runHandler } from "./respond.ts";
 
-/** State shared by all HTTP exchanges of a server. */
-export interface FetchService {
-  readonly handler: FetchHandler;
-  readonly limits: FetchLimits;
-  readonly onError: (cause: unknown) => void;
-  /** Abort controllers of the requests in progress. */
-  readonly inFlight: Set<AbortController>;
+/** How to serve a non-gRPC request. Requests with identical header blocks share one plan. */
+export interface FetchPlan {
+  readonly kind: "fetch";
+  /** What the handler receives, or the response with which the transport rejects the request. */
+  readonly request: HttpRequestHead | CompleteResponse;
+}
+
+export function planFetch(head: RequestHead, isSecure: boolean, limits: FetchLimits): FetchPlan {
+  if (head.contentLength > limits.maxBodyBytes) return { kind: "fetch", request: bodyTooLarge() };
+  const { method, authority, fields } = head;
+  const target = parseTarget(head.path, isSecure);
+  if (target === undefined) return { kind: "fetch", request: badRequest("invalid URI for request") };
+  const headers = new HeaderMap();
+  for (let at = 0; at < fields.length; at += 2) headers.append(fields[at]!, fields[at + 1]!.trim());
+  if (authority) headers.set("host", authority.trim());
+  return { kind: "fetch", request: { method, url: target.url, path: target.path, headers } };
 }
 
 /** Connection-specific response headers, which HTTP/2 forbids (RFC 9113, 8.2.2). */
@@ -27,16 +38,20 @@ const hopFields: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-/** One non-gRPC request over HTTP/2. Converts frames to a `Request`, and the `Response` back to frames. */
-export class Http2Exchange extends Http2Stream<Http2Connection> implements ResponseSink {
+/** HPACK's literal field without indexing whose name is entry 28 of the static table, content-length. */
+const contentLengthName = Uint8Array.of(0x0f, 28 - 0x0f);
+
+/** One non-gRPC request over HTTP/2. Converts frames to an `HttpRequest`, and the response back to frames. */
+export class Http2Exchange extends Http2Stream<Http2Connection> implements ResponseSink, BodySource {
   readonly #service: FetchService;
-  readonly #controller = new AbortController();
-  #body: BodyQueue | undefined = undefined;
+  #request: IncomingRequest | undefined = undefined;
   /** Body bytes that the handler has not read. */
   #bufferedBytes = 0;
+  #isStarted = false;
   #isHeadSent = false;
   #writable: (() => void) | undefined = undefined;
 
+  /** `head.plan` must be a `FetchPlan`. */
   constructor(connection: Http2Connection, id: number, head: RequestHead, service: FetchService) {
     super(connection, id, head);
     this.#service = service;
@@ -47,68 +62,43 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
   }
 
   onOpen(): void {
-    const { limits, handler, onError } = this.#service;
-    if (this.head.contentLength > limits.maxBodyBytes) {
-      this.#sendError(413, "request body too large");
+    const { request } = this.head.plan as FetchPlan;
+    if (request instanceof CompleteResponse) {
+      this.sendComplete(request);
       return;
     }
-    let request: Request;
-    try {
-      request = this.#toRequest();
-    } catch (error) {
-      this.#sendError(400, `400 Bad Request: ${(error as Error).message}`);
-      return;
-    }
-    const start = () => void runHandler(handler, request, this.connection.peer as Peer, this, onError);
-    if (!this.connection.isOverloaded) start();
-    else this.#controller.signal.addEventListener("abort", this.connection.sendBudget.waitFor("call", start));
+    this.#request = new IncomingRequest(request, new BodyQueue(this));
+    this.#service.inFlight.add(this.#request);
+    // The rest of a small request is usually in the same socket read, so let the handler start with all of it.
+    if (this.remoteClosed) this.onRequestEnd();
+    else queueMicrotask(() => this.#start());
   }
 
-  #toRequest(): Request {
-    const { method, authority, path, fields } = this.head;
-    const headers = new Headers();
-    const cookies: string[] = [];
-    for (let at = 0; at < fields.length; at += 2) {
-      if (fields[at] === "cookie") cookies.push(fields[at + 1]!);
-      else headers.append(fields[at]!, fields[at + 1]!);
-    }
-    // Clients may split cookies into several fields for better compression (RFC 9113, 8.2.3).
-    if (cookies.length > 0) headers.set("cookie", cookies.join("; "));
-    if (authority) headers.set("host", authority);
-    const { url } = parseTarget(path, (this.connection.peer as Peer).secure);
-    const { signal } = this.#controller;
-    this.#service.inFlight.add(this.#controller);
-    if (this.remoteClosed || method === "GET" || method === "HEAD") {
-      return new Request(url, { method, headers, signal });
-    }
-    this.#body = new BodyQueue((bytes) => {
-      this.#changeBuffered(-bytes);
-      this.refillWindow();
-    });
-    const body = this.#body.stream;
-    return new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
-  }
-
-  #sendError(status: number, text: string): void {
-    const response = plainResponse(status, text);
-    void runHandler(
-      () => response,
-      new Request("http://localhost/"),
-      this.connection.peer as Peer,
-      this,
-      () => {},
-    );
+  #start(): void {
+    const request = this.#request;
+    if (this.#isStarted || request === undefined || this.localClosed) return;
+    this.#isStarted = true;
+    const { handler, onError } = this.#service;
+    const run = () => void runHandler(handler, request, this.connection.peer as Peer, this, onError);
+    if (!this.connection.isOverloaded) run();
+    else request.onAbort(this.connection.sendBudget.waitFor("call", run));
   }
 
   onData(bytes: Buffer, start: number, end: number): void {
-    if (!this.#body?.isOpen) return;
+    const body = this.#request?.body;
+    if (!body?.isOpen) return;
     if (!this.#isHeadSent && this.receivedBytes > this.#service.limits.maxBodyBytes) {
       this.reset(ErrorCode.enhanceYourCalm);
       this.onAborted();
       return;
     }
     this.#changeBuffered(end - start);
-    this.#body.push(bytes.subarray(start, end));
+    body.push(bytes.subarray(start, end));
+  }
+
+  onBodyRemoved(bytes: number): void {
+    this.#changeBuffered(-bytes);
+    this.refillWindow();
   }
 
   #changeBuffered(bytes: number): void {
@@ -121,17 +111,43 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
   }
 
   onRequestEnd(): void {
-    this.#body?.end();
+    this.#request?.body.end();
+    this.#start();
   }
 
   onAborted(): void {
-    this.#service.inFlight.delete(this.#controller);
-    this.#body?.fail(new Error("client disconnected"));
-    this.#controller.abort();
+    this.#release("client disconnected");
+    this.#request?.abort();
     this.onSent();
   }
 
+  /** Releases any unread part of the request body. */
+  #release(reason: string): void {
+    if (this.#request === undefined) return;
+    this.#service.inFlight.delete(this.#request);
+    this.#request.body.fail(reason);
+  }
+
   // ---- ResponseSink ----
+
+  sendComplete({ head, parts, bodyBytes }: CompleteResponse): void {
+    this.#isHeadSent = true;
+    head.http2 ??= Buffer.concat([
+      encodeFields([[":status", String(head.status)], ...head.fields]),
+      contentLengthName,
+    ]);
+    const digits = String(bodyBytes);
+    const block = new Uint8Array(head.http2.length + 1 + digits.length);
+    block.set(head.http2);
+    let at = head.http2.length;
+    block[at++] = digits.length;
+    for (let index = 0; index < digits.length; index++) block[at++] = digits.charCodeAt(index);
+    const hasBody = bodyBytes > 0 && this.head.method !== "HEAD";
+    this.sendHeaderBlock(block, !hasBody);
+    if (!hasBody) return;
+    this.queueMessage(parts, false);
+    this.finish(undefined);
+  }
 
   writeHead(status: number, headers: Headers, hasBody: boolean): void {
     this.#isHeadSent = true;
@@ -177,8 +193,6 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
 
   override closeLocal(): void {
     super.closeLocal();
-    this.#service.inFlight.delete(this.#controller);
-    // The response is complete, so release any unread part of the request body.
-    this.#body?.fail(new Error("the response is complete"));
+    this.#release("the response is complete");
   }
 }

@@ -1,14 +1,16 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, it } from "node:test";
-import type { FetchHandler } from "../grpc.ts";
+import type { FetchHandler } from "../http.ts";
 import { RawClient } from "../testing/raw-client.ts";
 import { TestServer } from "../testing/test-server.ts";
 import { parseTarget } from "./request-target.ts";
 
 describe("parseTarget", () => {
   const addressOf = (target: string) => {
-    const { url, host } = parseTarget(target, false);
+    const { url: href, path, host } = parseTarget(target, false)!;
+    const url = new URL(href);
+    assert.deepEqual([href, path], [url.href, url.pathname]);
     assert.equal(url.origin, "http://localhost");
     return [url.pathname + url.search, host];
   };
@@ -16,6 +18,7 @@ describe("parseTarget", () => {
   it("preserves the path and query", () => {
     for (const target of [
       "/",
+      "/etcdserverpb.KV/Range",
       "/v3/kv/put?keys=utf8",
       "//x/version",
       "/a%2fb%2F%2e%2e%2fc",
@@ -24,7 +27,7 @@ describe("parseTarget", () => {
       assert.deepEqual(addressOf(target), [target, undefined]);
     }
     assert.deepEqual(addressOf("*"), ["/", undefined]);
-    assert.equal(parseTarget("/", true).url.href, "https://localhost/");
+    assert.equal(parseTarget("/", true)?.url, "https://localhost/");
   });
 
   it("escapes characters that the URL parser would strip or reinterpret", () => {
@@ -49,12 +52,12 @@ describe("parseTarget", () => {
   });
 
   it("rejects invalid targets", () => {
-    for (const target of ["", "version", "?x", "a:1"]) assert.throws(() => parseTarget(target, false));
+    for (const target of ["", "version", "?x", "a:1"]) assert.equal(parseTarget(target, false), undefined);
   });
 });
 
 /** Responds with the request's URL and Host header. */
-const echoUrl: FetchHandler = ({ url, headers }) => new Response(`${url} ${headers.get("host")}`);
+const echoUrl: FetchHandler = ({ url, headers }) => new Response(`${url} ${headers.get("host") ?? null}`);
 
 describe("the host of a request", () => {
   const unusual = ["[fe80::1%eth0]:1", "[fe80::1%25eth0]:1", "::1", ":1", "", "a:b:c", "[::1", "a%zz", "a,b"];

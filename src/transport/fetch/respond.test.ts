@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { incomingOf } from "../testing/standard-fetch.ts";
 import { type ResponseSink, runHandler } from "./respond.ts";
 
 describe("a response whose head cannot be sent", () => {
@@ -13,6 +14,7 @@ describe("a response whose head cannot be sent", () => {
         throw error;
       },
       write: () => undefined,
+      sendComplete() {},
       flush() {},
       end() {},
       abort() {
@@ -22,7 +24,7 @@ describe("a response whose head cannot be sent", () => {
     for (const response of [new Response("body"), new Response(null, { status: 204 })]) {
       await runHandler(
         () => response,
-        new Request("http://localhost/"),
+        incomingOf(new Request("http://localhost/")),
         { address: "", secure: false },
         sink,
         (cause) => reported.push(cause),
@@ -39,6 +41,10 @@ describe("a response", () => {
     readonly isClosed = false;
     readonly events: string[] = [];
     #waiting: { event: string; resolve: () => void } | undefined;
+
+    sendComplete(): void {
+      this.#add("complete");
+    }
 
     writeHead(status: number): void {
       this.#add(`begin ${status}`);
@@ -73,10 +79,10 @@ describe("a response", () => {
     }
   }
 
-  const send = (sink: RecordingSink, response: Response): Promise<void> =>
+  const send = (sink: RecordingSink, response: Response) =>
     runHandler(
       () => response,
-      new Request("http://localhost/"),
+      incomingOf(new Request("http://localhost/")),
       { address: "", secure: false },
       sink,
       () => {},

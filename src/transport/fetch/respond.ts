@@ -1,9 +1,23 @@
 /** Runs a fetch handler and sends its response. Shared by HTTP/1.1 and HTTP/2. */
 import { systemClock } from "../../runtime/system-clock.ts";
-import type { FetchHandler, Peer } from "../grpc.ts";
+import type { Peer } from "../grpc.ts";
+import { CompleteResponse, type FetchHandler, type HttpResponse, PreparedHead } from "../http.ts";
+import type { FetchLimits } from "./fetch-limits.ts";
+import type { IncomingRequest } from "./incoming-request.ts";
+
+/** State shared by all HTTP exchanges of a server. */
+export interface FetchService {
+  readonly handler: FetchHandler;
+  readonly limits: FetchLimits;
+  readonly onError: (cause: unknown) => void;
+  /** The requests in progress. */
+  readonly inFlight: Set<IncomingRequest>;
+}
 
 /** The protocol-specific destination of a response. */
 export interface ResponseSink {
+  /** Sends an entire response, instead of the calls below. */
+  sendComplete(response: CompleteResponse): void;
   /**
    * Sets the status and headers. If `hasBody` is false, this completes the response. Otherwise the head may
    * be buffered until the first body chunk or `flush`.
@@ -30,33 +44,52 @@ function forbidsBody(status: number): boolean {
 }
 
 /**
- * Runs `handler` and streams its response into `sink`. Never rejects: if the handler throws, the client
+ * Runs `handler` and sends its response to `sink`. Never throws or rejects: if the handler does, the client
  * receives a 500 and the error goes to `onError`.
  */
-export async function runHandler(
+export function runHandler(
   handler: FetchHandler,
-  request: Request,
+  request: IncomingRequest,
   peer: Peer,
   sink: ResponseSink,
   onError: (cause: unknown) => void,
-): Promise<void> {
-  let response: Response;
+): Promise<void> | undefined {
+  let result: ReturnType<FetchHandler>;
   try {
-    response = await handler(request, peer);
+    result = handler(request, peer);
   } catch (cause) {
-    if (!request.signal.aborted) onError(cause);
-    response = new Response("Internal Server Error\n", { status: 500 });
+    result = Promise.reject(cause);
   }
-  if (sink.isClosed) {
-    await response.body?.cancel().catch(() => {});
-    return;
-  }
-  try {
-    await send(response, request.method, sink);
-  } catch (cause) {
+  if (!(result instanceof Promise)) return sendResponse(result, request.method, sink, onError);
+  return result.then(
+    (response) => sendResponse(response, request.method, sink, onError),
+    (cause: unknown) => {
+      if (!request.isAborted) onError(cause);
+      return sendResponse(plainResponse(500, "Internal Server Error\n"), request.method, sink, onError);
+    },
+  );
+}
+
+/** Sends the response to a request with this `method`. On failure, aborts `sink` and reports to `onError`. */
+export function sendResponse(
+  response: HttpResponse,
+  method: string,
+  sink: ResponseSink,
+  onError: (cause: unknown) => void,
+): Promise<void> | undefined {
+  const fail = (cause: unknown): void => {
     if (!sink.isClosed) onError(cause);
     sink.abort();
+  };
+  if (!(response instanceof CompleteResponse)) {
+    return sink.isClosed ? response.body?.cancel().catch(() => {}) : send(response, method, sink).catch(fail);
   }
+  try {
+    if (!sink.isClosed) sink.sendComplete(response);
+  } catch (cause) {
+    fail(cause);
+  }
+  return undefined;
 }
 
 async function send(response: Response, method: string, sink: ResponseSink): Promise<void> {
@@ -134,7 +167,13 @@ class CoalescingWriter {
   }
 }
 
+export const plainText = "text/plain; charset=utf-8";
+
 /** Creates a plain-text response for errors raised by the transport itself. */
-export function plainResponse(status: number, text: string): Response {
-  return new Response(text, { status, headers: { "content-type": "text/plain; charset=utf-8" } });
+export function plainResponse(status: number, text: string): CompleteResponse {
+  return new CompleteResponse(new PreparedHead(status, { "content-type": plainText }), [Buffer.from(text)]);
 }
+
+export const badRequest = (reason: string) => plainResponse(400, `400 Bad Request: ${reason}`);
+
+export const bodyTooLarge = () => plainResponse(413, "request body too large");

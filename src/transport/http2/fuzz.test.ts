@@ -10,6 +10,7 @@ import {
   requestFields,
   uint32,
 } from "../testing/raw-client.ts";
+import { standardHandler } from "../testing/standard-fetch.ts";
 import { TestServer } from "../testing/test-server.ts";
 import { waitFor } from "../testing/wait-for.ts";
 import { assertServes } from "../testing/with-client.ts";
@@ -76,7 +77,9 @@ describe("random frames", () => {
   it("affect only their own connection", async () => {
     const seed = Number(process.env["SEED"] ?? Date.now());
     const prng = new Prng(seed);
-    const server = await TestServer.start({ fetch: async (request) => new Response(await request.text()) });
+    const server = await TestServer.start({
+      fetch: standardHandler(async (request) => new Response(await request.text())),
+    });
     for (let round = 0; round < 150; round++) {
       const client = await RawClient.plain(server.port);
       client.send(clientPreface);

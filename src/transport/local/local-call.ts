@@ -72,6 +72,7 @@ export class LocalCall implements GrpcCall {
   /** The final status, once known. Queued messages are delivered before it. */
   #status: EtcdError | "ok" | undefined;
   #wake: (() => void) | undefined;
+  #onOver: (() => void) | undefined;
   #wantsDrain = false;
 
   #paused = false;
@@ -112,6 +113,33 @@ export class LocalCall implements GrpcCall {
    */
   async send(message: Uint8Array): Promise<void> {
     if (this.#paused && !this.isOver) await new Promise<void>((resolve) => this.#onResume.push(resolve));
+    this.#deliver(message);
+  }
+
+  /**
+   * Runs a unary call, and returns what `convert` makes of its response or error. The result is a promise only
+   * if the handler does not respond at once. The response stays charged to the send budget until `release` or `next`.
+   */
+  invoke<T>(message: Uint8Array, convert: (outcome: MessageParts | EtcdError) => T): T | Promise<T> {
+    this.#deliver(message);
+    if (this.isOver) return convert(this.#takeOutcome());
+    return new Promise((resolve, reject) => {
+      this.#onOver = () => {
+        try {
+          resolve(convert(this.#takeOutcome()));
+        } catch (cause) {
+          reject(cause);
+        }
+      };
+    });
+  }
+
+  #takeOutcome(): MessageParts | EtcdError {
+    this.#deliveredBytes = this.#chargedBytes;
+    return this.#responses.pop() ?? (this.#status instanceof EtcdError ? this.#status : []);
+  }
+
+  #deliver(message: Uint8Array): void {
     if (this.isOver) return;
     const handler = this.#handler;
     this.#record?.received(message.length);
@@ -314,10 +342,11 @@ export class LocalCall implements GrpcCall {
 
   #finish(status: EtcdError | "ok"): void {
     this.#status = status;
-    clearTimeout(this.#timer);
+    if (this.#timer !== undefined) clearTimeout(this.#timer);
     this.#recordEnd(status === "ok" ? GrpcCode.ok : status.code);
-    this.resume();
+    if (this.#paused) this.resume();
     this.#notify();
+    this.#onOver?.();
   }
 
   #recordEnd(code: GrpcCode): void {

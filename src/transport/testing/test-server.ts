@@ -1,5 +1,6 @@
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { FetchHandler, GrpcCall, GrpcHandler, GrpcLimits, Peer } from "../grpc.ts";
+import type { GrpcCall, GrpcHandler, GrpcLimits, Peer } from "../grpc.ts";
+import type { FetchHandler } from "../http.ts";
 import type { ConnectionError } from "../http2/protocol.ts";
 import type { Listener } from "../listen/listener.ts";
 import { RpcServer, type RpcServerOptions } from "../rpc-server.ts";

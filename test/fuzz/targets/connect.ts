@@ -1,9 +1,11 @@
 /** Connect and gRPC-web. The first byte of an input selects the method, the second the protocol and codec; the rest is the body. */
+
 import assert from "node:assert/strict";
 import { type DescMessage, fromBinary, fromJsonString, toBinary, toJsonString } from "@bufbuild/protobuf";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
 import { GrpcCode } from "../../../src/errors/etcd-error.ts";
 import { Prng } from "../../../src/lib/prng.ts";
+import { callHandler } from "../../../src/transport/testing/standard-fetch.ts";
 import type { Random } from "../../support/random.ts";
 import { awaitResponse, checkStatus, LiveServer, peer } from "../live-server.ts";
 import { methods } from "../methods.ts";
@@ -68,14 +70,16 @@ export async function open(random: Random): Promise<Target> {
       const format = formatOf(isUnary, input[1] ?? 0);
       const client = new AbortController();
       const headers = { "content-type": format.contentType, "connect-protocol-version": "1" };
-      const body = Uint8Array.from(input.subarray(2));
+      const sent = Uint8Array.from(input.subarray(2));
+      // A body that arrives with the head and one that is read later take different paths.
+      const [arrived, body = null] = input.length % 2 === 0 ? [sent] : [undefined, sent];
       const request = new Request(`http://a${path}`, {
         method: "POST",
         headers,
         body,
         signal: client.signal,
       });
-      const response = await awaitResponse(path, Promise.resolve(live.fetch(request, peer)));
+      const response = await awaitResponse(path, callHandler(live.fetch, request, peer, arrived));
       const bytes = response && (await awaitResponse(path, response.arrayBuffer()));
       client.abort();
       if (response && bytes) checkResponse(response, Buffer.from(bytes), format, output);

@@ -1,9 +1,11 @@
 /** Every path of the JSON gateway. The first byte of an input selects the path; the rest is the body. */
+
 import assert from "node:assert/strict";
 import { type DescMessage, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { randomMessage } from "../../../src/codec/testing/random-message.ts";
 import { gatewayPaths } from "../../../src/http/json/paths.ts";
 import { Prng } from "../../../src/lib/prng.ts";
+import { callHandler } from "../../../src/transport/testing/standard-fetch.ts";
 import type { Random } from "../../support/random.ts";
 import { awaitResponse, checkStatus, LiveServer, peer } from "../live-server.ts";
 import { methods } from "../methods.ts";
@@ -28,8 +30,10 @@ export async function open(random: Random): Promise<Target> {
       const { url, path, output } = routes[(input[0] ?? 0) % routes.length]!;
       const disconnect = new AbortController();
       const { signal } = disconnect;
-      const request = new Request(`http://a${url}`, { method: "POST", body: input.slice(1), signal });
-      const response = await awaitResponse(path, Promise.resolve(live.fetch(request, peer)));
+      // A body that arrives with the head and one that is read later take different paths.
+      const [arrived, body = null] = input.length % 2 === 0 ? [input.slice(1)] : [undefined, input.slice(1)];
+      const request = new Request(`http://a${url}`, { method: "POST", body, signal });
+      const response = await awaitResponse(path, callHandler(live.fetch, request, peer, arrived));
       const text = response && (await awaitResponse(path, firstLine(response)));
       disconnect.abort();
       if (response && text !== undefined) checkResponse(response.status, text, output);

@@ -2,6 +2,7 @@
  * HTTP/2 frames that carry gRPC. In an input, each frame is one byte each of type, flags, stream and length,
  * followed by the payload. Type 255 sends the payload as raw bytes.
  */
+
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { encodeFields } from "../../../src/transport/hpack/encoder.ts";
@@ -13,6 +14,7 @@ import {
   RawClient,
   uint32,
 } from "../../../src/transport/testing/raw-client.ts";
+import { standardHandler } from "../../../src/transport/testing/standard-fetch.ts";
 import { TestServer } from "../../../src/transport/testing/test-server.ts";
 import { assertServes } from "../../../src/transport/testing/with-client.ts";
 import type { Target } from "../target.ts";
@@ -60,7 +62,9 @@ function bomb(): Uint8Array {
 }
 
 export async function open(): Promise<Target> {
-  const server = await TestServer.start({ fetch: async (request) => new Response(await request.text()) });
+  const server = await TestServer.start({
+    fetch: standardHandler(async (request) => new Response(await request.text())),
+  });
   let other = await RawClient.open(server.port);
   let calls = 0;
   const assertResponds = async () => {

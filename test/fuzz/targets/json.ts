@@ -2,6 +2,7 @@
  * Compares the JSON gateway's mapping with the protobuf library's. The first byte of an input selects the
  * message type; the rest is JSON.
  */
+
 import assert from "node:assert/strict";
 import { type DescMessage, fromBinary, fromJson, type JsonValue, toBinary, toJson } from "@bufbuild/protobuf";
 import type { MessageTable } from "../../../src/codec/message-table.ts";
@@ -9,7 +10,8 @@ import { randomMessage } from "../../../src/codec/testing/random-message.ts";
 import { EtcdError } from "../../../src/errors/etcd-error.ts";
 import * as pb from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import * as tables from "../../../src/gen/tables/etcdserverpb/rpc.ts";
-import { parseMessage } from "../../../src/http/json/parse-message.ts";
+import { parseCommon } from "../../../src/http/json/parse-common.ts";
+import { parseDocument, parseMessage } from "../../../src/http/json/parse-message.ts";
 import { ValueSplitter } from "../../../src/http/json/value-splitter.ts";
 import { writeMessage } from "../../../src/http/json/write-message.ts";
 import { Prng } from "../../../src/lib/prng.ts";
@@ -47,6 +49,8 @@ export function open(random: Random): Target {
 
 function check(input: Uint8Array): void {
   const schema = schemas[(input[0] ?? 0) % schemas.length]!;
+  const common = parseCommon(tableOf(schema), input.slice(1));
+  if (common !== undefined) assert.deepEqual(common, finish(parseDocument(tableOf(schema), input.slice(1))));
   const values = catchExpected([EtcdError], () => {
     const splitter = new ValueSplitter(1_000_000);
     const found = [...splitter.push(input.slice(1))];

@@ -1,17 +1,17 @@
 /** The proxy's HTTP endpoints: health checks and metrics, for both the proxy and its upstream servers. */
 
-import { Hono } from "hono";
 import type { Client } from "../../../client/client.ts";
 import { range } from "../../../client/methods/kv.ts";
 import { Watcher } from "../../../client/watcher.ts";
 import { hasReason } from "../../../errors/etcd-error.ts";
 import { addPprof, type Profiles } from "../../../http/debug/pprof.ts";
 import { rejectOtherMethods } from "../../../http/health.ts";
-import { httpError, redirectToCleanPath, textResponse } from "../../../http/text-response.ts";
+import { createApp, handlerOf } from "../../../http/routing.ts";
+import { textResponse } from "../../../http/text-response.ts";
 import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics.ts";
-import type { FetchHandler } from "../../../transport/grpc.ts";
+import type { FetchHandler } from "../../../transport/http.ts";
 
 const readTimeoutMs = 1_000;
 const watchTimeoutMs = 3_000;
@@ -32,8 +32,7 @@ export interface ProxyHttpOptions {
 
 export function createProxyHttp(options: ProxyHttpOptions): FetchHandler {
   const { client, self, metrics, serverMetrics, logger, profiles } = options;
-  const app = new Hono();
-  app.use(redirectToCleanPath(false));
+  const app = createApp();
   const type = { "Content-Type": "text/plain; version=0.0.4; charset=utf-8" };
   app.get("/metrics", async (context) => {
     try {
@@ -59,8 +58,7 @@ export function createProxyHttp(options: ProxyHttpOptions): FetchHandler {
   app.get("/proxy/health", async () => healthResponse(await checkProxy(self)));
   for (const path of ["/health", "/proxy/health"]) rejectOtherMethods(app, path);
   if (profiles !== undefined) addPprof(app, profiles);
-  app.notFound(() => httpError("404 page not found\n", 404));
-  return (request) => app.fetch(request);
+  return handlerOf(app);
 }
 
 /** Returns why a read failed, or an empty string if it succeeded. Permission denied counts as success. */

@@ -1,25 +1,44 @@
 /** The WebSocket opening handshake (RFC 6455, 4.2) and the HTTP request derived from it. */
 import { createHash } from "node:crypto";
-import type { IncomingMessage } from "node:http";
+import {
+  CompleteResponse,
+  HeaderMap,
+  type HttpHeaders,
+  type HttpRequestHead,
+  PreparedHead,
+} from "../../http.ts";
+import { reasonOf } from "../../http1/head.ts";
+import { plainText } from "../respond.ts";
 
 /** Appended to the client's key (RFC 6455, 1.3). */
 const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/**
- * Returns the HTTP status with which to reject an invalid handshake, or undefined if the handshake is valid.
- */
-export function handshakeErrorStatus({ method, headers }: IncomingMessage): 400 | 405 | undefined {
+/** Returns the response with which to reject an invalid handshake, or undefined if the handshake is valid. */
+export function rejectHandshake(request: HttpRequestHead): CompleteResponse | undefined {
+  const status = handshakeErrorStatus(request);
+  if (status === undefined) return undefined;
+  const fields = {
+    "Content-Type": plainText,
+    "Sec-WebSocket-Version": "13",
+    "X-Content-Type-Options": "nosniff",
+  };
+  return new CompleteResponse(new PreparedHead(status, fields), [Buffer.from(`${reasonOf(status)}\n`)]);
+}
+
+function handshakeErrorStatus({ method, headers }: HttpRequestHead): 400 | 405 | undefined {
   if (method !== "GET") return 405;
-  const versions = String(headers["sec-websocket-version"] ?? "").split(",");
+  const versions = (headers.get("sec-websocket-version") ?? "").split(",");
   if (!versions.some((version) => version.trim() === "13")) return 400;
-  const key = headers["sec-websocket-key"] ?? "";
+  const key = headers.get("sec-websocket-key") ?? "";
   return /^[A-Za-z0-9+/]{22}==$/.test(key) ? undefined : 400;
 }
 
 /** Returns the 101 response to a valid handshake. */
-export function handshakeResponse({ headers }: IncomingMessage): string {
-  const accept = createHash("sha1").update(`${headers["sec-websocket-key"]}${keySuffix}`).digest("base64");
-  const protocolHeader = headers["sec-websocket-protocol"]?.startsWith("Bearer")
+export function handshakeResponse({ headers }: HttpRequestHead): string {
+  const accept = createHash("sha1")
+    .update(`${headers.get("sec-websocket-key")}${keySuffix}`)
+    .digest("base64");
+  const protocolHeader = headers.get("sec-websocket-protocol")?.startsWith("Bearer")
     ? "Sec-WebSocket-Protocol: Bearer\r\n"
     : "";
   return (
@@ -32,18 +51,21 @@ export function handshakeResponse({ headers }: IncomingMessage): string {
  * Returns the headers of the request that a WebSocket carries. Browsers cannot set `Authorization` on a
  * WebSocket, so the auth token arrives as the subprotocol list "Bearer, TOKEN" or as a cookie named `token`.
  */
-export function requestHeaders({ headers }: IncomingMessage): Headers {
-  const result = new Headers();
-  const protocol = headers["sec-websocket-protocol"];
+export function requestHeaders({ headers }: HttpRequestHead): HttpHeaders {
+  const result = new HeaderMap();
+  const protocol = headers.get("sec-websocket-protocol");
   if (protocol !== undefined && protocol !== "") {
     const at = protocol.indexOf("Bearer,");
-    result.set("authorization", at < 0 ? "" : `Bearer ${protocol.slice(at + "Bearer,".length).trim()}`);
+    result.set(
+      "authorization",
+      at < 0 ? "" : `Bearer ${protocol.slice(at + "Bearer,".length).trim()}`.trim(),
+    );
   }
   for (const name of ["host", "origin", "referer"] as const) {
-    const value = headers[name];
-    if (typeof value === "string") result.set(name, value);
+    const value = headers.get(name);
+    if (value !== undefined) result.set(name, value);
   }
-  const cookie = /(?:^|;)\s*token=("?)([^;"\s]*)\1\s*(?:;|$)/.exec(headers.cookie ?? "");
-  if (cookie) result.set("authorization", `Bearer ${cookie[2]}`);
+  const cookie = /(?:^|;)\s*token=("?)([^;"\s]*)\1\s*(?:;|$)/.exec(headers.get("cookie") ?? "");
+  if (cookie) result.set("authorization", `Bearer ${cookie[2]}`.trim());
   return result;
 }

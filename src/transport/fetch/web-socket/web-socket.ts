@@ -3,13 +3,14 @@
  * the response body are outgoing messages. etcd's gateway does the same, for browsers that cannot stream a
  * request body.
  */
-import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Peer } from "../../grpc.ts";
+import { CompleteResponse, type HttpRequestHead, type HttpResponse } from "../../http.ts";
 import type { UnsentBytes } from "../../http2/unsent-bytes.ts";
-import type { CoarseTimers } from "../../timers/coarse-timers.ts";
-import { BodyQueue } from "../body-queue.ts";
-import type { FetchService } from "../http2-exchange.ts";
+import type { CoarseTimers, TimerEntry } from "../../timers/coarse-timers.ts";
+import { BodyQueue, type BodySource } from "../body-queue.ts";
+import { IncomingRequest } from "../incoming-request.ts";
+import type { FetchService } from "../respond.ts";
 import { ClientFrameReader, FrameError, type FrameSink } from "./frame-reader.ts";
 import { CloseCode, encodeClose, encodeFrame, Opcode } from "./frames.ts";
 import { handshakeResponse, requestHeaders } from "./handshake.ts";
@@ -20,23 +21,25 @@ const closeWaitMs = 5_000;
 const newline = Buffer.from("\n");
 
 export interface WebSocketOptions extends FetchService {
-  readonly incoming: IncomingMessage;
+  /** The upgrade request, which must be valid. */
+  readonly handshake: HttpRequestHead;
   readonly socket: Duplex;
-  readonly url: URL;
   readonly peer: Peer;
   readonly timers: CoarseTimers;
   /** Tracks the bytes buffered in `socket`. */
   readonly unsent: UnsentBytes;
 }
 
-export class WebSocketConnection implements FrameSink {
+/** The HTTP/1.1 connection that was upgraded passes on the events of its socket. */
+export class WebSocketConnection implements FrameSink, BodySource {
   readonly #socket: Duplex;
   readonly #options: WebSocketOptions;
-  readonly #controller = new AbortController();
+  readonly #request: IncomingRequest;
   readonly #reader: ClientFrameReader;
   readonly #body: BodyQueue;
   #heldBytes = 0;
   #isClosing = false;
+  #closeTimer: TimerEntry | undefined;
   /** Payload of a pong that is deferred until the socket drains. */
   #pendingPong: Buffer | undefined;
   #wake: (() => void) | undefined;
@@ -44,27 +47,24 @@ export class WebSocketConnection implements FrameSink {
   /** Completes the handshake and starts the request. */
   constructor(options: WebSocketOptions) {
     this.#options = options;
-    const { socket, limits, inFlight } = options;
+    const { socket, limits, inFlight, handshake } = options;
     this.#socket = socket;
     this.#reader = new ClientFrameReader(this, limits.maxBodyBytes);
-    this.#body = new BodyQueue((bytes) => {
-      this.#heldBytes -= bytes;
-      if (this.#heldBytes < limits.bodyHighWaterBytes) socket.resume();
-    });
-    socket.on("data", (chunk: Buffer) => this.#read(chunk));
-    socket.on("drain", () => this.#onDrain());
-    socket.on("error", () => {});
-    socket.on("end", () => this.#socket.destroy());
-    inFlight.add(this.#controller);
-    socket.on("close", () => {
-      inFlight.delete(this.#controller);
-      this.#controller.abort();
-      this.#body.fail(new Error("client disconnected"));
-      this.#onDrain();
-    });
-    socket.write(handshakeResponse(options.incoming));
-    socket.resume();
+    this.#body = new BodyQueue(this);
+    const { url, path } = handshake;
+    const head = { method: "POST", url, path, headers: requestHeaders(handshake) };
+    this.#request = new IncomingRequest(head, this.#body);
+    inFlight.add(this.#request);
+    socket.write(Buffer.from(handshakeResponse(handshake)));
     void this.#serve();
+  }
+
+  onSocketClosed(): void {
+    this.#closeTimer?.cancel();
+    this.#options.inFlight.delete(this.#request);
+    this.#request.abort();
+    this.#body.fail("client disconnected");
+    this.onDrain();
   }
 
   /** Sends a close frame and gives the client `closeWaitMs` to reply. */
@@ -79,20 +79,19 @@ export class WebSocketConnection implements FrameSink {
     this.#body.end();
     // Keep reading, but only to receive the client's close frame.
     this.#socket.resume();
-    const timer = this.#options.timers.arm(closeWaitMs, { onTimer: () => this.#socket.destroy() });
-    this.#socket.on("close", () => timer.cancel());
+    this.#closeTimer = this.#options.timers.arm(closeWaitMs, { onTimer: () => this.#socket.destroy() });
   }
 
   // ---- from the client ----
 
-  #read(chunk: Buffer): void {
+  onData(chunk: Buffer): void {
     try {
       this.#reader.read(chunk);
     } catch (error) {
       const { code, message } =
         error instanceof FrameError ? error : { code: CloseCode.internalError, message: "" };
       this.close(code, message);
-      this.#controller.abort();
+      this.#request.abort();
       // The next frame boundary is unknown, so parsing cannot continue.
       this.#socket.end();
     }
@@ -103,6 +102,11 @@ export class WebSocketConnection implements FrameSink {
     this.#heldBytes += bytes.length;
     this.#body.push(bytes);
     if (this.#heldBytes >= this.#options.limits.bodyHighWaterBytes) this.#socket.pause();
+  }
+
+  onBodyRemoved(bytes: number): void {
+    this.#heldBytes -= bytes;
+    if (this.#heldBytes < this.#options.limits.bodyHighWaterBytes) this.#socket.resume();
   }
 
   onMessageEnd(): void {
@@ -117,7 +121,7 @@ export class WebSocketConnection implements FrameSink {
 
   onClose(code: number | undefined): void {
     if (!this.#isClosing) this.#sendClose(encodeClose(code));
-    this.#controller.abort();
+    this.#request.abort();
     this.#socket.end();
   }
 
@@ -127,7 +131,7 @@ export class WebSocketConnection implements FrameSink {
     return this.#socket.writableLength >= this.#options.limits.bodyHighWaterBytes;
   }
 
-  #onDrain(): void {
+  onDrain(): void {
     if (this.#pendingPong !== undefined && !this.#isClosing) {
       this.#socket.write(encodeFrame(Opcode.pong, [this.#pendingPong]));
     }
@@ -138,29 +142,21 @@ export class WebSocketConnection implements FrameSink {
   }
 
   async #serve(): Promise<void> {
-    const { handler, peer, url, incoming, onError } = this.#options;
-    const { signal } = this.#controller;
+    const { handler, peer, onError } = this.#options;
+    const request = this.#request;
     try {
-      const headers = requestHeaders(incoming);
-      const body = this.#body.stream;
-      const request = new Request(url, {
-        method: "POST",
-        headers,
-        body,
-        signal,
-        duplex: "half",
-      } as RequestInit);
-      const response = await handler(request, peer);
-      await this.#sendResponse(response);
+      await this.#sendResponse(await handler(request, peer));
       // If the request was aborted while the client is still connected, the server is shutting down.
-      this.close(signal.aborted ? CloseCode.goingAway : CloseCode.normal);
+      this.close(request.isAborted ? CloseCode.goingAway : CloseCode.normal);
     } catch (cause) {
-      if (!signal.aborted) onError(cause);
+      if (!request.isAborted) onError(cause);
       this.close(CloseCode.internalError);
     }
   }
 
-  async #sendResponse({ body }: Response): Promise<void> {
+  async #sendResponse(response: HttpResponse): Promise<void> {
+    const { body } =
+      response instanceof CompleteResponse ? new Response(Buffer.concat(response.parts)) : response;
     const lines = new LineFrames();
     const reader = body?.getReader();
     for (;;) {

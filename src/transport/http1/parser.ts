@@ -3,16 +3,8 @@
  * incomplete head, so a body of any size passes in constant memory.
  */
 import { Buffer } from "node:buffer";
-import {
-  type BodyKind,
-  chunked,
-  HttpError,
-  type HttpHeaders,
-  headLines,
-  parseHeaders,
-  untilClose,
-} from "./head.ts";
-import type { Http1Limits } from "./limits.ts";
+import type { HttpHeaders } from "../http.ts";
+import { type BodyKind, chunked, HttpError, type ParserLimits, parseHeaders, untilClose } from "./head.ts";
 
 /** Parser callbacks. `onBody` receives views into the input. Any callback may call `stop`. */
 export interface HttpSink<Head> {
@@ -25,19 +17,26 @@ export interface HttpSink<Head> {
 const noTrailers: HttpHeaders = new Map();
 const cr = 0x0d;
 const lf = 0x0a;
+const tab = 0x09;
+/** A longer head is not remembered, which bounds the memory of an idle connection. */
+const rememberedBytesMax = 2048;
+/** Each held input counts as at least this many bytes, for the objects that represent it. */
+const heldInputBytesMin = 256;
 
 type State = "head" | "data" | "chunkSize" | "chunkData" | "chunkEnd" | "trailers";
 
 export class HttpParser<Head extends { readonly body: BodyKind }> {
-  readonly #parseHead: (lines: readonly string[], limits: Http1Limits) => Head;
-  readonly #limits: Http1Limits;
+  readonly #parseHead: (lines: readonly string[], limits: ParserLimits) => Head;
+  readonly #limits: ParserLimits;
   readonly #sink: HttpSink<Head>;
   #state: State = "head";
   /** An incomplete head or trailer section. */
   #text: Uint8Array[] = [];
   #textBytes = 0;
-  /** The last bytes of `#text`, to detect a terminator that spans two inputs. */
-  #tail = "";
+  /** How many bytes of the terminator, CR LF CR LF, are at the end of `#text`. */
+  #matched = 0;
+  /** The previous head and its bytes. Clients repeat heads, and the same bytes need not be parsed again. */
+  #last: { readonly bytes: Uint8Array; readonly head: Head } | undefined = undefined;
   /** Bytes remaining in the body or chunk; Infinity if the body ends with the connection. */
   #left = 0;
   #line = "";
@@ -47,8 +46,8 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
   #held: Uint8Array[] = [];
 
   constructor(
-    parseHead: (lines: readonly string[], limits: Http1Limits) => Head,
-    limits: Http1Limits,
+    parseHead: (lines: readonly string[], limits: ParserLimits) => Head,
+    limits: ParserLimits,
     sink: HttpSink<Head>,
   ) {
     this.#parseHead = parseHead;
@@ -59,6 +58,18 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
   /** Whether the last message is complete and no byte of the next has arrived. */
   get isIdle(): boolean {
     return this.#state === "head" && this.#textBytes === 0 && this.#held.length === 0;
+  }
+
+  /** Whether more than `bytes` of input wait for `resume`. */
+  holdsMoreThan(bytes: number): boolean {
+    let heldBytes = 0;
+    for (const input of this.#held) heldBytes += Math.max(input.length, heldInputBytesMin);
+    return heldBytes > bytes;
+  }
+
+  /** Whether the parser will pass this same object to `onHead` if the next head is identical. */
+  remembers(head: Head): boolean {
+    return this.#last?.head === head;
   }
 
   /** Buffers all unparsed and new input until `resume`. The caller should also pause the socket. */
@@ -110,6 +121,8 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     while (at < bytes.length && !this.#stopped) {
       switch (this.#state) {
         case "head":
+          at = this.#textBytes === 0 ? this.#startHead(bytes, at) : this.#readText(bytes, at);
+          break;
         case "trailers":
           at = this.#readText(bytes, at);
           break;
@@ -126,53 +139,64 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     return at;
   }
 
+  #startHead(bytes: Uint8Array, from: number): number {
+    // Some clients send an empty line after a body (RFC 9112, 2.2).
+    if (bytes[from] === cr || bytes[from] === lf) return from + 1;
+    const last = this.#last;
+    if (last === undefined || !startsWith(bytes, from, last.bytes)) return this.#readText(bytes, from);
+    this.#headComplete(last.head);
+    return from + last.bytes.length;
+  }
+
   /** Reads a head or trailer section, up to the empty line. */
   #readText(bytes: Uint8Array, from: number): number {
-    const end = this.#findEnd(bytes, from);
-    const to = end < 0 ? bytes.length : end;
+    const to = this.#scan(
+      bytes,
+      from,
+      Math.min(bytes.length, from + this.#limits.headBytes - this.#textBytes),
+    );
     this.#text.push(bytes.subarray(from, to));
     this.#textBytes += to - from;
-    if (this.#textBytes > this.#limits.headBytes) throw new HttpError("head too large");
-    if (end < 0) {
+    if (this.#matched < 4) {
+      if (to < bytes.length) throw new HttpError("head too large", 431);
       // A peer that sends one byte at a time must not create one array element per byte.
       if (this.#text.length > 64) this.#text = [Buffer.concat(this.#text)];
-      this.#tail = (this.#tail + latin1(bytes.subarray(Math.max(from, to - 3), to))).slice(-3);
       return to;
     }
-    const text = this.#text.length === 1 ? this.#text[0]! : Buffer.concat(this.#text);
+    // This copy does not keep the socket's chunk alive.
+    const text = Buffer.concat(this.#text);
     this.#text = [];
     this.#textBytes = 0;
-    this.#tail = "";
-    if (this.#state === "head") this.#headComplete(headLines(text.subarray(0, text.length - 4)));
+    this.#matched = 0;
+    const lines = text.length > 2 ? text.toString("latin1", 0, text.length - 4).split("\r\n") : [];
+    if (this.#state === "trailers") this.#complete(parseHeaders(lines, 0, this.#limits));
     else {
-      const lines = text.length > 2 ? headLines(text.subarray(0, text.length - 4)) : [];
-      this.#complete(parseHeaders(lines, 0, this.#limits));
+      const head = this.#parseHead(lines, this.#limits);
+      this.#last = text.length <= rememberedBytesMax ? { bytes: text, head } : undefined;
+      this.#headComplete(head);
     }
     return to;
   }
 
   /**
-   * Returns the offset after the terminating empty line, or -1. A trailer section may consist of that line
-   * only.
+   * Advances `#matched` over `bytes[from, to)`. Returns the offset after the terminator, or else `to`.
+   * @throws HttpError for a bare CR or LF or another control character, which parsers interpret differently.
    */
-  #findEnd(bytes: Uint8Array, from: number): number {
-    if (this.#state === "trailers") {
-      const start = this.#tail + latin1(bytes.subarray(from, from + 2));
-      if (this.#textBytes < 2 && start.startsWith("\r\n")) return from + 2 - this.#tail.length;
+  #scan(bytes: Uint8Array, from: number, to: number): number {
+    let matched = this.#matched;
+    let at = from;
+    while (at < to && matched < 4) {
+      const byte = bytes[at++]!;
+      const isAfterCr = (matched & 1) === 1;
+      if (byte === (isAfterCr ? lf : cr)) matched++;
+      else if (!isAfterCr && (byte >= 0x20 ? byte !== 0x7f : byte === tab)) matched = 0;
+      else throw new HttpError("stray control character in a head");
     }
-    if (this.#tail !== "") {
-      const seam = this.#tail + latin1(bytes.subarray(from, from + 3));
-      const at = seam.indexOf("\r\n\r\n");
-      if (at >= 0) return from + at + 4 - this.#tail.length;
-    }
-    for (let at = bytes.indexOf(lf, from + 3); at >= 0; at = bytes.indexOf(lf, at + 1)) {
-      if (bytes[at - 1] === cr && bytes[at - 2] === lf && bytes[at - 3] === cr) return at + 1;
-    }
-    return -1;
+    this.#matched = matched;
+    return at;
   }
 
-  #headComplete(lines: string[]): void {
-    const head = this.#parseHead(lines, this.#limits);
+  #headComplete(head: Head): void {
     const { body } = head;
     if (body === chunked) this.#state = "chunkSize";
     else if (body !== 0) {
@@ -222,6 +246,8 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     if (match === null) throw new HttpError("malformed chunk size");
     this.#left = Number.parseInt(match[1]!, 16);
     this.#state = this.#left === 0 ? "trailers" : "chunkData";
+    // A trailer section may consist of the empty line only, so this line's CR LF starts the terminator.
+    if (this.#left === 0) this.#matched = 2;
   }
 
   #complete(trailers: HttpHeaders): void {
@@ -230,6 +256,8 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
   }
 }
 
-function latin1(bytes: Uint8Array): string {
-  return String.fromCharCode(...bytes);
+function startsWith(bytes: Uint8Array, from: number, prefix: Uint8Array): boolean {
+  if (bytes.length - from < prefix.length) return false;
+  for (let at = 0; at < prefix.length; at++) if (bytes[from + at] !== prefix[at]) return false;
+  return true;
 }

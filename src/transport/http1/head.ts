@@ -3,24 +3,34 @@
  * parties interpret a message differently.
  */
 import { Buffer } from "node:buffer";
-import type { Http1Limits } from "./limits.ts";
+import { HeaderMap, type HttpHeaders } from "../http.ts";
+
+export interface ParserLimits {
+  /** Maximum size of the start line plus headers, and of all trailers together. */
+  readonly headBytes: number;
+  readonly headers: number;
+  /** Maximum length of a chunk size line, including extensions. */
+  readonly chunkLineBytes: number;
+}
 
 /** The other side violated HTTP/1.1 or exceeded a limit. */
 export class HttpError extends Error {
-  constructor(message: string) {
+  /** The status with which a server responds. */
+  readonly status: 400 | 431;
+
+  constructor(message: string, status: 400 | 431 = 400) {
     super(message);
+    this.status = status;
     this.name = "HttpError";
   }
 }
-
-/** Names are lower case; repeated headers are joined with ", ". */
-export type HttpHeaders = ReadonlyMap<string, string>;
 
 export interface RequestHead {
   readonly method: string;
   /** The target's path, without the query. */
   readonly path: string;
   readonly target: string;
+  readonly isHttp10: boolean;
   readonly headers: HttpHeaders;
   readonly keepAlive: boolean;
   readonly body: BodyKind;
@@ -43,7 +53,7 @@ const statusLine = /^HTTP\/1\.([01]) ([1-5]\d\d)(?: [^\r\n]*)?$/;
 const fieldLine = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):(.*)$/;
 
 /** `lines` are the lines of the head, without line terminators. */
-export function parseRequestHead(lines: readonly string[], limits: Http1Limits): RequestHead {
+export function parseRequestHead(lines: readonly string[], limits: ParserLimits): RequestHead {
   const match = requestLine.exec(lines[0] ?? "");
   if (match === null) throw new HttpError("malformed request line");
   const target = match[2]!;
@@ -52,10 +62,14 @@ export function parseRequestHead(lines: readonly string[], limits: Http1Limits):
   const path = (origin ? (origin[1] ?? "/") : target).replace(/[?#].*$/s, "");
   const headers = parseHeaders(lines, 1, limits);
   const body = framing(headers) ?? 0;
-  return { method: match[1]!, path, target, headers, keepAlive: keepsAlive(match[3]!, headers), body };
+  const isHttp10 = match[3] === "0";
+  // An HTTP/1.0 intermediary would not have understood the framing (RFC 9112, 6.1).
+  if (isHttp10 && body === chunked) throw new HttpError("Transfer-Encoding in an HTTP/1.0 request");
+  const keepAlive = keepsAlive(match[3]!, headers);
+  return { method: match[1]!, path, target, isHttp10, headers, keepAlive, body };
 }
 
-export function parseResponseHead(lines: readonly string[], limits: Http1Limits): ResponseHead {
+export function parseResponseHead(lines: readonly string[], limits: ParserLimits): ResponseHead {
   const match = statusLine.exec(lines[0] ?? "");
   if (match === null) throw new HttpError("malformed status line");
   const status = Number(match[2]);
@@ -66,22 +80,16 @@ export function parseResponseHead(lines: readonly string[], limits: Http1Limits)
   return { status, headers, keepAlive, body };
 }
 
-export function parseHeaders(lines: readonly string[], first: number, limits: Http1Limits): HttpHeaders {
-  if (lines.length - first > limits.headers) throw new HttpError("too many headers");
-  const headers = new Map<string, string>();
+export function parseHeaders(lines: readonly string[], first: number, limits: ParserLimits): HttpHeaders {
+  if (lines.length - first > limits.headers) throw new HttpError("too many headers", 431);
+  const headers = new HeaderMap();
   for (let i = first; i < lines.length; i++) {
     const match = fieldLine.exec(lines[i]!);
     if (match === null) throw new HttpError("malformed header");
     const name = match[1]!.toLowerCase();
-    const value = trimWhitespace(match[2]!);
-    const before = headers.get(name);
-    if (
-      before !== undefined &&
-      (name === "content-length" || name === "transfer-encoding" || name === "host")
-    ) {
-      throw new HttpError(`duplicate ${name} header`);
-    }
-    headers.set(name, before === undefined ? value : `${before}, ${value}`);
+    const isUnique = name === "content-length" || name === "transfer-encoding" || name === "host";
+    if (isUnique && headers.has(name)) throw new HttpError(`duplicate ${name} header`);
+    headers.append(name, trimWhitespace(match[2]!));
   }
   return headers;
 }
@@ -120,17 +128,6 @@ function keepsAlive(minor: string, headers: HttpHeaders): boolean {
   return !/(?:^|,)\s*close\s*(?:,|$)/.test(options);
 }
 
-/** Splits a head (without its terminating empty line) into lines. */
-export function headLines(bytes: Uint8Array): string[] {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
-  const lines = text.split("\r\n");
-  for (const line of lines) {
-    // Other parsers interpret a bare CR, LF or NUL differently.
-    if (/[\r\n\0]/.test(line)) throw new HttpError("stray control character in a head");
-  }
-  return lines;
-}
-
 /**
  * Serializes a head. Values must not contain line breaks; etclite sends only IDs, versions and URLs, which
  * were validated on input.
@@ -147,18 +144,31 @@ export function writeHead(startLine: string, headers: Readonly<Record<string, st
 const reasons: Readonly<Record<number, string>> = {
   100: "Continue",
   200: "OK",
+  201: "Created",
   204: "No Content",
+  302: "Found",
+  304: "Not Modified",
+  307: "Temporary Redirect",
+  308: "Permanent Redirect",
   400: "Bad Request",
+  401: "Unauthorized",
   403: "Forbidden",
   404: "Not Found",
   405: "Method Not Allowed",
   408: "Request Timeout",
+  409: "Conflict",
   410: "Gone",
   412: "Precondition Failed",
   413: "Request Entity Too Large",
+  415: "Unsupported Media Type",
   417: "Expectation Failed",
+  421: "Misdirected Request",
+  429: "Too Many Requests",
+  431: "Request Header Fields Too Large",
   500: "Internal Server Error",
+  501: "Not Implemented",
   503: "Service Unavailable",
+  504: "Gateway Timeout",
 };
 
 export function reasonOf(status: number): string {

@@ -2,9 +2,11 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
 import { Prng } from "../../lib/prng.ts";
-import { HttpError, type HttpHeaders, parseRequestHead, parseResponseHead } from "./head.ts";
-import { defaultHttp1Limits } from "./limits.ts";
+import type { HttpHeaders } from "../http.ts";
+import { HttpError, parseRequestHead, parseResponseHead } from "./head.ts";
 import { HttpParser } from "./parser.ts";
+
+const limits = { headBytes: 16 * 1024, headers: 100, chunkLineBytes: 256 };
 
 interface Seen {
   readonly heads: { start: string; headers: Record<string, string> }[];
@@ -15,24 +17,20 @@ interface Seen {
 
 function requestParser(onHead?: (parser: HttpParser<ReturnType<typeof parseRequestHead>>) => void) {
   const seen: Seen = { heads: [], bodies: [], trailers: [], ended: 0 };
-  const parser: HttpParser<ReturnType<typeof parseRequestHead>> = new HttpParser(
-    parseRequestHead,
-    defaultHttp1Limits,
-    {
-      onHead: (head) => {
-        seen.heads.push({ start: `${head.method} ${head.path}`, headers: Object.fromEntries(head.headers) });
-        seen.bodies.push("");
-        onHead?.(parser);
-      },
-      onBody: (bytes) => {
-        seen.bodies[seen.bodies.length - 1] += Buffer.from(bytes).toString("latin1");
-      },
-      onEnd: (trailers: HttpHeaders) => {
-        seen.ended++;
-        seen.trailers.push(Object.fromEntries(trailers));
-      },
+  const parser: HttpParser<ReturnType<typeof parseRequestHead>> = new HttpParser(parseRequestHead, limits, {
+    onHead: (head) => {
+      seen.heads.push({ start: `${head.method} ${head.path}`, headers: Object.fromEntries(head.headers) });
+      seen.bodies.push("");
+      onHead?.(parser);
     },
-  );
+    onBody: (bytes) => {
+      seen.bodies[seen.bodies.length - 1] += Buffer.from(bytes).toString("latin1");
+    },
+    onEnd: (trailers: HttpHeaders) => {
+      seen.ended++;
+      seen.trailers.push(Object.fromEntries(trailers));
+    },
+  });
   return { parser, seen };
 }
 
@@ -161,7 +159,7 @@ describe("HTTP/1.1 parser", () => {
   it("reads a response that lasts until the connection ends", () => {
     const bodies: string[] = [];
     let ended = false;
-    const parser = new HttpParser(parseResponseHead, defaultHttp1Limits, {
+    const parser = new HttpParser(parseResponseHead, limits, {
       onHead: (head) => assert.equal(head.status, 200),
       onBody: (bytes) => bodies.push(Buffer.from(bytes).toString()),
       onEnd: () => {
@@ -178,7 +176,7 @@ describe("HTTP/1.1 parser", () => {
   it("expects no body after 204 and 304, regardless of headers", () => {
     const heads: number[] = [];
     let ends = 0;
-    const parser = new HttpParser(parseResponseHead, defaultHttp1Limits, {
+    const parser = new HttpParser(parseResponseHead, limits, {
       onHead: (head) => heads.push(head.status),
       onBody: () => assert.fail("no body"),
       onEnd: () => {
