@@ -60,6 +60,11 @@ export interface KeySpan {
   readonly to: BinaryKey | undefined;
 }
 
+/** Returns the keys of `span` that a scan reaches after `key`. */
+export function spanAfter({ from, to }: KeySpan, key: BinaryKey, descending: boolean): KeySpan {
+  return descending ? { from, to: key } : { from: `${key}\0`, to };
+}
+
 /** A change to a metadata bucket (leases, alarms, members, users). Buckets have etcd's names. */
 export interface MetaChange {
   readonly bucket: string;

@@ -36,7 +36,7 @@ class Inner<V> {
 type Node<V> = Leaf<V> | Inner<V>;
 
 /** Returns the first index whose key is >= `key`. */
-function lowerBound(keys: readonly string[], key: string): number {
+export function lowerBound(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;
   while (low < high) {
@@ -48,7 +48,7 @@ function lowerBound(keys: readonly string[], key: string): number {
 }
 
 /** Returns the first index whose key is > `key`, which is the child to descend into. */
-function upperBound(keys: readonly string[], key: string): number {
+export function upperBound(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;
   while (low < high) {
@@ -60,7 +60,7 @@ function upperBound(keys: readonly string[], key: string): number {
 }
 
 /** `splice(at, 0, item)` without the array that splice returns. */
-function insertAt<T>(array: T[], at: number, item: T): void {
+export function insertAt<T>(array: T[], at: number, item: T): void {
   const { length } = array;
   array.push(item);
   for (let i = length; i > at; i--) array[i] = array[i - 1]!;

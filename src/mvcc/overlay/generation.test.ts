@@ -81,6 +81,27 @@ describe("HotCache", () => {
     assert.equal(cache.get("cold 0"), undefined);
   });
 
+  it("admits a hot key to a full cache, but few of the keys that are read once", () => {
+    const cache = new HotCache(100_000);
+    const read = (key: string) => {
+      if (cache.get(key) !== undefined) return true;
+      cache.offer(key, version(100));
+      assert.notEqual(cache.get(key), undefined, "the last miss is retained");
+      return false;
+    };
+    for (let i = 0; i < 2000; i++) read(`cold ${i}`);
+    assert.ok(cache.get("cold 1990") === undefined || cache.get("cold 1991") === undefined);
+    let hits = 0;
+    for (let i = 0; i < 1000; i++) {
+      read(`later ${i}`);
+      if (read("hot")) hits++;
+    }
+    assert.ok(hits > 900, `${hits} hits`);
+    read("written");
+    cache.delete("written");
+    assert.equal(cache.get("written"), undefined);
+  });
+
   it("caches absent keys but not large values", () => {
     const cache = new HotCache(10_000);
     cache.set("missing", undefined);

@@ -8,7 +8,7 @@ import type { KeyValue } from "../../codec/kv.ts";
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
-import { OrderedMap } from "../../lib/ordered-map.ts";
+import { ChainIndex, stillLive } from "./chain-index.ts";
 
 /** Memory used by an overlay version in addition to its key and value: objects, links and index. */
 export const versionOverheadBytes = 200;
@@ -103,6 +103,8 @@ export class KeyChain {
    */
   readonly wasLive: boolean;
   latest: OverlayVersion | undefined = undefined;
+  /** The revision from which scans skip this chain, because this or the next generation has deleted the key. */
+  liveUntil = stillLive;
 
   constructor(key: BinaryKey, keyBytes: Uint8Array, wasLive: boolean) {
     this.key = key;
@@ -125,7 +127,7 @@ export class OverlayGeneration {
   /** The latest revision of the layers below this generation. */
   readonly baseRevision: Revision;
   readonly chains = new Map<BinaryKey, KeyChain>();
-  readonly ordered = new OrderedMap<KeyChain>();
+  readonly ordered = new ChainIndex<KeyChain>();
   /** The history, ordered by (modRevision, sub). */
   readonly versions: OverlayVersion[] = [];
   /** The latest value by bucket and key. Undefined marks a deletion. */
@@ -140,7 +142,10 @@ export class OverlayGeneration {
    * generation is dropped.
    */
   readonly hotKeys = new Set<BinaryKey>();
+  /** The greatest key in `chains`, or "" if there is none. */
+  lastKey: BinaryKey = "";
   bytes = 0;
+  #hasTombstones = false;
 
   constructor(baseRevision: Revision) {
     this.baseRevision = baseRevision;
@@ -149,13 +154,28 @@ export class OverlayGeneration {
   addChain(key: BinaryKey, keyBytes: Uint8Array, wasLive: boolean): KeyChain {
     const chain = new KeyChain(key, ownBytes(keyBytes), wasLive);
     this.chains.set(key, chain);
-    this.ordered.set(key, chain);
+    this.ordered.add(chain);
+    if (key > this.lastKey) this.lastKey = key;
     return chain;
+  }
+
+  /** Returns the chain of `key`, unless no key was deleted in this generation. That saves hashing the key. */
+  chainIfDeleted(key: BinaryKey): KeyChain | undefined {
+    return this.#hasTombstones ? this.chains.get(key) : undefined;
+  }
+
+  /** Derives the `liveUntil` of a chain from its latest version. */
+  updateLiveUntil(chain: KeyChain): void {
+    const liveUntil = chain.latest?.version === 0 ? chain.latest.modRevision : stillLive;
+    if (liveUntil > chain.liveUntil) this.ordered.revive(chain.key);
+    chain.liveUntil = liveUntil;
   }
 
   append(chain: KeyChain, revision: Revision, sub: number, content: VersionContent): OverlayVersion {
     const version = new OverlayVersion(chain, revision, sub, content);
     chain.latest = version;
+    this.updateLiveUntil(chain);
+    this.#hasTombstones ||= content.version === 0;
     this.versions.push(version);
     this.bytes += chain.key.length + content.value.length + versionOverheadBytes;
     if (content.lease !== noLease) this.#recordLease(content.lease, chain.key);
@@ -165,7 +185,9 @@ export class OverlayGeneration {
   /** Undoes the last `append`. The key's chain stays, possibly empty, because readers may hold cursors on it. */
   removeLast(): OverlayVersion {
     const version = this.versions.pop()!;
-    this.chains.get(version.key)!.latest = version.older;
+    const chain = this.chains.get(version.key)!;
+    chain.latest = version.older;
+    this.updateLiveUntil(chain);
     if (version.older === undefined) this.hotKeys.delete(version.key);
     this.bytes -= version.key.length + version.value.length + versionOverheadBytes;
     return version;

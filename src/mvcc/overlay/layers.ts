@@ -16,6 +16,7 @@ import { HotCache } from "./hot-cache.ts";
 import { LiveCounts } from "./live-counts.ts";
 import { PastCounts } from "./past-counts.ts";
 import { RowCache } from "./row-cache.ts";
+import { ShadowedSpans } from "./shadowed-spans.ts";
 
 /** The part of a backend that the store reads. */
 export type ReadableBackend = Pick<
@@ -53,6 +54,8 @@ export class Layers {
   readonly pastCounts = new PastCounts();
   active: OverlayGeneration;
   sealed: OverlayGeneration | undefined = undefined;
+  /** Valid for the current `active` and `sealed` only. */
+  shadowed = new ShadowedSpans();
   /** The latest committed revision, which is the one that reads see. */
   revision: Revision;
   /** -1 before the first compaction, as in etcd. */
@@ -134,7 +137,7 @@ export class Layers {
     const cached = this.cache.get(key);
     if (cached !== undefined) return cached.version;
     const version = this.backend.versionAt(key, this.baseRevision);
-    if (cacheable) this.cache.set(key, version);
+    if (cacheable) this.cache.offer(key, version);
     return version;
   }
 
@@ -191,7 +194,10 @@ export class Layers {
     }
     this.#pendingKeys--;
     this.liveCounts.add(key, -1);
-    this.rows.recordChange(active.append(chain, (this.revision + 1) as Revision, this.pending++, tombstone));
+    const revision = (this.revision + 1) as Revision;
+    this.rows.recordChange(active.append(chain, revision, this.pending++, tombstone));
+    const below = this.sealed?.chains.get(key);
+    if (below !== undefined) below.liveUntil = Math.min(below.liveUntil, revision);
   }
 
   /**
@@ -229,6 +235,8 @@ export class Layers {
     for (; this.pending > 0; this.pending--) {
       const { key, version } = this.active.removeLast();
       if (version <= 1) this.liveCounts.add(key, version === 0 ? 1 : -1);
+      const below = this.sealed?.chains.get(key);
+      if (below !== undefined) this.sealed!.updateLiveUntil(below);
     }
     this.rows.clear();
     this.#pendingKeys = 0;
@@ -238,6 +246,7 @@ export class Layers {
   /** Makes later point reads consult the backend again. */
   dropCaches(): void {
     this.cache.clear();
+    this.shadowed = new ShadowedSpans();
     this.#lastKey = undefined;
   }
 
@@ -247,6 +256,7 @@ export class Layers {
     const { active } = this;
     this.sealed = active;
     this.active = new OverlayGeneration(this.revision);
+    this.shadowed = new ShadowedSpans();
     return active;
   }
 
@@ -255,11 +265,10 @@ export class Layers {
     if (this.backend.position.revision < this.active.baseRevision) {
       throw new Error("mvcc: the sealed generation has not been written to the backend");
     }
-    const cursor = this.sealed.ordered.cursor();
-    if (cursor.seekLast() && this.#lastKey !== undefined && cursor.key > this.#lastKey)
-      this.#lastKey = cursor.key;
-    const { hotKeys, chains } = this.sealed;
+    const { hotKeys, chains, lastKey } = this.sealed;
+    if (this.#lastKey !== undefined && lastKey > this.#lastKey) this.#lastKey = lastKey;
     this.sealed = undefined;
+    this.shadowed = new ShadowedSpans();
     for (const key of hotKeys) {
       if (!this.active.chains.has(key)) this.cache.set(key, detached(chains.get(key)!.latest!));
     }

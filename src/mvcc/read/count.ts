@@ -1,8 +1,7 @@
 /** Counts the live keys of a span at a view's revision. */
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
-import type { OrderedMap } from "../../lib/ordered-map.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { KeyChain, OverlayGeneration } from "../overlay/generation.ts";
+import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
 import { isEmpty, ReadView } from "./read-view.ts";
 
@@ -67,7 +66,9 @@ function netKeysAddedSince({ revision, layers }: ReadView, { from, to }: KeySpan
  * counted.
  */
 function countAndRecord(layers: Layers, part: KeySpan): boolean {
-  const { live, end } = countPart(new ReadView(layers, layers.writeRevision), part, rowsPerSegment);
+  const view = new ReadView(layers, layers.writeRevision);
+  if (!view.prepareIndexes()) return false;
+  const { live, end } = countPart(view, part, rowsPerSegment);
   layers.liveCounts.record({ from: part.from, to: end }, live);
   return end === part.to;
 }
@@ -84,6 +85,7 @@ function* countPast(view: ReadView, span: KeySpan): Steps<number> {
 }
 
 function* countRows(view: ReadView, { from, to }: KeySpan): Steps<number> {
+  while (!view.prepareIndexes()) yield;
   let total = 0;
   for (;;) {
     const { live, end } = countPart(view, { from, to }, rowsPerStep);
@@ -117,7 +119,7 @@ function correction(view: ReadView, { from, to }: KeySpan): PartialCount {
   if (!view.touchesOverlay) return { live, end: to };
   for (const generation of [view.active, view.sealed]) {
     if (generation === undefined) continue;
-    const part = correctionBy(view, generation.ordered, { from, to });
+    const part = correctionBy(view, generation, { from, to });
     if (part.end !== to) return correction(view, { from, to: part.end });
     live += part.live;
   }
@@ -128,18 +130,15 @@ function correction(view: ReadView, { from, to }: KeySpan): PartialCount {
  * Returns one generation's adjustment to the backend's count. A key that is in both generations is counted
  * with the sealed one, whose chain records whether the key is live in the backend.
  */
-function correctionBy(view: ReadView, chains: OrderedMap<KeyChain>, { from, to }: KeySpan): PartialCount {
-  const isActive = chains === view.active.ordered;
-  const cursor = chains.cursor();
+function correctionBy(view: ReadView, generation: OverlayGeneration, span: KeySpan): PartialCount {
+  // A search at revision 0 includes the deleted keys.
+  const chains = generation.ordered.search(span, 0, false, overlayKeysPerStep + 1);
+  const end = chains.length > overlayKeysPerStep ? chains.pop()!.key : span.to;
   let live = 0;
-  let scanned = 0;
-  for (let found = cursor.seek(from); found; found = cursor.next()) {
-    if (to !== undefined && cursor.key >= to) break;
-    if (scanned++ === overlayKeysPerStep) return { live, end: cursor.key };
-    if (isActive && view.sealed?.chains.has(cursor.key)) continue;
-    const version = view.overlayVersionAt(cursor.key);
-    if (version === undefined) continue;
-    live += (version.version === 0 ? 0 : 1) - (cursor.value.wasLive ? 1 : 0);
+  for (const { key, wasLive } of chains) {
+    if (generation === view.active && view.sealed?.chains.has(key)) continue;
+    const version = view.overlayVersionAt(key);
+    if (version !== undefined) live += (version.version === 0 ? 0 : 1) - (wasLive ? 1 : 0);
   }
-  return { live, end: to };
+  return { live, end };
 }

@@ -212,19 +212,17 @@ export function sizeOfRows(rows: readonly Version[]): number {
   return bytes;
 }
 
-/** Scans a span, keeps the rows that pass the filters, and tracks where it stopped. */
+/** Scans a span and keeps the rows that pass the filters. */
 export class Collector {
   rows: Version[] = [];
   readonly #view: ReadView;
   readonly #span: KeySpan;
   readonly #request: RangeRequest;
-  readonly #descending: boolean;
   readonly #filters: boolean;
   readonly #scan: MergedScan;
   readonly #meter: Meter | undefined;
   /** The number of rows scanned, including those that were filtered out. */
   #scanned = 0;
-  #last: string | undefined;
 
   constructor(
     view: ReadView,
@@ -241,7 +239,6 @@ export class Collector {
     this.#view = view;
     this.#span = span;
     this.#request = request;
-    this.#descending = options.descending;
     this.#filters = hasRevisionFilters(request);
     this.#scan = new MergedScan(view, span, options);
   }
@@ -260,7 +257,6 @@ export class Collector {
     }
     if (this.#meter) this.#meter(sizeOfRows(found));
     this.#scanned += found.length;
-    if (found.length > 0) this.#last = found[found.length - 1]!.key;
   }
 
   *collect(wanted: number, bytesMax = Number.POSITIVE_INFINITY): Steps<void> {
@@ -274,14 +270,9 @@ export class Collector {
     }
   }
 
-  /** Counts all keys of the span: those already scanned plus those after the point where the scan stopped. */
+  /** Counts all keys of the span. Unlike the point where the scan stopped, its bounds recur, so the count is cached. */
   *countAll(): Steps<number> {
-    if (this.#scan.done) return this.#scanned;
-    const last = this.#last;
-    if (last === undefined) return yield* countLive(this.#view, this.#span);
-    const { from, to } = this.#span;
-    const rest = this.#descending ? { from, to: last } : { from: `${last}\0`, to };
-    return this.#scanned + (yield* countLive(this.#view, rest));
+    return this.#scan.done ? this.#scanned : yield* countLive(this.#view, this.#span);
   }
 }
 

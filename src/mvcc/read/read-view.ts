@@ -8,6 +8,7 @@ import { BackendCorruptError } from "../../backend/errors.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers, ReadableBackend } from "../overlay/layers.ts";
+import type { ShadowedSpans } from "../overlay/shadowed-spans.ts";
 
 export class ReadView {
   readonly revision: Revision;
@@ -20,6 +21,7 @@ export class ReadView {
   readonly backendRevision: Revision;
   readonly active: OverlayGeneration;
   readonly sealed: OverlayGeneration | undefined;
+  readonly shadowed: ShadowedSpans;
   readonly backend: ReadableBackend;
   /** The current layers, which may have changed since the view was created. */
   readonly layers: Layers;
@@ -30,6 +32,7 @@ export class ReadView {
     this.revision = revision;
     this.active = parent?.active ?? layers.active;
     this.sealed = parent === undefined ? layers.sealed : parent.sealed;
+    this.shadowed = (parent ?? layers).shadowed;
     this.backend = layers.backend;
     this.backendRevision = Math.min(revision, (this.sealed ?? this.active).baseRevision) as Revision;
   }
@@ -43,6 +46,13 @@ export class ReadView {
   /** Whether any overlay version may be visible. */
   get touchesOverlay(): boolean {
     return this.revision > this.backendRevision;
+  }
+
+  /** Does one step of the work that precedes a search of the generations' indexes. Returns true when none is left. */
+  prepareIndexes(): boolean {
+    return (
+      !this.touchesOverlay || (this.active.ordered.prepare() && (this.sealed?.ordered.prepare() ?? true))
+    );
   }
 
   /** Returns the latest visible version of a key, which may be a tombstone. */
