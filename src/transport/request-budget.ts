@@ -12,7 +12,7 @@ import type { Clock } from "../lib/clock.ts";
 
 const KiB = 1024;
 
-/** Bytes that a stream may send without a reservation, normally and while its connection is throttled. */
+/** The largest message that requests no reservation, normally and while its connection is throttled. */
 export const unreservedBytesMax = 64 * KiB;
 export const throttledBytesMax = 1 * KiB;
 

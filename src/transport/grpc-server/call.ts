@@ -109,7 +109,13 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
   }
 
   protected override wantedWindow(baseBytes: number): number {
-    return this.#buffer === undefined ? baseBytes : this.#buffer.wantedWindow(baseBytes);
+    if (this.#buffer === undefined) return baseBytes;
+    const wantedBytes = this.#buffer.wantedWindow(baseBytes);
+    const { deframer } = this.#buffer;
+    // Save the WINDOW_UPDATE if the call's only message can complete without it.
+    const isEnough =
+      this.#sink === undefined && deframer.hasPrefix && deframer.missingBytes <= this.receiveWindow;
+    return isEnough ? 0 : wantedBytes;
   }
 
   onGranted(): void {

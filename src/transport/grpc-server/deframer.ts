@@ -69,6 +69,11 @@ export class Deframer {
     return this.hasPrefix && this.heldBytes - messagePrefixBytes >= this.messageLength;
   }
 
+  /** Bytes that are missing from the first message. Requires `hasPrefix`. */
+  get missingBytes(): number {
+    return messagePrefixBytes + this.messageLength - this.heldBytes;
+  }
+
   /** Removes and returns the first message, without its prefix. Requires `hasMessage`. */
   take(): Uint8Array {
     const from = this.#start + messagePrefixBytes;

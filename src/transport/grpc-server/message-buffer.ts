@@ -1,4 +1,9 @@
-import type { RequestAccount, Reservation, ReservationHolder } from "../request-budget.ts";
+import {
+  type RequestAccount,
+  type Reservation,
+  type ReservationHolder,
+  unreservedBytesMax,
+} from "../request-budget.ts";
 import { Deframer, messagePrefixBytes } from "./deframer.ts";
 
 /**
@@ -21,13 +26,14 @@ export class MessageBuffer {
 
   /**
    * Returns the flow-control window that the stream should have. `baseBytes` is the window of a stream that
-   * buffers nothing. Requests a reservation if the first message is larger than that.
+   * buffers nothing. Requests a reservation if the first message is larger than that or than `unreservedBytesMax`.
    */
   wantedWindow(baseBytes: number): number {
     const { deframer } = this;
     if (this.#reservation === undefined && !this.isPaused && deframer.hasPrefix && !deframer.hasMessage) {
       const bytes = messagePrefixBytes + deframer.messageLength;
-      if (bytes > baseBytes) this.#reservation = this.#account.reserve(bytes, this.#holder);
+      if (bytes > Math.min(baseBytes, unreservedBytesMax))
+        this.#reservation = this.#account.reserve(bytes, this.#holder);
     }
     this.#charge();
     return baseBytes + this.#reservedBytes - deframer.heldBytes;

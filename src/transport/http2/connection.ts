@@ -3,6 +3,7 @@ import { forEachYielding } from "../../lib/yielding-queue.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import type { RequestAccount } from "../request-budget.ts";
 import type { ConnectionSendBudget } from "../send-budget.ts";
+import { BdpPing } from "./bdp-ping.ts";
 import { BlockCache } from "./block-cache.ts";
 import { Drain } from "./drain.ts";
 import type { Http2Environment } from "./environment.ts";
@@ -61,6 +62,7 @@ export class Http2Connection {
   readonly heads = new HeadMemo();
   readonly guard: FloodGuard;
   readonly keepalive: Keepalive;
+  readonly bdpPing: BdpPing = new BdpPing(this);
   /** Open and half-closed streams. */
   readonly streams = new StreamTable();
   /** Opaque per-connection state of the application's response encoder. */
@@ -292,6 +294,7 @@ export class Http2Connection {
     if (this.isClosed) return;
     if (!this.isClosing) this.receiving.update();
     const isUnfinished = this.sending.canPump && this.#pump();
+    this.bdpPing.update();
     this.output.send();
     this.#unsent.count();
     if (!this.guard.allowsOutput(this.output.sentBytes, this.socket.writableLength)) {
@@ -376,6 +379,7 @@ export class Http2Connection {
 
   #finish(): void {
     this.isClosing = true;
+    this.bdpPing.stop();
     this.#abortStreams();
     this.flush();
     // Closing a socket with unread input makes the kernel discard undelivered output, including the GOAWAY,
@@ -396,6 +400,7 @@ export class Http2Connection {
     this.isClosed = true;
     this.output.close();
     this.keepalive.stop();
+    this.bdpPing.stop();
     this.#lingering.stop();
     this.input.stop();
     this.#drainState.stop();

@@ -144,6 +144,29 @@ describe("receiving", () => {
   );
 
   it(
+    "sends a stream WINDOW_UPDATE only for a request that needs it",
+    withClient(
+      {},
+      async (client) => {
+        const bodies = new Map([
+          [1, grpcMessage(Buffer.alloc(200_000))],
+          [3, grpcMessage(Buffer.alloc(300_000))],
+        ]);
+        for (const id of bodies.keys()) client.call(id, "/test.Echo/Blob");
+        await client.upload(bodies, true);
+        for (const id of bodies.keys())
+          assert.equal((await client.response(id)).trailers["grpc-status"], "0");
+        const updated = client.frames.filter(({ type, streamId }) => type === 8 && streamId > 0);
+        assert.deepEqual(
+          updated.map(({ streamId }) => streamId),
+          [3],
+        );
+      },
+      { limits: { ...testLimits, maxReceiveBytes: MiB } },
+    ),
+  );
+
+  it(
     "counts padding against the window and refills it",
     withClient({ streamWindowBytes: 65_535 }, async (client) => {
       client.call(1, "/test.Echo/Stream");
@@ -177,7 +200,7 @@ describe("receiving", () => {
         for (const _ of [1, 2]) client.frame(4, 1, 0);
         for (const call of calls) call.resume();
         await client.sync();
-        assert.deepEqual(initialWindows(), [1024, 65_536]);
+        assert.deepEqual(initialWindows(), [1024, 256 * 1024]);
         assert.ok(calls.every(({ cancelled }) => !cancelled));
       },
       { routes },

@@ -55,6 +55,22 @@ describe("FrameReader", () => {
     }
   });
 
+  it("delivers a large DATA frame chunk by chunk without copying, unless it is padded", () => {
+    const payload = Buffer.alloc(10_000, "abcdefg");
+    const all = Buffer.concat([frameBytes(0, 1, 5, payload), frameBytes(0, 9, 7, payload)]);
+    const recorder = new Recorder();
+    const reader = new FrameReader(recorder, 16_384);
+    const cuts = [0, 4, 9, 1009, 4009, 12_000, all.length];
+    for (const [index, end] of cuts.slice(1).entries()) reader.read(all.subarray(cuts[index], end), 0);
+    assert.deepEqual(recorder.seen, [
+      { type: 0, flags: 0, streamId: 5, payload: payload.subarray(0, 1000) },
+      { type: 0, flags: 0, streamId: 5, payload: payload.subarray(1000, 4000) },
+      { type: 0, flags: 1, streamId: 5, payload: payload.subarray(4000) },
+      { type: 0, flags: 9, streamId: 7, payload },
+    ]);
+    assert.equal(recorder.seen[1]!.payload.buffer, all.buffer);
+  });
+
   it("rejects an oversized frame before its payload arrives", () => {
     const tooLarge = frameBytes(0, 0, 1, Buffer.alloc(101));
     for (const cut of [tooLarge.length, 20, 9]) {

@@ -1,4 +1,12 @@
-import { ConnectionError, ErrorCode, frameHeaderBytes } from "./protocol.ts";
+import {
+  ConnectionError,
+  ErrorCode,
+  flagEndStream,
+  flagPadded,
+  frameData,
+  frameHeaderBytes,
+  readUint32,
+} from "./protocol.ts";
 
 /**
  * Receives complete frames. The payload is `bytes[start, end)`. It is never overwritten, so views of it may
@@ -10,9 +18,12 @@ export interface FrameSink {
   shouldYield(): boolean;
 }
 
+/** Smaller DATA frames usually hold one complete message, which is cheapest to handle in one chunk. */
+const splitBytesMin = 8 * 1024;
+
 /**
- * Splits a byte stream into frames. Only a frame that spans chunks is copied, into an exactly sized buffer of
- * at most `maxFrameBytes` + 9 bytes.
+ * Splits a byte stream into frames. A large DATA frame that spans chunks is delivered as one DATA frame per chunk, which is
+ * equivalent. Any other frame that spans chunks is copied, into an exactly sized buffer of at most `maxFrameBytes` + 9 bytes.
  */
 export class FrameReader {
   readonly #sink: FrameSink;
@@ -25,6 +36,8 @@ export class FrameReader {
   #headerLength = 0;
   #partial: Buffer | undefined = undefined;
   #partialLength = 0;
+  /** Payload bytes still to come of the DATA frame in `#header`, if it is being split. */
+  #splitBytes = 0;
 
   constructor(sink: FrameSink, maxFrameBytes: number) {
     this.#sink = sink;
@@ -60,6 +73,7 @@ export class FrameReader {
   }
 
   #finishPartial(chunk: Buffer, at: number): number {
+    if (this.#splitBytes > 0) return this.#continueSplit(chunk, at);
     if (this.#partial === undefined) {
       while (at < chunk.length && this.#headerLength < frameHeaderBytes) {
         this.#header[this.#headerLength++] = chunk[at++]!;
@@ -67,6 +81,10 @@ export class FrameReader {
       if (this.#headerLength < frameHeaderBytes) return at;
       const length = (this.#header[0]! << 16) | (this.#header[1]! << 8) | this.#header[2]!;
       if (length > this.#maxFrameBytes) throw tooLarge(length);
+      if (length >= splitBytesMin && this.#header[3] === frameData && !(this.#header[4]! & flagPadded)) {
+        this.#splitBytes = length;
+        return this.#continueSplit(chunk, at);
+      }
       this.#partial = Buffer.allocUnsafeSlow(frameHeaderBytes + length);
       this.#partial.set(this.#header);
       this.#partialLength = frameHeaderBytes;
@@ -81,6 +99,17 @@ export class FrameReader {
       this.#dispatch(frame, 0, frame.length);
     }
     return at + take;
+  }
+
+  #continueSplit(chunk: Buffer, at: number): number {
+    const end = Math.min(chunk.length, at + this.#splitBytes);
+    if (end === at) return at;
+    this.#splitBytes -= end - at;
+    const isLast = this.#splitBytes === 0;
+    if (isLast) this.#headerLength = 0;
+    const flags = isLast ? this.#header[4]! & flagEndStream : 0;
+    this.#sink.onFrame(frameData, flags, readUint32(this.#header, 5) & 0x7fffffff, chunk, at, end);
+    return end;
   }
 }
 

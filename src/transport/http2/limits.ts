@@ -2,7 +2,6 @@
  * All per-connection limits. A well-behaved client reaches none of them; each bounds the cost of a
  * misbehaving one.
  */
-import { unreservedBytesMax } from "../request-budget.ts";
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -11,8 +10,8 @@ export interface ConnectionLimits {
   /** SETTINGS_MAX_CONCURRENT_STREAMS; streams beyond it get REFUSED_STREAM. */
   readonly maxConcurrentStreams: number;
   /**
-   * SETTINGS_INITIAL_WINDOW_SIZE: bytes that a client may send on a stream without a reservation (see
-   * ../request-budget.ts).
+   * SETTINGS_INITIAL_WINDOW_SIZE: bytes that a client may send on a stream before a reservation is granted (see
+   * ../request-budget.ts). A larger request costs a round trip.
    */
   readonly streamWindowBytes: number;
   /** The largest connection window. Bytes are credited on arrival, so that an unread stream never stops the others. */
@@ -79,7 +78,7 @@ export interface ConnectionLimits {
 
 export const defaultConnectionLimits: ConnectionLimits = {
   maxConcurrentStreams: 65_536,
-  streamWindowBytes: unreservedBytesMax,
+  streamWindowBytes: 256 * KiB,
   connectionWindowBytes: 16 * MiB,
   maxBufferedRequestBytes: 16 * MiB,
   maxHeaderListBytes: 64 * KiB,

@@ -1,7 +1,43 @@
 import assert from "node:assert/strict";
+import type { Duplex } from "node:stream";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { FlushQueue } from "./output.ts";
+import { BufferPool, FlushQueue, Output } from "./output.ts";
+
+describe("Output", () => {
+  /** Returns an output to a socket that accepts nothing, and the chunks that the socket retains. */
+  function stalledOutput() {
+    const chunks: Uint8Array[] = [];
+    const socket = {
+      writableLength: 0,
+      write(chunk: Uint8Array) {
+        chunks.push(chunk);
+        socket.writableLength += chunk.length;
+      },
+    };
+    const options = { pool: new BufferPool(), highWaterBytes: 1_000_000, onFirstByte() {} };
+    return { chunks, output: new Output({ socket: socket as unknown as Duplex, ...options }) };
+  }
+
+  it("sends a large output in few writes, and does not overwrite what the socket retains", () => {
+    const { chunks, output } = stalledOutput();
+    const bytes = Buffer.alloc(600_000, "0123456789a");
+    output.append(bytes);
+    output.send();
+    assert.equal(chunks.length, 3);
+    assert.ok(Buffer.concat(chunks).equals(bytes));
+  });
+
+  it("does not leave a pooled buffer in a stalled socket for each small write", () => {
+    const { chunks, output } = stalledOutput();
+    for (let count = 0; count < 100; count++) {
+      output.append(Uint8Array.of(count));
+      output.send();
+    }
+    assert.deepEqual([...Buffer.concat(chunks)], [...Array(100).keys()]);
+    assert.ok(chunks.reduce((sum, { buffer }) => sum + buffer.byteLength, 0) < 64 * 1024);
+  });
+});
 
 describe("FlushQueue", () => {
   it("flushes everything after the callback that filled it", async () => {

@@ -9,20 +9,30 @@
 import type { Duplex } from "node:stream";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 
-/** Size of a pooled buffer. It is the largest single write, and fits a frame of the default maximum size. */
-export const outputBufferBytes = 64 * 1024;
-/** Maximum number of free buffers in the pool (4 MiB in total). */
-const pooledBuffersMax = 64;
+/** The buffer that a connection's output starts in. It fits a frame of the default maximum size. */
+const smallBufferBytes = 32 * 1024;
+/** The buffer for output that outgrows the small one, and the largest single write. Each write has a high fixed cost. */
+const largeBufferBytes = 256 * 1024;
+/** Maximum numbers of free buffers in the pool (2.5 MiB in total). */
+const smallBuffersMax = 64;
+const largeBuffersMax = 2;
 
 export class BufferPool {
-  readonly #free: Buffer[] = [];
+  readonly #small: Buffer[] = [];
+  readonly #large: Buffer[] = [];
 
-  take(): Buffer {
-    return this.#free.pop() ?? Buffer.allocUnsafeSlow(outputBufferBytes);
+  takeSmall(): Buffer {
+    return this.#small.pop() ?? Buffer.allocUnsafeSlow(smallBufferBytes);
+  }
+
+  takeLarge(): Buffer {
+    return this.#large.pop() ?? Buffer.allocUnsafeSlow(largeBufferBytes);
   }
 
   release(buffer: Buffer): void {
-    if (this.#free.length < pooledBuffersMax) this.#free.push(buffer);
+    if (buffer.length === smallBufferBytes) {
+      if (this.#small.length < smallBuffersMax) this.#small.push(buffer);
+    } else if (this.#large.length < largeBuffersMax) this.#large.push(buffer);
   }
 }
 
@@ -113,16 +123,25 @@ export class Output {
   }
 
   /**
-   * Ensures that `bytes` has space for `count` more bytes (at most `outputBufferBytes`), and returns their
+   * Ensures that `bytes` has space for `count` more bytes (at most 32 KiB), and returns their
    * offset.
    */
   reserve(count: number): number {
-    if (this.bytes.length - this.length < count) {
-      if (this.length > 0) this.send();
-      this.bytes = this.#pool.take();
-      this.#onFirstByte();
-    }
+    if (this.bytes.length - this.length < count) this.#makeSpace();
     return this.length;
+  }
+
+  #makeSpace(): void {
+    const { bytes, length } = this;
+    if (bytes.length === smallBufferBytes) {
+      this.bytes = this.#pool.takeLarge();
+      this.bytes.set(bytes.subarray(0, length));
+      this.#pool.release(bytes);
+      return;
+    }
+    this.send();
+    this.bytes = length === 0 ? this.#pool.takeSmall() : this.#pool.takeLarge();
+    this.#onFirstByte();
   }
 
   /** Appends bytes of any length. */
@@ -143,11 +162,14 @@ export class Output {
     this.length = 0;
     if (length === 0 || this.#closed) return;
     this.sentBytes += length;
-    this.#socket.write(length === bytes.length ? bytes : bytes.subarray(0, length));
+    const used = bytes.subarray(0, length);
+    // A socket that is backed up retains the chunk, and a few bytes must not keep a large buffer alive.
+    const isCopied = length < bytes.length / 2 && this.#socket.writableLength > 0;
+    this.#socket.write(isCopied ? new Uint8Array(used) : used);
     const waiting = this.#socket.writableLength;
     // If nothing is buffered, the kernel has copied the data and the buffer can be reused.
-    if (waiting === 0) this.#pool.release(bytes);
-    else if (waiting >= this.#highWaterBytes) this.blocked = true;
+    if (isCopied || waiting === 0) this.#pool.release(bytes);
+    if (waiting >= this.#highWaterBytes) this.blocked = true;
   }
 
   /** Handles the socket's "drain" event. */

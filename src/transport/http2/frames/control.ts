@@ -19,7 +19,7 @@ export function onPing(
     return;
   }
   connection.guard.onAck();
-  connection.frames.ping(bytes, start, true);
+  if (!connection.bdpPing.accept(bytes, start)) connection.frames.ping(bytes, start, true);
   connection.keepalive.onPing(connection.input.lastReadMs);
 }
 
@@ -92,7 +92,7 @@ export function onWindowUpdate(
     if (connection.sending.window > maxWindow) {
       throw new ConnectionError(ErrorCode.flowControlError, "connection window too large");
     }
-    connection.requestFlush();
+    if (connection.sending.canPump) connection.requestFlush();
     return;
   }
   const stream = connection.streams.get(streamId);

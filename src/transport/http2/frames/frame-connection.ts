@@ -1,4 +1,5 @@
 import type { HpackDecoder } from "../../hpack/decoder.ts";
+import type { BdpPing } from "../bdp-ping.ts";
 import type { BlockCache } from "../block-cache.ts";
 import type { FloodGuard } from "../flood-guard.ts";
 import type { FrameWriter } from "../frame-writer.ts";
@@ -35,6 +36,7 @@ export interface FrameConnection {
   readonly heads: HeadMemo;
   readonly guard: FloodGuard;
   readonly keepalive: Keepalive;
+  readonly bdpPing: BdpPing;
   readonly streams: StreamTable;
   lastStreamId: number;
   peerInitialWindow: number;
