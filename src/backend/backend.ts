@@ -42,6 +42,20 @@ export interface Version extends VersionHead {
   readonly value: Uint8Array;
 }
 
+/** The length and CRC-32C that a value had when it was written. */
+export interface ValueDigest {
+  readonly valueBytes: number;
+  readonly crc32c: number;
+}
+
+/** If `digest` is set, it stands for the value, and `value` is empty. */
+export interface DigestedVersion extends Version {
+  readonly digest?: ValueDigest;
+}
+
+/** What a scan of the history reads: `history`, `historyDigests` or `historySizes`. */
+export type HistoryContent = "values" | "digests" | "sizes";
+
 /** A version with byte lengths instead of its key and value. */
 export interface VersionSize extends Omit<VersionHead, "key"> {
   readonly keyBytes: number;
@@ -226,15 +240,17 @@ export interface Backend {
    */
   history(after: HistoryPosition, limit: number, bytes: number, isLenient?: boolean): Version[];
   /**
+   * Like `history`, but returns the digests of large values without reading or verifying those values. Absent if
+   * the backend stores no digests.
+   */
+  historyDigests?(after: HistoryPosition, limit: number, bytes: number): DigestedVersion[];
+  /**
    * Like `history`, but returns only sizes. Corrupt keys and values go undetected, so the caller must also
    * read them before relying on the result.
    */
   historySizes(after: HistoryPosition, limit: number): VersionSize[];
-  /**
-   * Creates a prefetcher for a full scan with `history` (`withValues`) or `historySizes`. Absent if the
-   * backend does not read from disk.
-   */
-  prefetchHistory?(withValues: boolean): HistoryPrefetcher;
+  /** Creates a prefetcher for a full scan of the history. Absent if the backend does not read from disk. */
+  prefetchHistory?(content: HistoryContent): HistoryPrefetcher;
   /** Returns the live keys attached to `lease`, in key order, strictly after `after`. */
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[];
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -19,6 +19,7 @@ const shapes = [
   { count: 3_000, key: 250, value: 10 },
   { count: 1_500, key: 60, value: 1500 },
   { count: 500, key: 1000, value: 10 },
+  { count: 500, key: 20, value: 2050 },
   { count: 40, key: 60, value: 100_000 },
 ];
 
@@ -37,7 +38,7 @@ describe("the disk space estimate for an import", () => {
       const expected = await storeBytes(file);
       const dir = join(root, "store");
       await createBackendFromFile(dir, file, {});
-      const taken = statSync(join(dir, "store.db")).size;
+      const taken = readdirSync(dir).reduce((sum, name) => sum + statSync(join(dir, name)).size, 0);
       const sizes = JSON.stringify({ shape, expected, taken, database: file.bytes });
       assert.ok(taken <= expected && expected <= 1.4 * taken && taken <= 5 * file.bytes, sizes);
       await file.close();

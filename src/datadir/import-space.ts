@@ -2,6 +2,7 @@
  * Checks for enough disk space before etcd's data is copied. Filling the disk halfway through would waste
  * time and disrupt other writers.
  */
+import { blockBytes, blocksOf, largeValueBytesMin } from "../backend/sqlite/value-file.ts";
 import { DatabaseFile } from "../bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../bbolt/read-rows.ts";
 import { decodeKeyValue } from "../codec/key-value.ts";
@@ -69,10 +70,17 @@ export async function storeBytes(file: DatabaseFile): Promise<number> {
   let bytes = 0;
   for (const [name, root] of await readBuckets(file)) {
     for await (const { rows } of readLeaves(file, root)) {
-      const used = rows.reduce((sum, { key, value }) => sum + key.length + value.length + rowHeadBytes, 0);
+      let used = 0;
+      for (const { key, value } of rows) {
+        const kv = name === keyBucket ? decodeKeyValue(value) : undefined;
+        if (kv !== undefined) bytes += keyBytes(kv.key.length);
+        if (kv !== undefined && kv.value.length >= largeValueBytesMin) {
+          bytes += blocksOf(kv.value.length) * blockBytes + keyBytes(kv.key.length + referenceBytes);
+        } else {
+          used += key.length + value.length + rowHeadBytes;
+        }
+      }
       bytes += Math.ceil(used / pageBytes) * pageBytes;
-      if (name !== keyBucket) continue;
-      for (const { value } of rows) bytes += keyBytes(decodeKeyValue(value).key.length);
     }
   }
   return Math.ceil(1.03 * bytes);
@@ -80,6 +88,8 @@ export async function storeBytes(file: DatabaseFile): Promise<number> {
 
 /** Size of bbolt's leaf element header. */
 const rowHeadBytes = 16;
+/** Size of the reference that replaces a large value in its row. */
+const referenceBytes = 50;
 
 /**
  * Estimates a key's size in the keys table, including page slack. SQLite puts a long key on an overflow page.

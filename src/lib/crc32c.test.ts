@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { crc32c, crc32cOfView } from "./crc32c.ts";
+import { combineCrc32c, crc32c, crc32cOfView } from "./crc32c.ts";
 import { createFold } from "./crc32c-fold.ts";
 
 /** Bit-by-bit reference implementation. */
@@ -67,6 +67,18 @@ describe("crc32c", () => {
           `${start}..${end}`,
         );
       }
+    }
+  });
+
+  it("combines the checksums of two inputs", () => {
+    const bytes = pattern(70_000);
+    for (const cut of [0, 1, 4464, 4465, 69_999, 70_000]) {
+      const [first, second] = [bytes.subarray(0, cut), bytes.subarray(cut)];
+      assert.equal(
+        combineCrc32c(crc32c(first), crc32c(second), second.length),
+        bitwise(bytes),
+        `cut at ${cut}`,
+      );
     }
   });
 

@@ -100,3 +100,26 @@ export function crc32c(bytes: Uint8Array, previous = 0): number {
     previous,
   );
 }
+
+/** Multiplies two reflected polynomials modulo `polynomial`. */
+function multiply(a: number, b: number): number {
+  let product = 0;
+  for (let rest = a | 0, term = b | 0; rest !== 0; rest <<= 1) {
+    product ^= term & (rest >> 31);
+    term = (term >>> 1) ^ (polynomial & -(term & 1));
+  }
+  return product;
+}
+
+/** Element k is x^(8 * 2^k), which advances a checksum over 2^k bytes. */
+const bytePowers = [0x0080_0000];
+while (bytePowers.length < 32) bytePowers.push(multiply(bytePowers.at(-1)!, bytePowers.at(-1)!));
+
+/** Returns the checksum of two concatenated inputs, given their checksums and the length of the second. */
+export function combineCrc32c(first: number, second: number, secondBytes: number): number {
+  let advanced = first;
+  for (let rest = secondBytes, k = 0; rest !== 0; rest >>>= 1, k++) {
+    if (rest & 1) advanced = multiply(advanced, bytePowers[k]!);
+  }
+  return (advanced ^ second) >>> 0;
+}

@@ -1,9 +1,11 @@
 /** `etcdutl defrag`: returns the free pages of a stopped member's backend to the file system. */
+import { stat } from "node:fs/promises";
 import { join } from "node:path";
+import { valueFileOf } from "../backend/sqlite/value-file.ts";
 import { openStopped, storeOf } from "../datadir/open-stopped.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
-import { nodeDisk } from "../runtime/disk.ts";
+import { exists } from "../runtime/exists.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 
@@ -45,11 +47,8 @@ export async function defrag({ flags, output }: CommandCall): Promise<number> {
   }
 }
 
+/** The size of the database at `path`, including its value file. */
 async function sizeOf(path: string): Promise<number> {
-  const file = await nodeDisk.open(path, "read");
-  try {
-    return await file.size();
-  } finally {
-    await file.close();
-  }
+  const values = valueFileOf(path);
+  return (await stat(path)).size + ((await exists(values)) ? (await stat(values)).size : 0);
 }

@@ -145,14 +145,14 @@ describe("utl check", () => {
 
   it("reports the row of backend corruption", async () => {
     const dir = await stopped();
-    const path = join(dir, "member", "store", "store.db");
-    // Free pages may contain stale copies of the same bytes.
+    const path = join(dir, "member", "store", "store.values");
+    // Free blocks may contain stale copies of the same bytes.
     const copies = [...readFileSync(path, "latin1").matchAll(/x{500}/g)];
     assert.ok(copies.length > 0);
     for (const { index } of copies) flip(path, index + 250);
     const { status, out } = await utl("check", "--data-dir", dir);
     assert.equal(status, 1);
-    assert.match(out, /^problem: \S+store\.db: log row \d+: the value fails its checksum$/m);
+    assert.match(out, /^problem: \S+store\.db: log row \d+: the value fails its checksum in \S+\.values$/m);
     assert.match(out, /^\d+ problems found\n$/m);
   });
 
@@ -224,12 +224,13 @@ describe("utl defrag", () => {
     await backend.write({ ...last, compactRevision });
     await backend.compact(compactRevision);
     await backend.close();
-    const before = statSync(join(store, "store.db")).size;
+    const sizeOf = (name: string) => statSync(join(store, name)).size;
+    const before = sizeOf("store.db") + sizeOf("store.values");
     const hash = await utl("hashkv", dir);
     const { status, out, err } = await utl("defrag", "--data-dir", dir);
     assert.deepEqual([status, out], [0, ""], err);
     assert.match(err, /\tdefragmenting\t.*\n.*\tfinished defragmenting directory\t/);
-    assert.ok(statSync(join(store, "store.db")).size < before / 2, `from ${before}`);
+    assert.ok(sizeOf("store.db") + sizeOf("store.values") < before / 2, `from ${before}`);
     assert.deepEqual(await utl("hashkv", dir), hash);
     assert.equal((await utl("check", "--data-dir", dir)).status, 0);
   });

@@ -7,13 +7,15 @@
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
+import { curRow, headCheck, leasedCheck, valueCheck } from "./checks.ts";
 import type { GenerationReader } from "./generation-buffer.ts";
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
 import type { KeyCollector } from "./known-keys.ts";
+import type { MetaWriter } from "./meta-writer.ts";
 import { type CurRow, isMilestone } from "./schema.ts";
-import type { SealWriter } from "./seal.ts";
 import type { State } from "./state.ts";
+import { largeValueBytesMin } from "./value-file.ts";
+import type { ValueWriter } from "./value-writer.ts";
 import { keyName, verifyCur } from "./verify-row.ts";
 
 const headColumns = "version, main, sub, create_rev, lease, seq, chain, head_check";
@@ -32,16 +34,14 @@ export class GenerationWriter {
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #insertMilestone: SqliteStatement;
-  readonly #seal: SealWriter;
-  readonly #findMeta: SqliteStatement<{ row_check: number }>;
-  readonly #putMeta: SqliteStatement;
-  readonly #deleteMeta: SqliteStatement;
+  readonly #meta: MetaWriter;
+  readonly #values: ValueWriter;
 
   constructor(
     db: SqliteDatabase,
     file: string,
     keys: KeyCollector,
-    seal: SealWriter,
+    { meta, values }: { readonly meta: MetaWriter; readonly values: ValueWriter },
     importKeysMax = defaultKeysMax,
   ) {
     this.#keys = keys;
@@ -59,11 +59,8 @@ export class GenerationWriter {
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
-    this.#seal = seal;
-    this.#findMeta = db.prepare("SELECT row_check FROM meta WHERE bucket = +? AND key = +?");
-    this.#putMeta = db.prepare(`INSERT INTO meta VALUES (?, ?, ?, ?)
-      ON CONFLICT DO UPDATE SET value = excluded.value, row_check = excluded.row_check`);
-    this.#deleteMeta = db.prepare("DELETE FROM meta WHERE bucket = +? AND key = +?");
+    this.#meta = meta;
+    this.#values = values;
   }
 
   get isImporting(): boolean {
@@ -74,18 +71,14 @@ export class GenerationWriter {
   apply(generation: GenerationReader, state: State, pause: () => void): State {
     const { rowCount } = generation;
     checkOrder(generation, state);
+    this.#values.reserve(generation.largeValueBlocks);
     // Buffering heads during an import is only correct if the table started empty.
     if (generation.importContinues && state.next_seq === 1) {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
     }
     if (this.#import === undefined) this.#applyRows(generation, state.next_seq);
     else this.#importRows(this.#import, generation, state.next_seq, pause);
-    for (const { bucket, key, value } of generation.changes()) {
-      const check = value === undefined ? 0 : metaCheck(bucket, key, value);
-      this.#seal.replaceMeta(this.#findMeta.get(bucket, key)?.row_check ?? 0, check);
-      if (value === undefined) this.#deleteMeta.run(bucket, key);
-      else this.#putMeta.run(bucket, key, value, check);
-    }
+    for (const { bucket, key, value } of generation.changes()) this.#meta.set(bucket, key, value);
     return {
       ...state,
       revision: generation.revision,
@@ -199,7 +192,8 @@ export class GenerationWriter {
 
   #appendLog(generation: GenerationReader, row: number, seq: number, { prev, chain }: Link): void {
     const key = generation.key(row);
-    const value = generation.value(row);
+    const bytes = generation.value(row);
+    const value = bytes.length < largeValueBytesMin ? bytes : this.#values.store(bytes);
     const head = headOf(generation, row, seq, chain);
     const { main, sub, create_rev, version, lease } = head;
     const check = headCheck(head, prev, key);

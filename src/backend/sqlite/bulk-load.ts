@@ -11,13 +11,15 @@ const pauseMsMax = 100;
 
 export class BulkLoadSyncer {
   readonly #descriptor: number | undefined;
+  readonly #syncValues: () => void;
   readonly #sleeper = new Int32Array(new SharedArrayBuffer(4));
 
   /**
    * If `sync` is false, nothing is synced. The descriptor stays open until SQLite has closed the file,
    * because closing it would release SQLite's locks.
    */
-  constructor(file: string, sync: boolean) {
+  constructor(file: string, sync: boolean, syncValues: () => void) {
+    this.#syncValues = syncValues;
     this.#descriptor = sync ? openSync(file, "r+") : undefined;
   }
 
@@ -31,6 +33,7 @@ export class BulkLoadSyncer {
   }
 
   sync(): void {
+    this.#syncValues();
     if (this.#descriptor !== undefined) fdatasyncSync(this.#descriptor);
   }
 

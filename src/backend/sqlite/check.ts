@@ -9,9 +9,11 @@ import type { SqliteDatabase, SqliteDriverName, SqliteStatement } from "../../ru
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { BinaryKey } from "../backend.ts";
 import { BackendCopyError, BackendCorruptError } from "../errors.ts";
+import { ValueFileCheck } from "./check-values.ts";
 import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
 import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
+import { blocksBucket } from "./free-blocks.ts";
 import { headerProblems } from "./header.ts";
 import {
   type CurRow,
@@ -72,11 +74,13 @@ export async function checkStore(
     problems.push(...headerProblems(file));
     const isHeaderValid = problems.length === 0;
     const db = openReader(await sqliteDriver(driver), file, cacheBytes);
+    const values = new ValueFileCheck(file);
     try {
-      check = new StoreCheck(db, file, problems, onProgress);
+      check = new StoreCheck(db, file, values, problems, onProgress);
       check.run();
       hasOnlyCorruptRows = isHeaderValid && check.hasOnlyCorruptRows;
     } finally {
+      values.close();
       db.close();
     }
   } catch (error) {
@@ -137,6 +141,7 @@ async function verifyCopy(
 class StoreCheck {
   readonly #db: SqliteDatabase;
   readonly #file: string;
+  readonly #values: ValueFileCheck;
   readonly #problems: string[];
   readonly #onProgress: OnCheckProgress;
   readonly #logHead: SqliteStatement<LogHeadRow>;
@@ -160,7 +165,14 @@ class StoreCheck {
   #corruptHeads = 0;
   #hasCorruptPages = false;
 
-  constructor(db: SqliteDatabase, file: string, problems: string[], onProgress: OnCheckProgress) {
+  constructor(
+    db: SqliteDatabase,
+    file: string,
+    values: ValueFileCheck,
+    problems: string[],
+    onProgress: OnCheckProgress,
+  ) {
+    this.#values = values;
     this.#db = db;
     this.#file = file;
     this.#problems = problems;
@@ -188,6 +200,7 @@ class StoreCheck {
     this.#checkMilestones();
     this.#checkLeased();
     this.#checkMeta();
+    for (const problem of this.#values.allocationProblems(this.#db)) this.#report(problem);
     if (this.versions !== this.keys + this.#linked) {
       const extra = this.versions - this.keys - this.#linked;
       this.#report(`log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`);
@@ -255,6 +268,10 @@ class StoreCheck {
     if (valueCheck(row.value, row.head_check) !== row.value_check) {
       this.#corruptValues++;
       this.#report(`${name}: the value fails its checksum`);
+    } else if (typeof row.value === "string") {
+      // Not counted as a corrupt row: files that were copied at different times fail in the same way.
+      const problem = this.#values.valueProblem(row.seq, row.value);
+      if (problem !== undefined) this.#report(problem);
     }
     if (row.main > state.revision) this.#report(`${name}: revision ${row.main} is beyond ${state.revision}`);
     if (row.seq >= state.next_seq) this.#report(`${name}: beyond the next row ${state.next_seq}`);
@@ -338,7 +355,7 @@ class StoreCheck {
         this.#report(`meta ${row.bucket} ${keyName(row.key)}: fails its checksum`);
         continue;
       }
-      if (row.bucket === sealBucket) continue;
+      if (row.bucket === sealBucket || row.bucket === blocksBucket) continue;
       const bucket = this.meta.get(row.bucket) ?? new Map<BinaryKey, Uint8Array>();
       this.meta.set(row.bucket, bucket.set(toBinaryKey(row.key), row.value));
     }

@@ -70,8 +70,10 @@ function scratchPrefix(keyLength: number): Uint8Array {
   return prefixes[keyLength]!;
 }
 
-/** Returns the checksum of a value, seeded with the checksum of its head. */
-export function valueCheck(value: Uint8Array, head: number): number {
+/** Returns the checksum of a value or a reference, seeded with the checksum of its head. */
+export function valueCheck(value: Uint8Array | string, head: number): number {
+  // A different seed, because one flipped bit turns a BLOB into a TEXT with the same bytes.
+  if (typeof value === "string") return crc32(value, ~head >>> 0) | 0;
   if (!(value instanceof Uint8Array)) return noCheck;
   return crc32(value, head >>> 0) | 0;
 }

@@ -15,6 +15,7 @@
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { isMilestone, type LogHeadRow } from "./schema.ts";
 import type { State } from "./state.ts";
+import { type ReferenceRow, referenceColumns, type ValueWriter } from "./value-writer.ts";
 import { isHeadIntact, verifyLogHead } from "./verify-row.ts";
 
 /** Rows processed between clock checks. */
@@ -59,9 +60,10 @@ function newRound(revision: number, at: number, compactSeq: number): Round {
 
 export class Compactor {
   readonly #file: string;
+  readonly #values: ValueWriter;
   #round: Round | undefined;
   readonly #next: SqliteStatement<LogHeadRow>;
-  readonly #head: SqliteStatement<LogHeadRow>;
+  readonly #head: SqliteStatement<LogHeadRow & ReferenceRow>;
   readonly #deleteLog: SqliteStatement;
   readonly #deleteCur: SqliteStatement;
   readonly #deleteMilestone: SqliteStatement;
@@ -69,11 +71,12 @@ export class Compactor {
   readonly #deleteCurOf: SqliteStatement;
   readonly #deleteMilestoneOf: SqliteStatement;
 
-  constructor(db: SqliteDatabase, file: string) {
+  constructor(db: SqliteDatabase, file: string, values: ValueWriter) {
+    this.#values = values;
     this.#file = file;
-    const columns = "seq, main, sub, create_rev, version, lease, prev, chain, head_check, key";
-    this.#next = db.prepare(`SELECT ${columns} FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
-    this.#head = db.prepare(`SELECT ${columns} FROM log WHERE seq = +?`);
+    const columns = "seq, main, sub, create_rev, version, lease, prev, chain, key";
+    this.#next = db.prepare(`SELECT ${columns}, head_check FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
+    this.#head = db.prepare(`SELECT ${columns}, ${referenceColumns} FROM log WHERE seq = +?`);
     this.#deleteLog = db.prepare("DELETE FROM log WHERE seq = +?");
     this.#deleteCur = db.prepare("DELETE FROM cur WHERE key = +? AND seq = +?");
     this.#deleteMilestone = db.prepare("DELETE FROM milestone WHERE key = +? AND seq = +?");
@@ -144,6 +147,7 @@ export class Compactor {
       const row = this.#head.get(seq);
       if (!row) continue;
       this.#deleteLog.run(seq);
+      this.#values.free(row);
       removed++;
       if (!isHeadIntact(row)) {
         // Corruption in an obsolete version is harmless, but its key cannot be trusted.

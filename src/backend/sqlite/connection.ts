@@ -10,7 +10,7 @@ import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../runtime/sqlite.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { isDiskFull } from "./failures.ts";
-import { applicationId, schema, schemaVersion } from "./schema.ts";
+import { applicationId, schema, schemaVersion, schemaVersionWithValueFile } from "./schema.ts";
 import { emptyState, insertState } from "./state.ts";
 
 export interface ConnectionOptions {
@@ -195,10 +195,10 @@ export function verify(db: SqliteDatabase, file: string): void {
   if (id !== applicationId) {
     throw new BackendCorruptError(file, "application_id", `the file belongs to another application (${id})`);
   }
-  if (version !== schemaVersion) {
+  if (version !== schemaVersion && version !== schemaVersionWithValueFile) {
     throw new BackendIoError(
       file,
-      `unsupported database format ${version}; expected format ${schemaVersion}`,
+      `unsupported database format ${version}; expected format ${schemaVersion} or ${schemaVersionWithValueFile}`,
       false,
     );
   }
@@ -248,7 +248,7 @@ function verifyLength(db: SqliteDatabase, file: string): void {
  * Makes the file's directory entry durable. The process that created the file may have crashed before doing
  * so.
  */
-function syncDir(dir: string): void {
+export function syncDir(dir: string): void {
   if (process.platform === "win32") return;
   const descriptor = openSync(dir, "r");
   try {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import {
   copyFileSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -24,6 +25,7 @@ import { openLocally } from "../testing/local-client.ts";
 import { checkStore } from "./check.ts";
 import { fileName } from "./schema.ts";
 import type { SqliteBackend } from "./sqlite-backend.ts";
+import { valueFileOf } from "./value-file.ts";
 
 const pageSize = 4096;
 const runs = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? 60);
@@ -37,6 +39,8 @@ after(() => rmSync(tempDir, { recursive: true, force: true }));
 function copyOf(store: string, withWal: boolean): string {
   const dir = mkdtempSync(join(tempDir, "copy-"));
   copyFileSync(join(store, fileName), join(dir, fileName));
+  const values = valueFileOf(join(store, fileName));
+  if (existsSync(values)) copyFileSync(values, valueFileOf(join(dir, fileName)));
   if (withWal) copyFileSync(join(store, `${fileName}-wal`), join(dir, `${fileName}-wal`));
   return dir;
 }
@@ -163,7 +167,7 @@ describe("corruption in a closed store", () => {
     flip(join(foreign, fileName), 71, 0);
     await assert.rejects(openLocally(foreign), /belongs to another application/);
     const newer = copyOf(dir, false);
-    flip(join(newer, fileName), 63, 1);
+    flip(join(newer, fileName), 63, 0);
     await assert.rejects(openLocally(newer), /format 3; expected format 1/);
   });
 });

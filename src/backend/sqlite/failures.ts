@@ -1,13 +1,20 @@
 /** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
 import { diagnoseDatabaseAccess } from "../../runtime/access-error.ts";
 import { SqliteCode, sqliteCodeOf } from "../../runtime/sqlite.ts";
-import { BackendClosedError, BackendCopyError, BackendCorruptError, BackendIoError } from "../errors.ts";
+import {
+  BackendClosedError,
+  BackendCopyError,
+  BackendCorruptError,
+  BackendIoError,
+  isStoreFull,
+} from "../errors.ts";
 
 /** Matches SQLite's messages for an unrecognized header, for which there is no specific error code. */
 const unsupported = /^(unsupported file format|.*malformed database schema)/;
 
-/** Whether SQLite reported a full disk. This excludes a failed fsync, after which data may be lost. */
-export const isDiskFull = (error: unknown): boolean => sqliteCodeOf(error) === SqliteCode.full;
+/** Whether a write found the disk full. This excludes a failed fsync, after which data may be lost. */
+export const isDiskFull = (error: unknown): boolean =>
+  sqliteCodeOf(error) === SqliteCode.full || isStoreFull(error);
 
 /** Converts an SQLite error to a backend error. Other errors are returned unchanged. */
 export function toBackendError(error: unknown, file: string): Error {

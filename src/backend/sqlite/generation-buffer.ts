@@ -11,6 +11,7 @@
  */
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import type { Generation } from "../backend.ts";
+import { blocksOf, largeValueBytesMin } from "./value-file.ts";
 
 const headerFloats = 8;
 const rowFloats = 6;
@@ -99,6 +100,9 @@ export class GenerationReader {
   readonly importContinues: boolean;
   /** Bytes in use. */
   readonly size: number;
+  /** Total size of the values that belong in the value file. */
+  readonly largeValueBytes: number = 0;
+  readonly largeValueBlocks: number = 0;
   readonly #floats: Float64Array;
   readonly #words: Uint32Array;
   readonly #bytes: Buffer;
@@ -124,7 +128,11 @@ export class GenerationReader {
     let at = this.#changesAt + this.changeCount * changeWords * 4;
     for (let i = 0; i < this.rowCount; i++) {
       this.#keyAt[i] = at;
-      at += this.#word(i, 1) + this.#word(i, 2);
+      const valueBytes = this.#word(i, 2);
+      at += this.#word(i, 1) + valueBytes;
+      if (valueBytes < largeValueBytesMin) continue;
+      this.largeValueBytes += valueBytes;
+      this.largeValueBlocks += blocksOf(valueBytes);
     }
     this.#keyAt[this.rowCount] = at;
   }

@@ -22,7 +22,7 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
       ({ scanned, done } = writer.collectKeys(request.budgetMs));
       break;
     case "prefetch": {
-      const prefetched = writer.prefetch(request.seq, request.withValues);
+      const prefetched = writer.prefetch(request.seq, request.content);
       return { ok: true, status: statusOf(writer), removed, scanned, done, prefetched };
     }
     case "vacuum":

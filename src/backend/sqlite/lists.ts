@@ -2,13 +2,21 @@
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import type { BinaryKey, CorruptVersion, HistoryPosition, Version, VersionSize } from "../backend.ts";
+import type {
+  BinaryKey,
+  CorruptVersion,
+  DigestedVersion,
+  HistoryPosition,
+  Version,
+  VersionSize,
+} from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { leaseBytes, leaseOf, noBytes, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
 import type { PastReader } from "./past.ts";
 import type { LogPosition } from "./read-ahead.ts";
 import type { LeasedRow, LogHeadRow, LogRow, MetaRow } from "./schema.ts";
+import { parseReference, type ValueReader, valueBytesSql } from "./value-file.ts";
 import { outOfOrder, verifyLeased, verifyLogHead, verifyMeta, verifyValue } from "./verify-row.ts";
 
 type LogSizeRow = Pick<LogHeadRow, "seq" | "main" | "sub" | "create_rev" | "version" | "lease"> &
@@ -20,6 +28,7 @@ export class ListReader {
   readonly #file: string;
   readonly #horizon: Horizon;
   readonly #past: PastReader;
+  readonly #values: ValueReader;
   /** The last rows returned by `history` and `historySizes`. */
   #historyEnd: LogPosition | undefined;
   #sizesEnd: LogPosition | undefined;
@@ -34,13 +43,14 @@ export class ListReader {
   readonly #metaBelow: SqliteStatement<MetaRow & { bucket: string }>;
   readonly #metaAbove: SqliteStatement<MetaRow & { bucket: string }>;
 
-  constructor(db: SqliteDatabase, file: string, horizon: Horizon, past: PastReader) {
+  constructor(db: SqliteDatabase, file: string, horizon: Horizon, past: PastReader, values: ValueReader) {
+    this.#values = values;
     this.#file = file;
     this.#horizon = horizon;
     this.#past = past;
     this.#history = db.prepare("SELECT * FROM log WHERE seq > +? ORDER BY seq LIMIT +?");
     this.#historySizes = db.prepare(`SELECT seq, main, sub, create_rev, version, lease,
-      length(key) AS keyBytes, length(value) AS valueBytes FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
+      length(key) AS keyBytes, ${valueBytesSql} AS valueBytes FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
     this.#leased = db.prepare("SELECT * FROM leased WHERE lease = +? AND key >= +? ORDER BY key LIMIT +?");
     this.#leasedBelow = db.prepare(`SELECT * FROM leased WHERE (lease, key) < (+?, +?)
       ORDER BY lease DESC, key DESC LIMIT 1`);
@@ -63,7 +73,7 @@ export class ListReader {
   ): Version[] {
     const versions: Version[] = [];
     try {
-      this.#readHistory(versions, after, { limit, bytes }, onCorruption);
+      this.#readHistory(versions, after, { limit, bytes }, (row) => this.#versionOf(row, onCorruption));
     } catch (error) {
       if (onCorruption === undefined || versions.length === 0) throw error;
       onCorruption(error);
@@ -71,11 +81,21 @@ export class ListReader {
     return versions;
   }
 
+  historyDigests(after: HistoryPosition, limit: number, bytes: number): DigestedVersion[] {
+    const versions: DigestedVersion[] = [];
+    this.#readHistory(versions, after, { limit, bytes }, (row): DigestedVersion => {
+      if (typeof row.value !== "string") return this.#versionOf(row, undefined);
+      verifyValue(row, this.#file);
+      return { ...versionFrom(row, toBinaryKey(row.key), noBytes), digest: parseReference(row.value) };
+    });
+    return versions;
+  }
+
   #readHistory(
     versions: Version[],
     after: HistoryPosition,
     { limit, bytes }: { readonly limit: number; readonly bytes: number },
-    onCorruption: ((error: unknown) => void) | undefined,
+    versionOf: (row: LogRow) => Version,
   ): void {
     const { writtenRevision, writtenSeq, compactRevision } = this.#horizon;
     const last = after.sub === Number.MAX_SAFE_INTEGER ? this.#revisionEnd : this.#historyEnd;
@@ -90,7 +110,7 @@ export class ListReader {
       if (row.main > compactRevision) expected = row.seq + 1;
       if (row.sub === 0)
         this.#revisionEnd = { seq: row.seq - 1, main: row.main - 1, sub: Number.MAX_SAFE_INTEGER };
-      const version = this.#versionOf(row, onCorruption);
+      const version = versionOf(row);
       versions.push(version);
       size += row.key.length + version.value.length;
       if (size < bytes && versions.length < limit) continue;
@@ -106,12 +126,12 @@ export class ListReader {
     const key = toBinaryKey(row.key);
     try {
       verifyValue(row, this.#file);
+      return versionFrom(row, key, this.#values.valueOf(row));
     } catch (error) {
       if (onCorruption === undefined || !(error instanceof BackendCorruptError)) throw error;
       onCorruption(error);
       return { ...versionFrom(row, key, noBytes), corruption: error };
     }
-    return versionFrom(row, key, row.value);
   }
 
   historySizes(after: { revision: number; sub: number }, limit: number): VersionSize[] {

@@ -8,6 +8,7 @@ import type { Horizon } from "./horizon.ts";
 import type { KnownKeys } from "./known-keys.ts";
 import type { PastReader } from "./past.ts";
 import type { CurRow, LogRow } from "./schema.ts";
+import type { ValueReader } from "./value-file.ts";
 import { keyName, verifyCur, verifyLogRow } from "./verify-row.ts";
 
 /**
@@ -53,11 +54,20 @@ export class PointReader {
   readonly #horizon: Horizon;
   readonly #past: PastReader;
   readonly #keys: KnownKeys;
+  readonly #values: ValueReader;
   readonly #head: SqliteStatement<Omit<CurRow, "key">>;
   readonly #latest: SqliteStatement<LogRow>;
   readonly #neighbors: SqliteStatement<CurRow>;
 
-  constructor(db: SqliteDatabase, file: string, horizon: Horizon, past: PastReader, keys: KnownKeys) {
+  constructor(
+    db: SqliteDatabase,
+    file: string,
+    horizon: Horizon,
+    past: PastReader,
+    keys: KnownKeys,
+    values: ValueReader,
+  ) {
+    this.#values = values;
     this.#file = file;
     this.#horizon = horizon;
     this.#past = past;
@@ -95,7 +105,7 @@ export class PointReader {
     if (!latest) return this.#notFound(bytes);
     verifyJoined(latest, this.#file);
     const row = latest.main <= at ? latest : this.#past.versionBefore(bytes, latest, at);
-    return row && versionFrom(row, key, row.value);
+    return row && versionFrom(row, key, this.#values.valueOf(row));
   }
 
   #notFound(key: Uint8Array): undefined {

@@ -1,5 +1,6 @@
 /** Messages between the main thread and the writer thread. Replies arrive in request order. */
 import type { SqliteDriverName } from "../../runtime/sqlite.ts";
+import type { HistoryContent } from "../backend.ts";
 import type { CompactRequest } from "./compactor.ts";
 import type { Failure } from "./failures.ts";
 import type { PrefetchResult } from "./read-ahead.ts";
@@ -20,7 +21,7 @@ export type Request =
   /** Passing `memory` starts a new scan. */
   | { readonly kind: "keys"; readonly memory: SharedArrayBuffer | undefined; readonly budgetMs: number }
   /** Prefetches the rows of `log` after `seq`. */
-  | { readonly kind: "prefetch"; readonly seq: number; readonly withValues: boolean }
+  | { readonly kind: "prefetch"; readonly seq: number; readonly content: HistoryContent }
   | { readonly kind: "vacuum"; readonly budgetMs: number }
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }

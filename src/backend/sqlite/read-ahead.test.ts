@@ -64,21 +64,21 @@ describe("history prefetch", () => {
       insert.run(seq, main, sub, Uint8Array.of(1), new Uint8Array(n > 1000 && n < 1100 ? 900_000 : 10));
       positions.set(seq, `${main}.${sub}`);
     }
-    const reader = new LogPrefetchReader(db);
-    for (const withValues of [true, false]) {
+    const reader = new LogPrefetchReader(db, "store.db");
+    for (const content of ["values", "sizes"] as const) {
       let windows = 0;
       let seq = 0;
-      for (let prefetched = reader.prefetch(seq, withValues); prefetched !== undefined; windows++) {
+      for (let prefetched = reader.prefetch(seq, content); prefetched !== undefined; windows++) {
         const { last, lastBatch } = prefetched;
         assert.ok(last.seq > (lastBatch?.seq ?? seq));
         for (const position of [last, lastBatch ?? last]) {
           assert.equal(positions.get(position.seq), `${position.main}.${position.sub}`);
         }
         seq = last.seq;
-        prefetched = reader.prefetch(seq, withValues);
+        prefetched = reader.prefetch(seq, content);
       }
       // 90 MB of values are read 8 MiB at a time.
-      if (withValues) assert.ok(windows >= 8, `${windows} windows`);
+      if (content === "values") assert.ok(windows >= 8, `${windows} windows`);
     }
     db.close();
   });

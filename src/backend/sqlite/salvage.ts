@@ -11,9 +11,11 @@ import { BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, metaCheck, valueCheck } from "./checks.ts";
 import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
+import { blocksBucket } from "./free-blocks.ts";
 import { noBytes, versionFrom } from "./heads.ts";
 import { type CurRow, fileName, type LogRow, type MetaRow } from "./schema.ts";
 import { emptyState, readState, type State, toPosition } from "./state.ts";
+import { ValueReader } from "./value-file.ts";
 import { isHeadIntact, keyName } from "./verify-row.ts";
 
 const cacheBytes = 16 * 1024 * 1024;
@@ -44,6 +46,7 @@ export class Salvage {
   readonly #db: SqliteDatabase;
   readonly #file: string;
   readonly #state: State;
+  readonly #values: ValueReader;
 
   private constructor(db: SqliteDatabase, file: string) {
     verify(db, file);
@@ -52,6 +55,7 @@ export class Salvage {
     pragmaValue(db, "cell_size_check = OFF");
     this.#db = db;
     this.#file = file;
+    this.#values = new ValueReader(file);
     this.#state = readState(db, file);
     this.position = toPosition(this.#state);
   }
@@ -73,6 +77,7 @@ export class Salvage {
   }
 
   close(): void {
+    this.#values.close();
     this.#db.close();
   }
 
@@ -155,7 +160,7 @@ export class Salvage {
       while (next < replacements.length && replacements[next]!.seq < row.seq) {
         yield this.#recover(replacements[next++]!);
       }
-      yield { row, value: valueCheck(row.value, row.head_check) === row.value_check ? row.value : undefined };
+      yield { row, value: this.#intactValue(row, row.head_check) };
     }
     for (const row of replacements.slice(next)) yield this.#recover(row);
   }
@@ -166,9 +171,12 @@ export class Salvage {
    */
   #recover(row: CurRow): { row: CurRow; value: Uint8Array | undefined } {
     const stored = this.#logRow(row.seq);
-    const isIntact =
-      stored && valueCheck(stored.value, headCheck(row, stored.prev, row.key)) === stored.value_check;
-    return { row, value: isIntact ? stored.value : undefined };
+    return { row, value: stored && this.#intactValue(stored, headCheck(row, stored.prev, row.key)) };
+  }
+
+  #intactValue(row: LogRow, head: number): Uint8Array | undefined {
+    if (valueCheck(row.value, head) !== row.value_check) return undefined;
+    return this.#attempt(() => this.#values.valueOf(row));
   }
 
   #logRow(seq: number): LogRow | undefined {
@@ -242,7 +250,8 @@ export class Salvage {
       this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").all(),
     );
     for (const { bucket, key, value, row_check } of all ?? []) {
-      if (metaCheck(bucket, key, value) !== row_check) lose(bucket);
+      // The copy builds its own free list.
+      if (bucket !== blocksBucket && metaCheck(bucket, key, value) !== row_check) lose(bucket);
     }
     return { meta, incompleteBuckets: [...incomplete] };
   }

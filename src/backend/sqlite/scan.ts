@@ -7,6 +7,7 @@ import type { PastReader } from "./past.ts";
 import { curColumns, joinedLive, type PointReader, verifyJoinedLive } from "./points.ts";
 import type { LogRow } from "./schema.ts";
 import { type Segment, SparseReader } from "./sparse.ts";
+import type { ValueReader } from "./value-file.ts";
 import { outOfOrder, verifyCur } from "./verify-row.ts";
 
 /** Default number of keys visited per part: 5 ms at 1 us per row. */
@@ -63,10 +64,12 @@ export class ScanReader {
   readonly #file: string;
   readonly #points: PointReader;
   readonly #past: PastReader;
+  readonly #values: ValueReader;
   readonly #sparse: SparseReader;
   readonly #statements = new Map<string, SqliteStatement<LogRow>>();
 
-  constructor(db: SqliteDatabase, file: string, points: PointReader, past: PastReader) {
+  constructor(db: SqliteDatabase, file: string, points: PointReader, past: PastReader, values: ValueReader) {
+    this.#values = values;
     this.#db = db;
     this.#file = file;
     this.#points = points;
@@ -219,7 +222,7 @@ export class ScanReader {
       walk.past++;
       walk.keys.push({ key: this.#inOrder(row.key, options, walk), version: undefined, newer: row });
     } else if (row.version > 0) {
-      const value = keysOnly ? noBytes : row.value;
+      const value = keysOnly ? noBytes : this.#values.valueOf(row);
       const key = this.#inOrder(row.key, options, walk);
       walk.size += key.length + value.length;
       walk.keys.push({ key, version: versionFrom(row, key, value), newer: undefined });
@@ -247,7 +250,7 @@ export class ScanReader {
   #fromPast(key: BinaryKey, newer: LogRow, at: number, keysOnly: boolean): Version | undefined {
     const row = this.#past.versionBefore(newer.key, newer, at);
     if (!row || row.version === 0) return undefined;
-    return versionFrom(row, key, keysOnly ? noBytes : row.value);
+    return versionFrom(row, key, keysOnly ? noBytes : this.#values.valueOf(row));
   }
 
   #statement(hasEnd: boolean, descending: boolean, keysOnly: boolean): SqliteStatement<LogRow> {

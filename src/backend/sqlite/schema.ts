@@ -18,8 +18,10 @@
 
 /** PRAGMA application_id of an etclite database: "etcl". */
 export const applicationId = 0x6574636c;
-/** PRAGMA user_version. A file with a different version is rejected. */
+/** PRAGMA user_version of a new file. A file with an unknown version is rejected. */
 export const schemaVersion = 1;
+/** The version from the first large value on. The tables are the same, but `log` may hold references. */
+export const schemaVersionWithValueFile = 2;
 export const fileName = "store.db";
 
 /** A version whose `chain` is a positive multiple of this has a row in `milestone`. */
@@ -75,7 +77,8 @@ export interface LogHeadRow extends HeadRow {
 
 export interface LogRow extends LogHeadRow {
   readonly value_check: number;
-  readonly value: Uint8Array;
+  /** The value, or a reference to it (value-file.ts). `ValueReader.valueOf` resolves both. */
+  readonly value: Uint8Array | string;
 }
 
 export interface StateRow {

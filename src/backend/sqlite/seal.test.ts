@@ -108,7 +108,7 @@ it("opens a consistent copy that has a corrupt row, and detects it when it is re
   timeout,
 }, async () => {
   const { dir, backend } = await changed("corrupt row", (history, backend) => {
-    history.put("large", `${" ".repeat(9000)}intact${" ".repeat(9000)}`);
+    history.put("large", `${" ".repeat(1000)}intact${" ".repeat(1000)}`);
     return backend.write(history.generation());
   });
   const copy = `${dir} copy`;

@@ -14,7 +14,9 @@ import type {
   CompactionPace,
   CompactionProgress,
   CorruptionJournal,
+  DigestedVersion,
   Generation,
+  HistoryContent,
   HistoryPosition,
   HistoryPrefetcher,
   KeySpan,
@@ -39,6 +41,7 @@ import { LogPrefetcher } from "./read-ahead.ts";
 import { ScanReader } from "./scan.ts";
 import { fileName, type StateRow } from "./schema.ts";
 import { toPosition } from "./state.ts";
+import { ReadEpoch, ValueReader } from "./value-file.ts";
 import { WorkerClient, type WriterClient } from "./worker-client.ts";
 
 export interface SqliteBackendOptions {
@@ -79,6 +82,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   assertPageSize(pageSize);
   await nodeDisk.makeDir(options.dir);
   const file = join(options.dir, fileName);
+  const readEpoch = new SharedArrayBuffer(4);
   const client = await WorkerClient.start({
     file,
     driver: options.driver,
@@ -89,13 +93,14 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
       sync: options.sync ?? true,
       pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),
       isBulkLoad: options.isBulkLoad ?? false,
+      readEpoch,
     },
   });
   try {
     const driver = await sqliteDriver(options.driver);
     const journal = await openCorruptionJournal(options.dir);
     const db = openReader(driver, file, options.cacheBytes ?? 16 * 1024 * 1024);
-    return new SqliteBackend(file, db, client, options, journal);
+    return new SqliteBackend(file, db, client, { ...options, readEpoch }, journal);
   } catch (error) {
     await client.close();
     throw toBackendError(error, file);
@@ -108,6 +113,8 @@ export class SqliteBackend implements Backend {
   readonly #db: SqliteDatabase;
   readonly #client: WriterClient;
   readonly #horizon: Horizon;
+  readonly #values: ValueReader;
+  readonly #epoch: ReadEpoch;
   readonly #points: PointReader;
   readonly #keys: KnownKeys;
   readonly #scans: ScanReader;
@@ -132,7 +139,7 @@ export class SqliteBackend implements Backend {
     file: string,
     db: SqliteDatabase,
     client: WriterClient,
-    options: Partial<SqliteBackendOptions> = {},
+    options: Partial<SqliteBackendOptions> & { readonly readEpoch?: SharedArrayBuffer } = {},
     journal?: CorruptionJournal,
   ) {
     this.#isBulkLoad = options.isBulkLoad ?? false;
@@ -143,11 +150,13 @@ export class SqliteBackend implements Backend {
     this.#db = db;
     this.#client = client;
     this.#horizon = new Horizon(state);
+    this.#values = new ValueReader(file);
+    this.#epoch = new ReadEpoch(options.readEpoch);
     const past = new PastReader(db, file, this.#horizon);
-    this.#points = new PointReader(db, file, this.#horizon, past, this.#keys);
-    this.#scans = new ScanReader(db, file, this.#points, past);
+    this.#points = new PointReader(db, file, this.#horizon, past, this.#keys, this.#values);
+    this.#scans = new ScanReader(db, file, this.#points, past, this.#values);
     this.#counts = new CountReader(db, file, this.#horizon, past);
-    this.#lists = new ListReader(db, file, this.#horizon, past);
+    this.#lists = new ListReader(db, file, this.#horizon, past, this.#values);
     this.#readState = db.prepare("SELECT * FROM state WHERE id = 0");
     this.#position = toPosition(state);
     this.#durable = toPosition(durable);
@@ -191,13 +200,17 @@ export class SqliteBackend implements Backend {
     return this.#read(() => this.#lists.history(after, limit, bytes, onSkipped));
   }
 
+  historyDigests(after: HistoryPosition, limit: number, bytes: number): DigestedVersion[] {
+    return this.#read(() => this.#lists.historyDigests(after, limit, bytes));
+  }
+
   historySizes(after: HistoryPosition, limit: number): VersionSize[] {
     return this.#read(() => this.#lists.historySizes(after, limit));
   }
 
-  prefetchHistory(withValues: boolean): HistoryPrefetcher {
+  prefetchHistory(content: HistoryContent): HistoryPrefetcher {
     return new LogPrefetcher(async (seq) => {
-      return (await this.#client.request({ kind: "prefetch", seq, withValues })).prefetched;
+      return (await this.#client.request({ kind: "prefetch", seq, content })).prefetched;
     });
   }
 
@@ -299,6 +312,7 @@ export class SqliteBackend implements Backend {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
+    this.#values.close();
     await this.#background.catch(() => undefined);
     await this.#client.request({ kind: "checkpoint" }).catch(() => undefined);
     if ((statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
@@ -313,10 +327,13 @@ export class SqliteBackend implements Backend {
 
   #read<T>(read: () => T): T {
     if (this.#closed) throw new BackendClosedError();
+    this.#epoch.enter();
     try {
       return read();
     } catch (error) {
-      this.#fail(error);
+      return this.#fail(error);
+    } finally {
+      this.#epoch.leave();
     }
   }
 

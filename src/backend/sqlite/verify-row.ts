@@ -39,13 +39,9 @@ export function verifyLogRow(row: LogRow, file: string): void {
   verifyValue(row, file);
 }
 
+/** Verifies the `value` column. A value in the value file is verified when it is read. */
 export function verifyValue(
-  row: {
-    readonly seq: number;
-    readonly head_check: number;
-    readonly value_check: number;
-    readonly value: Uint8Array;
-  },
+  row: Pick<LogRow, "seq" | "head_check" | "value_check" | "value">,
   file: string,
 ): void {
   if (valueCheck(row.value, row.head_check) !== row.value_check) {

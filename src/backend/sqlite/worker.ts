@@ -41,8 +41,7 @@ function handle(request: Request): void {
     return;
   }
   clearTimeout(idleTimer);
-  // Read the length before the reply transfers the buffer back.
-  const writtenBytes = request.kind === "write" ? request.buffer.byteLength : 0;
+  const bytesBefore = writer.bytesWritten;
   try {
     send(handleRequest(writer, request));
   } catch (error) {
@@ -52,6 +51,7 @@ function handle(request: Request): void {
   if (request.kind === "close") return;
   // Maintenance runs after the reply, so that it does not delay the caller.
   runMaintenance(() => writer?.needsCheckpoint && writer.checkpoint());
+  const writtenBytes = writer.bytesWritten - bytesBefore;
   syncAfter(writtenBytes);
   collectAfter(writtenBytes);
   idleTimer = setTimeout(() => runMaintenance(() => writer?.onIdle()), idleAfterMs);

@@ -2,6 +2,7 @@
 
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
+import type { HistoryContent } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { GenerationWriter } from "./apply-generation.ts";
 import { BulkLoadSyncer } from "./bulk-load.ts";
@@ -17,15 +18,20 @@ import {
 import { isDiskFull, toBackendError } from "./failures.ts";
 import { GenerationReader } from "./generation-buffer.ts";
 import { KeyCollector } from "./known-keys.ts";
+import { MetaWriter } from "./meta-writer.ts";
 import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
 import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
+import { ReadEpoch } from "./value-file.ts";
+import { ValueWriter } from "./value-writer.ts";
 
 export interface WriterOptions extends ConnectionOptions {
   /** WAL size that triggers a checkpoint. */
   readonly walBytesMax: number;
   /** Number of keys that an import buffers before flushing. */
   readonly importKeysMax?: number;
+  /** The memory of the main thread's `ReadEpoch`. Not needed if reads run in the writer's thread. */
+  readonly readEpoch?: SharedArrayBuffer;
 }
 
 export interface Sizes {
@@ -45,6 +51,7 @@ export class SqliteWriter {
   readonly #db: SqliteDatabase;
   readonly #generations: GenerationWriter;
   readonly #seal: SealWriter;
+  readonly #values: ValueWriter;
   readonly #compactor: Compactor;
   readonly #keys: KeyCollector;
   readonly #prefetcher: LogPrefetchReader;
@@ -58,6 +65,7 @@ export class SqliteWriter {
   #bulkLoad: BulkLoadSyncer | undefined;
   #state: State;
   #durable: State;
+  #bytesWritten = 0;
   /**
    * The generation that failed. Other generations are rejected until it is written, to preserve their order.
    */
@@ -76,9 +84,17 @@ export class SqliteWriter {
       this.#durable = this.#state;
       this.#keys = new KeyCollector(db, file);
       this.#seal = new SealWriter(db, file, this.#state);
-      this.#generations = new GenerationWriter(db, file, this.#keys, this.#seal, options.importKeysMax);
-      this.#compactor = new Compactor(db, file);
-      this.#prefetcher = new LogPrefetchReader(db);
+      const meta = new MetaWriter(db, this.#seal);
+      const reads = new ReadEpoch(options.readEpoch);
+      const beforeReuse = () => {
+        if (this.#bulkLoad === undefined) this.sync();
+        reads.waitForRead();
+      };
+      const values = new ValueWriter(db, file, meta, { sync: options.sync, beforeReuse });
+      this.#values = values;
+      this.#generations = new GenerationWriter(db, file, this.#keys, { meta, values }, options.importKeysMax);
+      this.#compactor = new Compactor(db, file, values);
+      this.#prefetcher = new LogPrefetchReader(db, file);
       this.#updateState = prepareStateUpdate(db);
       this.#begin = db.prepare("BEGIN IMMEDIATE");
       this.#commit = db.prepare("COMMIT");
@@ -86,7 +102,7 @@ export class SqliteWriter {
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
       this.#pageSize = Number(pragmaValue(db, "page_size"));
-      if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options.sync);
+      if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options.sync, () => values.sync());
     } catch (error) {
       db?.close();
       throw toBackendError(error, file);
@@ -100,6 +116,11 @@ export class SqliteWriter {
   /** The state that survives a power failure. */
   get durable(): State {
     return this.#durable;
+  }
+
+  /** Total bytes of all generations, excluding the large values that were synced when they were written. */
+  get bytesWritten(): number {
+    return this.#bytesWritten;
   }
 
   write(buffer: ArrayBuffer): void {
@@ -116,6 +137,7 @@ export class SqliteWriter {
       this.#failedWrite = { appliedIndex, error };
       throw error;
     }
+    this.#bytesWritten += generation.size - (this.#bulkLoad === undefined ? generation.largeValueBytes : 0);
   }
 
   /**
@@ -146,18 +168,19 @@ export class SqliteWriter {
   }
 
   /** Prefetches a window of `log` after `seq`. Returns undefined on reaching the end. */
-  prefetch(seq: number, withValues: boolean): PrefetchResult | undefined {
-    return this.#prefetcher.prefetch(seq, withValues);
+  prefetch(seq: number, content: HistoryContent): PrefetchResult | undefined {
+    return this.#prefetcher.prefetch(seq, content);
   }
 
   /**
-   * Moves pages from the end of the file into free pages for about `budgetMs`. Returns true when no free
-   * pages remain.
+   * Moves blocks and pages from the ends of the files into free space for about `budgetMs`. Returns true when
+   * no free space remains.
    * @throws BackendIoError if the disk has no space for the moved pages in the WAL. The database is then
    *   unchanged.
    */
   vacuum(budgetMs: number): boolean {
     const start = performance.now();
+    if (!this.#defragmentValues(budgetMs)) return false;
     let pages = 16;
     while (performance.now() - start < budgetMs) {
       if (this.#freePages() === 0) return true;
@@ -168,6 +191,20 @@ export class SqliteWriter {
       if (performance.now() - before < budgetMs / 4) pages *= 2;
     }
     return this.#freePages() === 0;
+  }
+
+  #defragmentValues(budgetMs: number): boolean {
+    let done = true;
+    if (this.#values.isFragmented) {
+      this.#transaction(() => {
+        done = this.#values.defragment(budgetMs);
+        // A new object, because `sync` does nothing while the state is the durable one.
+        return { ...this.#state };
+      });
+    }
+    this.#throwIfFailed();
+    this.#guard(() => this.#values.truncate());
+    return done;
   }
 
   /** Whether the WAL exceeds `walBytesMax`. */
@@ -215,8 +252,8 @@ export class SqliteWriter {
   sizes(): Sizes {
     const pages = this.#pageCount.get()!.page_count;
     return {
-      totalBytes: pages * this.#pageSize,
-      inUseBytes: (pages - this.#freePages()) * this.#pageSize,
+      totalBytes: pages * this.#pageSize + this.#values.fileBytes,
+      inUseBytes: (pages - this.#freePages()) * this.#pageSize + this.#values.inUseBytes,
     };
   }
 
@@ -236,6 +273,8 @@ export class SqliteWriter {
       if (!this.#seal.isClosed && this.#walBytes() === 0) this.#sealAndCheckpoint("close");
     } finally {
       this.#bulkLoad?.close();
+      this.#values.close();
+      this.#prefetcher.close();
       this.#db.close();
     }
   }
@@ -299,10 +338,13 @@ export class SqliteWriter {
     try {
       this.#begin.run();
       const next = change();
+      this.#values.prepare();
+      if (this.#bulkLoad === undefined) this.#values.sync();
       this.#updateState.run(...values(next));
       this.#seal.write(next);
       this.#commit.run();
       this.#seal.commit();
+      this.#values.commit();
       this.#state = next;
     } catch (error) {
       this.#rollBack();
@@ -311,8 +353,11 @@ export class SqliteWriter {
         throw this.#fatalError;
       }
       this.#compactor.resetRound();
-      // A checkpoint may free space, because the WAL can hold several versions of the same page.
-      if (isDiskFull(error)) this.checkpoint();
+      if (isDiskFull(error)) {
+        this.#guard(() => this.#values.truncate());
+        // A checkpoint may free space, because the WAL can hold several versions of the same page.
+        this.checkpoint();
+      }
       throw toBackendError(error, this.file);
     }
   }
@@ -335,6 +380,7 @@ export class SqliteWriter {
 
   #rollBack(): void {
     this.#seal.rollBack();
+    this.#values.rollBack();
     try {
       this.#db.exec("ROLLBACK");
     } catch {

@@ -12,6 +12,7 @@ import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { checkStore } from "../sqlite/check.ts";
 import { fileName } from "../sqlite/schema.ts";
 import type { SqliteBackend } from "../sqlite/sqlite-backend.ts";
+import { valueFileOf } from "../sqlite/value-file.ts";
 import { compareCounts, compareWith, type Expected, expectedOf } from "./compare.ts";
 import { type Change, HistoryBuilder } from "./history-builder.ts";
 import { openLocally } from "./local-client.ts";
@@ -23,6 +24,8 @@ const pageSize = 1024;
 
 export interface SweptStore {
   readonly bytes: Buffer;
+  /** The value file, which is not corrupted. */
+  readonly values: Buffer;
   /** A `ByteUse` for each byte. */
   readonly used: Uint8Array;
   readonly expected: Expected;
@@ -56,8 +59,11 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
   await write(builder.generation());
   await store.compact(compactRevision);
   await store.defragment();
-  // Leave some free pages in the file.
-  await write(builder.put("/things/long", "long ".repeat(3000)).put("/things/long", "short").generation());
+  // Leave some free pages and free blocks in the files.
+  for (let i = 0; i < 8; i++) builder.put("/things/long", "long ".repeat(400));
+  await write(
+    builder.put("/things/long", "long ".repeat(3000)).put("/things/long", "last ".repeat(500)).generation(),
+  );
   builder.compactTo(builder.revision);
   await write(builder.generation());
   await store.compact(builder.compactRevision as Revision);
@@ -70,7 +76,7 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
   const bytes = readFileSync(join(dir, fileName));
-  return { bytes, used: usedBytes(bytes), expected };
+  return { bytes, values: readFileSync(valueFileOf(join(dir, fileName))), used: usedBytes(bytes), expected };
 }
 
 function randomChanges(random: Prng): Change[] {
@@ -120,6 +126,7 @@ export async function tryByte(
     rmSync(dir, { recursive: true, force: true });
     mkdirSync(dir);
     writeFileSync(join(dir, fileName), bytes);
+    writeFileSync(valueFileOf(join(dir, fileName)), store.values);
   };
   put();
   const reported = (await checkStore(dir)).problems.length > 0;

@@ -27,6 +27,7 @@ export type ReadableBackend = Pick<
   | "scanPart"
   | "count"
   | "history"
+  | "historyDigests"
   | "prefetchHistory"
   | "keysOfLease"
   | "meta"

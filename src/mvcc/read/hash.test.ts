@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { Backend } from "../../backend/backend.ts";
+import { crc32c } from "../../lib/crc32c.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
 import { storeFixture } from "../testing/fixture.ts";
@@ -25,6 +27,25 @@ function history(flushEach: boolean) {
 }
 
 describe("HashKV", () => {
+  it("has the same value for a compaction if the backend returns digests instead of values", () => {
+    const { backend, step, put, hash } = history(true);
+    step(() => put("large", "v".repeat(200_000), { lease: leaseId(7) }));
+    const expected = hash(7, -1);
+    let calls = 0;
+    const historyDigests: Backend["historyDigests"] = (...query) => {
+      calls++;
+      return backend.history(...query).map((version) => {
+        const digest = { valueBytes: version.value.length, crc32c: crc32c(version.value) };
+        return digest.valueBytes === 0 ? version : { ...version, value: new Uint8Array(), digest };
+      });
+    };
+    Object.assign(backend, { historyDigests });
+    assert.equal(hash(7), expected);
+    assert.equal(calls, 0, "HashKV must read the values");
+    assert.equal(hash(7, -1), expected);
+    assert.ok(calls > 0);
+  });
+
   for (const flushed of [false, true]) {
     it(`matches etcd, ${flushed ? "in the backend" : "in the overlay"}`, () => {
       const { store, step, hash, compact, remove, backend } = history(flushed);

@@ -6,11 +6,18 @@
  * The set of hashed versions must not depend on the progress of a member's physical compaction; see
  * `#isIncluded`.
  */
-import type { BinaryKey, Version } from "../../backend/backend.ts";
+import type {
+  BinaryKey,
+  DigestedVersion,
+  HistoryPosition,
+  ValueDigest,
+  Version,
+} from "../../backend/backend.ts";
 import { keyValueSize, writeKeyValue } from "../../codec/key-value.ts";
+import { writeBigField, writeLength } from "../../codec/protowire-write.ts";
 import { errors } from "../../errors/table.ts";
-import { crc32c, crc32cOfView } from "../../lib/crc32c.ts";
-import type { Revision } from "../../lib/ids.ts";
+import { combineCrc32c, crc32c, crc32cOfView } from "../../lib/crc32c.ts";
+import type { LeaseId, Revision } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
 import { sortInSteps } from "../../lib/sort-in-steps.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
@@ -126,11 +133,14 @@ class Hasher {
     const view = this.#view;
     yield* this.#checkForLiveKeys();
     yield* this.#collectChangedKeys();
-    const prefetcher = view.backend.prefetchHistory?.(true);
+    const prefetcher = view.backend.prefetchHistory?.(this.#isCompactionHash ? "digests" : "values");
     let position = { revision: 0 as Revision, sub: 0 };
     for (;;) {
       yield prefetcher?.before(position);
-      const page = view.backend.history(position, rowsPerStep, bytesPerStep);
+      // HashKV verifies every value. A compaction's hash would read the entire store every few minutes.
+      const page = this.#isCompactionHash
+        ? this.#digests(position)
+        : view.backend.history(position, rowsPerStep, bytesPerStep);
       for (const version of page) {
         if (version.modRevision <= view.backendRevision) this.#add(version);
       }
@@ -150,6 +160,12 @@ class Hasher {
         yield;
       }
     }
+  }
+
+  /** Reads a page of the history, without its large values if the backend has their digests. */
+  #digests(after: HistoryPosition): DigestedVersion[] {
+    const { backend } = this.#view;
+    return (backend.historyDigests ?? backend.history).call(backend, after, rowsPerStep, bytesPerStep);
   }
 
   /**
@@ -197,7 +213,7 @@ class Hasher {
     if (this.#atCompaction !== undefined) return;
     let position = { revision: after, sub: Number.MAX_SAFE_INTEGER };
     for (;;) {
-      const page = view.backend.history(position, rowsPerStep, bytesPerStep);
+      const page = this.#digests(position);
       for (const { key, modRevision } of page) if (modRevision <= view.backendRevision) changed.add(key);
       const last = page[page.length - 1];
       if (last === undefined || last.modRevision > view.backendRevision) break;
@@ -215,21 +231,33 @@ class Hasher {
     if (changed.size > changedKeysMax) this.#changed = undefined;
   }
 
-  #add(version: Version): void {
+  #add(version: DigestedVersion): void {
     if (!this.#isIncluded(version)) return;
     const isTombstone = version.version === 0;
     const keyBytes = keyBytesOf(version);
     // No client can write the empty key. It marks a bumped revision, for which etcd stores an empty KeyValue.
     const isBare = isTombstone || keyBytes.length === 0;
     const kv = isBare ? bareKeyValue(keyBytes) : toKeyValue(version, keyBytes);
-    const size = revisionBytesMax + keyValueSize(kv);
+    const size = revisionBytesMax + keyValueSize(kv) + valuePrefixBytesMax;
     if (this.#batchEnd + size > this.#batch.length) this.sum();
     if (size > this.#batch.length) {
       this.#batch = new Uint8Array(size * 2);
       this.#batchView = new DataView(this.#batch.buffer);
     }
     const valueAt = writeRevision(this.#batchView, this.#batchEnd, version);
-    this.#batchEnd = writeKeyValue(this.#batch, valueAt, kv);
+    if (version.digest === undefined || isBare) {
+      this.#batchEnd = writeKeyValue(this.#batch, valueAt, kv);
+    } else {
+      this.#batchEnd = writeKeyValue(this.#batch, valueAt, { ...kv, lease: noLease });
+      this.#addValueAndLease(version.digest, version.lease);
+    }
+  }
+
+  /** Adds the last two fields of a KeyValue. */
+  #addValueAndLease({ valueBytes, crc32c }: ValueDigest, lease: LeaseId): void {
+    this.#batchEnd = writeLength(this.#batch, this.#batchEnd, valueTag, valueBytes);
+    this.#crc = combineCrc32c(this.sum(), crc32c, valueBytes);
+    this.#batchEnd = writeBigField(this.#batch, 0, leaseTag, lease);
   }
 
   /**
@@ -259,6 +287,12 @@ function isLatest(view: ReadView, version: Version): boolean {
 function bareKeyValue(key: Uint8Array) {
   return { key, createRevision: 0, modRevision: 0, version: 0, value: new Uint8Array(0), lease: noLease };
 }
+
+/** The tags of `value` and `lease` in a KeyValue. */
+const valueTag = 0x2a;
+const leaseTag = 0x30;
+/** Maximum size of the tag and length of a value. */
+const valuePrefixBytesMax = 6;
 
 /** Maximum length of a revision key in etcd's bucket, including the tombstone marker. */
 const revisionBytesMax = 18;

@@ -163,11 +163,11 @@ function historyBucket(backend: SnapshotBackend, revision: Revision): BucketSour
   return {
     name: keyBucket,
     sizes: () => {
-      const ahead = backend.prefetchHistory?.(false);
+      const ahead = backend.prefetchHistory?.("sizes");
       return historyPages(revision, ahead, (after) => backend.historySizes(after, sizesRows), sizeOf);
     },
     rows: () => {
-      const ahead = backend.prefetchHistory?.(true);
+      const ahead = backend.prefetchHistory?.("values");
       const read = (after: HistoryPosition) => backend.history(after, historyRows, historyBytes);
       return historyPages(revision, ahead, read, rowOf);
     },
