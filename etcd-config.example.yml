@@ -108,11 +108,15 @@ socket-options:
 # Storage backend: 'sqlite', or 'memory', which loses all data on restart. (etclite only)
 storage-backend: 'sqlite'
 
-# Maximum size in bytes of SQLite's page cache, capped at 1/64 of the host's memory. (etclite only)
+# Memory for which caches and queues are sized, such as 128MiB. 0 selects the cgroup's limit, or else the host's
+# memory. (etclite only)
+memory-limit: '0'
+
+# Maximum size in bytes of SQLite's page cache, capped by --memory-limit. (etclite only)
 storage-cache-bytes: 8388608
 
-# Maximum bytes of changes in the WAL that are buffered for the backend, capped at 1/16 of host memory. At the
-# limit, writes wait. (etclite only)
+# Maximum bytes of changes in the WAL that are buffered for the backend, capped by --memory-limit. At the limit,
+# writes wait. (etclite only)
 storage-overlay-bytes: 33554432
 
 # -------- Backup --------

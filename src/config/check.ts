@@ -15,6 +15,7 @@ import {
   options,
   type Settings,
 } from "./config.ts";
+import { formatMebibytes, memoryLimitBytesMin } from "./memory-budget.ts";
 import { toSafe } from "./parse-value.ts";
 
 const electionTimeoutMsMax = 50_000;
@@ -70,6 +71,7 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
   }
   checkBackup(settings);
   checkRequestSize(settings, warn);
+  checkMemoryLimit(settings);
   if (settings.autoCompactionMode === "revision" && /[a-zµμ]$/.test(settings.autoCompactionRetention)) {
     warn("--auto-compaction-retention is a duration, but --auto-compaction-mode counts revisions", {
       "auto-compaction-retention": settings.autoCompactionRetention,
@@ -211,6 +213,16 @@ function checkTls(settings: Settings): void {
   if (unknown !== undefined) {
     throw configError("cipherSuites", `unexpected TLS cipher suite ${goQuote(unknown)}`);
   }
+}
+
+function checkMemoryLimit({ memoryLimitBytes, maxRequestBytes }: Settings): void {
+  const bytesMin = memoryLimitBytesMin(Math.min(maxRequestBytes, maxRequestBytesMax));
+  if (memoryLimitBytes === 0 || memoryLimitBytes >= bytesMin) return;
+  throw new ConfigError(
+    `--memory-limit must be at least ${formatMebibytes(bytesMin)} with --max-request-bytes ${maxRequestBytes} ` +
+      `(set to ${memoryLimitBytes} bytes)`,
+    { settings: ["memoryLimitBytes"] },
+  );
 }
 
 function checkRequestSize({ maxRequestBytes }: Settings, warn: Warn): void {

@@ -4,12 +4,15 @@ import { assembleConfig } from "./assemble.ts";
 import { type Config, ConfigError, entries, type FieldName, type Notice, options } from "./config.ts";
 import { finishValue } from "./schema.ts";
 
-/** Settings by field name. URLs and lists are arrays of strings or comma-separated strings. */
+/**
+ * Settings by field name. URLs and lists are arrays of strings or comma-separated strings. `memoryLimitBytes` also
+ * accepts a size such as "128MiB".
+ */
 export type SettingsInput = {
   readonly [Field in FieldName]?:
     | (Config[Field] extends string | number | boolean ? Config[Field] : never)
     | (Config[Field] extends readonly unknown[] ? string | readonly string[] : never)
-    | (Field extends "featureGates" ? string : never);
+    | (Field extends "featureGates" | "memoryLimitBytes" ? string : never);
 };
 
 /**

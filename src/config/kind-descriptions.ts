@@ -1,6 +1,6 @@
 /** Descriptions of value types for error messages, --help and the documentation. */
 import type { Kind } from "./option.ts";
-import { goRanges, toSafe } from "./parse-value.ts";
+import { goRanges, sizeExpectation, toSafe } from "./parse-value.ts";
 
 /** Returns an "expected ..." message with an example or the limits. */
 export function expectation(kind: Kind): string {
@@ -16,6 +16,8 @@ export function expectation(kind: Kind): string {
     }
     case "duration":
       return 'expected a duration, such as "5s" or "1h30m", or an integer number of nanoseconds';
+    case "size":
+      return sizeExpectation;
     case "urls":
       return 'expected URLs separated by commas, such as "http://10.0.0.1:2379"';
     case "origins":
@@ -47,6 +49,8 @@ export function typeName(kind: Kind): string {
         : `integer ≥ 0${kind.go === "uint32" ? ", 32 bits" : ""}`;
     case "duration":
       return "duration";
+    case "size":
+      return "size";
     case "urls":
       return "URLs";
     case "origins":

@@ -13,6 +13,8 @@ export type Kind =
   | { readonly type: "integer"; readonly go: GoInteger; readonly max?: number }
   /** Written in Go's duration syntax; milliseconds in `Config`. */
   | { readonly type: "duration" }
+  /** A number of bytes, with an optional unit such as MiB. */
+  | { readonly type: "size" }
   /** http, https, unix or unixs, separated by commas. */
   | { readonly type: "urls" }
   /** "*" or URLs, separated by commas. */
@@ -113,6 +115,10 @@ export const integer = (flag: string, go: GoInteger, spec: Spec<number>): Option
 /** A duration option, stored in milliseconds. `spec.defaultText` is the default in Go's duration syntax. */
 export const duration = (flag: string, spec: Spec<number> & { defaultText: string }): Option<number> =>
   option(flag, { type: "duration" }, spec, spec.defaultText);
+
+/** A size option, stored in bytes. */
+export const size = (flag: string, spec: Spec<number>): Option<number> =>
+  option(flag, { type: "size" }, spec, String(spec.default));
 
 export const urls = (flag: string, spec: Spec<string>): Option<readonly EtcdUrl[]> =>
   option<readonly EtcdUrl[]>(

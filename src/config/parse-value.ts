@@ -41,6 +41,8 @@ export function parseValue(kind: Kind, text: string): Plain | undefined {
       return parseInteger(kind.go, text);
     case "duration":
       return parseDuration(text);
+    case "size":
+      return parseSize(text);
     case "urls":
       return text === "" ? undefined : checkedUrls(text);
     case "origins":
@@ -87,6 +89,21 @@ function parseDuration(text: string): number {
   } catch {
     throw new Error("parse error");
   }
+}
+
+export const sizeExpectation = 'expected a number of bytes, or a size such as "128MiB", "1.5Gi" or "500MB"';
+
+/**
+ * Parses a size into bytes. KiB, MiB, GiB and TiB are powers of 1024; kB, MB, GB and TB are powers of 1000. The
+ * B is optional, as in Kubernetes quantities.
+ * @throws Error if `text` is not a size.
+ */
+export function parseSize(text: string): number {
+  const [, number, prefix, binary] = /^(\d+(?:\.\d+(?= ?[kKMGT]))?) ?(?:([kKMGT])(i)?)?B?$/.exec(text) ?? [];
+  const power = prefix === undefined ? 0 : "KMGT".indexOf(prefix.toUpperCase()) + 1;
+  const bytes = Math.floor(Number(number) * (binary ? 1024 : 1000) ** power);
+  if (!Number.isSafeInteger(bytes)) throw new Error(sizeExpectation);
+  return bytes;
 }
 
 function checkedUrls(text: string): string[] {

@@ -69,6 +69,8 @@ function sampleOf(field: FieldName, { kind, default: byDefault }: Option): Sampl
   switch (kind.type) {
     case "text":
       return same("some 'thing'".replaceAll("'", ""));
+    case "size":
+      return { text: "1.5Gi", yaml: "1536MiB", plain: "1572864KiB", value: 1.5 * 1024 ** 3 };
     case "retention":
       return same("7");
     case "bool":

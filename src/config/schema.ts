@@ -8,7 +8,7 @@ import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.t
 import { parseFeatureGates } from "./feature-gates.ts";
 import { expectation } from "./kind-descriptions.ts";
 import type { Kind } from "./option.ts";
-import { goRanges, toSafe } from "./parse-value.ts";
+import { goRanges, parseSize, toSafe } from "./parse-value.ts";
 
 /**
  * Validates `plain` and converts it to its frozen `Config` representation.
@@ -48,6 +48,11 @@ function createSchema(kind: Kind): z.ZodMiniType {
     }
     case "duration":
       return z.number();
+    case "size":
+      return z.union([
+        z.number().check(z.int(), z.nonnegative()),
+        z.pipe(z.string(), transformed(parseSize)),
+      ]);
     case "urls":
       return z.pipe(strings(), transformed(toUrls));
     case "origins":

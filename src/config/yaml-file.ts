@@ -208,6 +208,7 @@ function plainValue(kind: Kind, node: YamlNode): Plain {
       if (scalar.type === "integer") return nanosToMs(scalar.value);
       if (scalar.type === "text") return parseGoDuration(scalar.value);
       break;
+    case "size":
     case "retention":
       if (scalar.type === "integer" && scalar.value >= 0n) return String(scalar.value);
       if (scalar.type === "text") return scalar.value;

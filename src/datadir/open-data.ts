@@ -7,13 +7,14 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { openBackend } from "../backend/open.ts";
 import type { Config } from "../config/config.ts";
+import { memoryBudget } from "../config/memory-budget.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { LogFields, Logger } from "../lib/logger.ts";
 import { type DirLock, lockDir } from "../runtime/dir-lock.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
-import { hostMemoryBytes } from "../runtime/process-stats.ts";
 import { systemClock } from "../runtime/system-clock.ts";
+import { systemMemory } from "../runtime/system-memory.ts";
 import { MemorySlots, type StoreSlots } from "../state/snapshot/store-slots.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import { MemoryWal } from "../wal/memory-wal.ts";
@@ -55,9 +56,6 @@ export interface DataDir {
 
 const passwordName = "root-password";
 
-/** Page cache size of SQLite's writer connection. It can be small because writes arrive in sorted batches. */
-const writerCacheBytes = 4 * 1024 * 1024;
-
 /**
  * Creates, locks and opens the data directory, converting it first if etcd wrote it. Nothing is left open on
  * failure.
@@ -81,11 +79,12 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
     started = diskMonitor;
     await diskMonitor.start();
+    const { readerCacheBytes, writerCacheBytes } = memoryBudget(config, systemMemory().bytes);
     const stores = await openStoreSlots(paths.stores, (storeDir, isBulkLoad) =>
       openBackend({
         kind: "sqlite",
         dir: storeDir,
-        cacheBytes: Math.min(config.storageCacheBytes, Math.floor(hostMemoryBytes() / 64)),
+        cacheBytes: readerCacheBytes,
         writerCacheBytes,
         // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
         walBytesMax: disks[0]!.reserveBytes / 2,

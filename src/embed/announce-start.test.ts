@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { configFromObject } from "../config/from-object.ts";
 import { createLogger } from "../lib/logger.ts";
-import { announceServing, announceStart } from "./announce-start.ts";
+import { announceMemoryLimit, announceServing, announceStart } from "./announce-start.ts";
 
 /** Returns the single line that `announce` logs. */
 function lineOf(announce: (logger: ReturnType<typeof createLogger>) => void): Record<string, unknown> {
@@ -61,5 +61,25 @@ describe("the startup log line", () => {
     assert.equal(serving["msg"], "now serving peer/client/metrics");
     assert.equal(serving["local-member-id"], "8e9e05c52164694d");
     assert.deepEqual(serving["listen-peer-urls"], ["http://localhost:2380"]);
+  });
+});
+
+describe("the memory limit in the log", () => {
+  function logOf(memoryLimitBytes: string, cgroupMiB: number): string {
+    const lines: string[] = [];
+    const logger = createLogger({ sink: { write: (line) => void lines.push(line) }, wallMs: () => 0 });
+    announceMemoryLimit(
+      configFromObject({ memoryLimitBytes }),
+      { bytes: cgroupMiB * 2 ** 20, source: "cgroup" },
+      logger,
+    );
+    return lines.join("");
+  }
+
+  it("names its source, and warns only if the cgroup is too small", () => {
+    assert.match(logOf("0", 128), /"memory-limit":"128MiB","source":"cgroup"/);
+    assert.doesNotMatch(logOf("0", 128), /warn/);
+    assert.match(logOf("0", 64), /"warn".*"available":"64MiB","required":"96MiB"/);
+    assert.match(logOf("1GiB", 128), /"warn".*"available":"128MiB","required":"1024MiB"/);
   });
 });

@@ -2,12 +2,14 @@
 
 import type { Config } from "../config/config.ts";
 import { changedGates } from "../config/feature-gates.ts";
+import { formatMebibytes, memoryBudget, memoryLimitBytesMin } from "../config/memory-budget.ts";
 import { redactValue } from "../config/redact.ts";
 import type { DataDir } from "../datadir/open-data.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 import type { Logger } from "../lib/logger.ts";
 import { etcdVersion } from "../lib/versions.ts";
+import type { SystemMemory } from "../runtime/system-memory.ts";
 import { etcliteVersion, gitSha, goArch, goOs, goVersion } from "./version.ts";
 
 type MemberData = Pick<DataDir, "hasWal" | "memberDir">;
@@ -29,6 +31,20 @@ export function announceStart(config: Config, data: MemberData, logger: Logger):
     "downgrade-check-interval": formatGoDuration(config.downgradeCheckTimeMs),
     "max-learners": config.maxLearners,
     "v2-deprecation": "write-only",
+  });
+}
+
+/** Logs the memory limit and its source, and warns if the system provides less memory than the member needs. */
+export function announceMemoryLimit(config: Config, system: SystemMemory, logger: Logger): void {
+  const { limitBytes } = memoryBudget(config, system.bytes);
+  const source = config.memoryLimitBytes === 0 ? system.source : "--memory-limit";
+  const fields = { "memory-limit-bytes": limitBytes, "memory-limit": formatMebibytes(limitBytes), source };
+  logger.info("sized caches and buffers for the memory limit", fields);
+  const requiredBytes = Math.max(limitBytes, memoryLimitBytesMin(config.maxRequestBytes));
+  if (system.bytes >= requiredBytes) return;
+  logger.warn(`the ${system.source} has too little memory; the process may be killed under load`, {
+    available: formatMebibytes(system.bytes),
+    required: formatMebibytes(requiredBytes),
   });
 }
 

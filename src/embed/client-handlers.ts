@@ -24,6 +24,7 @@ import { loadProfiles, variablesOf } from "./debug.ts";
 import { registerDiskMetrics } from "./disk-metrics.ts";
 import { type ClientHandlers, maxReceiveBytes } from "./listen.ts";
 import { registerProcessMetrics } from "./process-metrics.ts";
+import { memoryBudgetOf } from "./settings.ts";
 import { registerVersionMetrics } from "./version-metrics.ts";
 
 export interface ClientHandlerOptions {
@@ -52,6 +53,12 @@ export function createClientHandlers({
     "etclite_split_brain",
     "1 while a member of --initial-cluster serves a separate cluster.",
     () => (monitor?.splitBrain === undefined ? 0 : 1),
+  );
+  metrics.observed(
+    "gauge",
+    "etclite_memory_limit_bytes",
+    "The limit from which caches and buffers are sized: --memory-limit, the cgroup's limit or the host's memory.",
+    () => memoryBudgetOf(config).limitBytes,
   );
   registerCorruptionMetric(metrics, () => server.corruption.alarm !== undefined);
   registerDiskMetrics(metrics, data.diskMonitor);

@@ -11,6 +11,7 @@ import type { Listener } from "../transport/listen/listener.ts";
 import { RpcServer, type TransportObserver } from "../transport/rpc-server.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
 import { http2Debug } from "./http2-debug.ts";
+import { memoryBudgetOf } from "./settings.ts";
 
 export interface ClientHandlers {
   readonly routes: GrpcRoutes;
@@ -75,12 +76,17 @@ export async function openPorts(
   const admission = new Admission(connectionsMaxFor(files, peerConnectionsMaxFor(files)));
   const noRoutes: GrpcRoutes = new Map();
   const separateHttp = config.listenClientHttpUrls.length > 0;
+  const memory = memoryBudgetOf(config);
+  const budgets = {
+    requestMemoryBytes: memory.requestBytes,
+    sendLimits: { serverBytes: memory.responseBytes, connectionBytes: memory.connectionResponseBytes },
+  };
   const serverOf = (routes: GrpcRoutes, fetch: FetchHandler, records?: CallRecords) => {
     // As in etcd, gRPC keepalive does not apply to a TLS port shared with HTTP, where Go's HTTP server
     // handles the connection.
     const isKeepalivePlaintextOnly = !separateHttp || routes === noRoutes;
     const all = { ...limits, isKeepalivePlaintextOnly };
-    return new RpcServer({ routes, fetch, limits: all, observer, records, admission });
+    return new RpcServer({ routes, fetch, limits: all, observer, records, admission, ...budgets });
   };
   const clients = serverOf(handlers.routes, separateHttp ? notFound : handlers.fetch, handlers.records);
   const plan = [

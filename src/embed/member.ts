@@ -18,11 +18,12 @@ import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import { registerTransportMetrics } from "../rpc/transport-metrics.ts";
 import { randomU64 } from "../runtime/random.ts";
 import { systemClock } from "../runtime/system-clock.ts";
+import { systemMemory } from "../runtime/system-memory.ts";
 import { noPeers } from "../server/peers.ts";
 import type { RaftServer, RaftServerOptions } from "../server/raft-server.ts";
 import { createRaftServer } from "../server/raft-server.ts";
 import type { GrpcRoutes } from "../transport/grpc.ts";
-import { announceServing, announceStart } from "./announce-start.ts";
+import { announceMemoryLimit, announceServing, announceStart } from "./announce-start.ts";
 import { openAuthentication } from "./authentication.ts";
 import { startBackground } from "./background.ts";
 import type { Backups } from "./backups.ts";
@@ -33,7 +34,7 @@ import { openPorts } from "./listen.ts";
 import { localAddressOf } from "./local-address.ts";
 import { openPeerPortWarning } from "./open-peer-port-warning.ts";
 import type { PeerPort } from "./peer-port.ts";
-import { settingsOf } from "./settings.ts";
+import { memoryBudgetOf, settingsOf } from "./settings.ts";
 import { Shutdown } from "./shutdown.ts";
 import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
 import { openTls, type ServerTls } from "./tls.ts";
@@ -139,6 +140,7 @@ async function startOn(options: MemberOptions, data: DataDir, auto?: AutoStart):
 async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" | "failure" | "removed">> {
   const { config, logger, data, metrics, shutdown } = startup;
   announceStart(config, data, logger);
+  announceMemoryLimit(config, systemMemory(), logger);
   const tls = await openTls(config, logger, data.fixturesDir);
   const rootPassword = await readRootPassword(config);
   const backups =
@@ -290,7 +292,12 @@ function serverOptions(
       heartbeatMs: config.heartbeatIntervalMs,
       electionTicks: config.electionTicks,
     }),
-    raft: { preVote: config.preVote, keepEntries: config.snapshotCatchupEntries, randomBelow: randomInt },
+    raft: {
+      preVote: config.preVote,
+      keepEntries: config.snapshotCatchupEntries,
+      maxLogBytes: memoryBudgetOf(config).raftLogBytes,
+      randomBelow: randomInt,
+    },
     random64: randomU64,
     onFatal,
     onRemoved,

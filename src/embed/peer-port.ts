@@ -18,6 +18,7 @@ import { lookupHost } from "../runtime/lookup-host.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { RaftServer } from "../server/raft-server.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
+import { memoryBudgetOf } from "./settings.ts";
 
 export interface PeerPortOptions {
   readonly config: Config;
@@ -85,7 +86,7 @@ export class PeerPort {
       limits: {
         // A message must fit at least one entry of the maximum request size.
         messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),
-        streamBytes: Math.max(defaultPeerLimits.streamBytes, 4 * config.maxRequestBytes),
+        streamBytes: 4 * Math.max(memoryBudgetOf(config).proposalBytes, config.maxRequestBytes),
         streamTimeoutMs: config.raftReadTimeoutMs,
         streamStallTimeoutMs: config.raftWriteTimeoutMs,
       },

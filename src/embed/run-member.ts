@@ -4,10 +4,13 @@ import type { Config } from "../config/config.ts";
 import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
+import { collectUnderPressure, processMemory } from "../runtime/memory-pressure.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
 import { releaseMemoryWhenIdle } from "../runtime/release-memory.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import { probePorts } from "./listen.ts";
 import { type RunningMember, startMember } from "./member.ts";
+import { memoryBudgetOf } from "./settings.ts";
 
 export interface RunOptions {
   readonly config: Config;
@@ -72,6 +75,7 @@ async function supervise(
     else onFatal(error);
   });
   const collector = releaseMemoryWhenIdle(member.activity);
+  const pressure = processMemory && collectUnderPressure(memoryBudgetOf(config), processMemory, systemClock);
   try {
     if (await Promise.race([member.started.then(() => true), ended.then(() => false)])) {
       logger.info("ready to serve client requests");
@@ -82,6 +86,7 @@ async function supervise(
     if ((await ended) === undefined) reportToSystemd(logger, "STOPPING=1");
   } finally {
     collector.stop();
+    pressure?.stop();
     await member.stop();
   }
   if (unusable !== undefined) throw unusable;

@@ -1,18 +1,15 @@
 /** Derives the server's settings from the configuration. */
 import type { Config } from "../config/config.ts";
-import { hostMemoryBytes } from "../runtime/process-stats.ts";
+import { type MemoryBudget, memoryBudget } from "../config/memory-budget.ts";
+import { systemMemory } from "../runtime/system-memory.ts";
 import type { RaftServerSettings } from "../server/raft-server.ts";
 
 const MiB = 1024 * 1024;
 
-/** Maximum size of the row cache used by large range reads. */
-const rowCacheBytesMax = 256 * MiB;
-
-/** Caps `bytes` at 1/`divisor` of the memory of the host or container. */
-const capByMemory = (bytes: number, divisor: number): number =>
-  Math.min(bytes, Math.floor(hostMemoryBytes() / divisor));
+export const memoryBudgetOf = (config: Config): MemoryBudget => memoryBudget(config, systemMemory().bytes);
 
 export function settingsOf(config: Config): RaftServerSettings {
+  const memory = memoryBudgetOf(config);
   return {
     name: config.name,
     advertiseClientUrls: config.advertiseClientUrls.map((url) => url.href),
@@ -28,13 +25,15 @@ export function settingsOf(config: Config): RaftServerSettings {
       // Pending writes are already durable in the WAL. At one put per second, this delay costs 4 KB of
       // backend writes per put, against 18 KB with 50 ms.
       generationDelayMs: 5000,
-      overlayBytesMax: capByMemory(config.storageOverlayBytes, 16),
+      overlayBytesMax: memory.overlayBytes,
     },
     watchProgressIntervalMs: config.watchProgressNotifyIntervalMs,
     logBytesMax: 64 * MiB,
-    cacheBytes: 4 * MiB,
-    rowCacheBytes: capByMemory(rowCacheBytesMax, 16),
-    historyCacheBytes: capByMemory(128 * MiB, 32),
+    historyCacheBytes: memory.historyCacheBytes,
+    cacheBytes: memory.hotCacheBytes,
+    rowCacheBytes: memory.rowCacheBytes,
+    proposalBytesMax: memory.proposalBytes,
+    waitingWriteBytesMax: memory.waitingWriteBytes,
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,

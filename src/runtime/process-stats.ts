@@ -1,6 +1,5 @@
 /** Resource usage of this process. Values that the platform does not provide are NaN. */
 import { readdirSync, readFileSync } from "node:fs";
-import { totalmem } from "node:os";
 
 export interface ProcessStats {
   readonly cpuSeconds: number;
@@ -29,14 +28,6 @@ export function processStats(): ProcessStats {
     openFiles: countOpenFiles(),
     maxFiles: openFilesMax(),
   };
-}
-
-/**
- * Returns the memory available to this process: the host's total, or the container's limit if that is lower.
- */
-export function hostMemoryBytes(): number {
-  const limit = process.constrainedMemory?.() ?? 0;
-  return limit > 0 ? Math.min(limit, totalmem()) : totalmem();
 }
 
 /** Returns the limit on open file descriptors, including sockets, or NaN if it is unknown. */

@@ -11,6 +11,8 @@ interface Collector {
 
 const collector = (globalThis as { Bun?: Collector }).Bun;
 
+export const canCollect = collector !== undefined;
+
 /** Runs a synchronous collection. Meant for workers, where blocking the event loop is harmless. */
 export function collectNow(): void {
   collector?.gc(true);
@@ -46,17 +48,23 @@ const significantWork = 1_000;
  * Releases memory each time the server becomes idle. `work` returns a counter that increases with the work
  * done. The first poll that finds it unchanged collects garbage. Later polls release the executable's pages,
  * which the collection itself touches.
+ *
+ * The pages are also released while the server warms up, on the busy polls whose number is a power of two. Much of
+ * the code that runs then, such as the compilers, is rarely needed later.
  */
 export function releaseMemoryWhenIdle(work: () => number): { stop(): void } {
   let last = work();
   /** Consecutive idle polls; undefined until some work has been done. */
   let idlePolls: number | undefined;
   let releasedAt = { ms: Number.NEGATIVE_INFINITY, work: last };
+  let busyPolls = 0;
   let shouldRelease = false;
   const timer = setInterval(() => {
     const now = work();
-    if (now !== last) idlePolls = 0;
-    else if (idlePolls !== undefined) idlePolls++;
+    if (now !== last) {
+      idlePolls = 0;
+      if (Number.isInteger(Math.log2(++busyPolls))) void releaseExecutablePages();
+    } else if (idlePolls !== undefined) idlePolls++;
     last = now;
     if (idlePolls === 1) {
       shouldRelease =

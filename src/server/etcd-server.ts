@@ -162,7 +162,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     const leaderCalls = new LeaderCalls({ cluster, clock, log, timeoutMs: requestTimeoutMs(settings) });
     const shared = { ...options, cluster, lessor, machine, log, turnClock, leaderCalls, server: this };
     this.#leaderCalls = leaderCalls;
-    this.#largeWrites = new LargeWrites(clock);
+    this.#largeWrites = new LargeWrites(clock, settings);
     this.#proposer = new Proposer({ ...shared, pending: machine.proposals });
     this.#quota = new SpaceQuota({
       quotaBytes: quotaBytes(settings),

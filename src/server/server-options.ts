@@ -7,8 +7,9 @@ import type { AuditLog } from "./audit/audit-log.ts";
 import type { AuthenticationOptions } from "./auth/authentication.ts";
 import type { CorruptionSettings } from "./corruption/corruption-checks.ts";
 import type { PeerQueries } from "./peers.ts";
+import type { LargeWriteLimits } from "./propose/large-writes.ts";
 
-export interface EtcdServerSettings extends StateMachineSettings, Timing {
+export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeWriteLimits {
   readonly name: string;
   readonly advertiseClientUrls: readonly string[];
 

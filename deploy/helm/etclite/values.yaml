@@ -113,7 +113,7 @@ metrics:
     # Labels by which Prometheus selects the ServiceMonitor.
     labels: {}
 
-# Container resources. An empty member uses about 50 MiB of memory.
+# Container resources. A member sizes its caches and queues for the memory limit, which should be at least 128Mi.
 resources:
   requests: { cpu: 100m, memory: 128Mi }
   limits: { memory: 1Gi }

@@ -8,6 +8,7 @@ import {
   gates,
   integer,
   type OptionTable,
+  size,
   text,
   urls,
 } from "../option.ts";
@@ -168,14 +169,19 @@ export const storageOptions = {
     isExtension: true,
     help: "Storage backend: 'sqlite', or 'memory', which loses all data on restart.",
   }),
+  memoryLimitBytes: size("memory-limit", {
+    default: 0,
+    isExtension: true,
+    help: "Memory for which caches and queues are sized, such as 128MiB. 0 selects the cgroup's limit, or else the host's memory.",
+  }),
   storageCacheBytes: integer("storage-cache-bytes", "uint", {
     default: 8_388_608,
     isExtension: true,
-    help: "Maximum size in bytes of SQLite's page cache, capped at 1/64 of the host's memory.",
+    help: "Maximum size in bytes of SQLite's page cache, capped by --memory-limit.",
   }),
   storageOverlayBytes: integer("storage-overlay-bytes", "uint", {
     default: 33_554_432,
     isExtension: true,
-    help: "Maximum bytes of changes in the WAL that are buffered for the backend, capped at 1/16 of host memory. At the limit, writes wait.",
+    help: "Maximum bytes of changes in the WAL that are buffered for the backend, capped by --memory-limit. At the limit, writes wait.",
   }),
 } satisfies OptionTable;

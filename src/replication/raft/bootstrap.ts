@@ -35,6 +35,7 @@ import {
   wasBootstrapped,
 } from "./join-cluster.ts";
 import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
+import { windowBytesMax } from "./proposal-window.ts";
 import { RaftLog } from "./raft-log.ts";
 
 export interface OpenedWal {
@@ -91,14 +92,6 @@ export interface RaftMember {
   /** Returns the factory of this member's log, which communicates through `peers`. */
   connect(peers: RaftPeers): LogFactory<RaftLog>;
 }
-
-/** Maximum size of a leader's uncommitted entries. Further proposals wait. */
-const maxUncommittedBytes = 256 * 1024 * 1024;
-/**
- * Maximum size of unacknowledged appends to one follower. It is smaller than a peer stream's queue, so that
- * the leader waits instead of dropping messages.
- */
-const maxInflightBytes = 32 * 1024 * 1024;
 
 /** @throws BootstrapError if the flags contradict the cluster; LostDataError if the stored data is incomplete. */
 export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<RaftMember> {
@@ -165,12 +158,15 @@ async function bootstrapWith(
 }
 
 function raftConfigOf(id: MemberId, wal: Wal, { settings, logger, raft }: RaftBootstrapOptions): RaftConfig {
+  const { proposalBytesMax = windowBytesMax } = settings;
   return {
     id,
     electionTicks: settings.electionTicks,
     heartbeatTicks: 1,
-    maxUncommittedBytes,
-    maxInflightBytes,
+    // The proposal windows of all members fit.
+    maxUncommittedBytes: 8 * proposalBytesMax,
+    // Smaller than a peer stream's queue, so that the leader waits instead of dropping messages.
+    maxInflightBytes: proposalBytesMax,
     readsDurableLog: wal.openCursor !== undefined,
     logger: logger.named("raft"),
     ...raft,

@@ -15,7 +15,7 @@ export interface LogTrimmerOptions {
   readonly backend: Backend;
   readonly wal: Wal;
   readonly logger: Logger;
-  readonly node: Pick<RawNode, "confState" | "oldestNeededIndex" | "createSnapshot">;
+  readonly node: Pick<RawNode, "confState" | "isLogOverLimit" | "oldestNeededIndex" | "createSnapshot">;
   readonly settings: RaftSettings;
   /** The argument of the latest `ReplicatedLog.retain`. */
   readonly retainedAfter: () => RaftIndex;
@@ -51,8 +51,9 @@ export class LogTrimmer {
   /** Call when all entries up to `index` are in the backend. Trims the log if that is due. */
   written(index: RaftIndex): void {
     const { node } = this.#options;
-    // In a single-member cluster no peer needs entries, so Raft can discard them at once.
-    if (isSingleMember(node.confState)) node.createSnapshot(index, node.confState);
+    // In a single-member cluster no peer needs entries, so Raft can discard them at once. Otherwise it
+    // keeps them until the next snapshot record, or until they take too much memory.
+    if (isSingleMember(node.confState) || node.isLogOverLimit) node.createSnapshot(index, node.confState);
     this.#trimIfDue();
   }
 

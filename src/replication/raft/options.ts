@@ -23,6 +23,8 @@ export interface RaftSettings extends Timing {
   readonly snapshotCount: number;
   /** WAL growth that triggers a snapshot record before `snapshotCount` is reached. */
   readonly logBytesMax: number;
+  /** Maximum size of this member's proposed but unapplied entries; at least 1 MiB. Default: 32 MiB. */
+  readonly proposalBytesMax?: number | undefined;
   /** `--max-wals`: number of WAL segments to retain even if they are not needed; 0 retains all. */
   readonly maxWals: number;
   /** `--backup-backlog-bytes`: the maximum size of the WAL that `ReplicatedLog.retain` keeps. Default: 0. */

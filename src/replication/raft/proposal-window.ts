@@ -10,6 +10,7 @@ import { Proposal, type Proposals } from "../../state/apply/proposal.ts";
 const batchBytesMax = 1024 * 1024;
 /** Half of etcd's queue of received MsgProps (`maxPendingProposals`), which drops on overflow. */
 const windowBatchesMax = 2048;
+/** The default size of the window. */
 export const windowBytesMax = 32 * 1024 * 1024;
 
 export class ProposalWindow {
@@ -17,8 +18,10 @@ export class ProposalWindow {
   /** Batches in the order proposed, each with the ID suffix of its last proposal. Completed ones are removed lazily. */
   #batches: { readonly suffix: number; readonly bytes: number }[] = [];
   #bytes = 0;
+  readonly #bytesMax: number;
 
-  constructor(proposals: Pick<Proposals, "has">) {
+  constructor(proposals: Pick<Proposals, "has">, bytesMax = windowBytesMax) {
+    this.#bytesMax = bytesMax;
     this.#proposals = proposals;
   }
 
@@ -51,7 +54,7 @@ export class ProposalWindow {
   }
 
   get #isFull(): boolean {
-    return this.#bytes >= windowBytesMax || this.#batches.length >= windowBatchesMax;
+    return this.#bytes >= this.#bytesMax || this.#batches.length >= windowBatchesMax;
   }
 
   /** Batches travel in order, so one that precedes a completed batch is no longer in transit either. */

@@ -130,6 +130,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       clock,
       logger,
       tickMs: settings.tickMs,
+      proposalBytesMax: settings.proposalBytesMax,
       machine: this.#machine,
       onReadState: (index, context) => this.#reads.confirmed(index, context),
       onSoftState: (state) => this.#softStateChanged(state),

@@ -24,6 +24,8 @@ export interface RaftLoopOptions {
   readonly logger: Logger;
   /** `--heartbeat-interval`: the duration of one tick. */
   readonly tickMs: number;
+  /** The size of the proposal window. */
+  readonly proposalBytesMax?: number | undefined;
   readonly machine: StateMachine;
   readonly onReadState: (index: RaftIndex, context: Uint8Array) => void;
   readonly onSoftState: (state: SoftState) => void;
@@ -68,7 +70,7 @@ export class RaftLoop {
   constructor(options: RaftLoopOptions) {
     this.#options = options;
     this.staleness = new Staleness(options);
-    this.#window = new ProposalWindow(options.machine.proposals);
+    this.#window = new ProposalWindow(options.machine.proposals, options.proposalBytesMax);
     this.#logReads = new LogReads(options.wal, options.logger);
   }
 

@@ -10,14 +10,17 @@ const MiB = 1024 * 1024;
 
 /** Requests up to this size are proposed at once. */
 export const smallWriteBytesMax = 16 * 1024;
-/**
- * No further large write is proposed while this many bytes are pending. It is half of the proposal window,
- * which leaves capacity for small writes.
- */
-const proposedBytesMax = 16 * MiB;
-/** Beyond this, waiting requests count against the request budget, so flow control blocks their senders. */
-const unchargedBytesMax = 256 * MiB;
 const expiriesPerTick = 500;
+
+export interface LargeWriteLimits {
+  /** The size of the proposal window. Large writes use half of it, which leaves capacity for small ones. Default: 32 MiB. */
+  readonly proposalBytesMax?: number | undefined;
+  /**
+   * Beyond this, waiting requests count against the request budget, so flow control blocks their senders.
+   * Default: 256 MiB.
+   */
+  readonly waitingWriteBytesMax?: number | undefined;
+}
 
 /** The call on whose behalf a request is proposed. */
 export interface WriteSender {
@@ -36,6 +39,8 @@ export interface LargeWrite {
 
 export class LargeWrites {
   readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #proposedBytesMax: number;
+  readonly #unchargedBytesMax: number;
   /** In arrival order. */
   readonly #waiting = new Map<LargeWrite, { readonly sinceMs: number; readonly release?: () => void }>();
   #waitingBytes = 0;
@@ -43,7 +48,9 @@ export class LargeWrites {
   #lastSuccessMs = Number.NEGATIVE_INFINITY;
   #isAdmitting = false;
 
-  constructor(clock: Pick<Clock, "monotonicMs">) {
+  constructor(clock: Pick<Clock, "monotonicMs">, limits: LargeWriteLimits = {}) {
+    this.#proposedBytesMax = (limits.proposalBytesMax ?? 32 * MiB) / 2;
+    this.#unchargedBytesMax = limits.waitingWriteBytesMax ?? 256 * MiB;
     this.#clock = clock;
   }
 
@@ -53,13 +60,14 @@ export class LargeWrites {
   }
 
   add(write: LargeWrite): void {
-    if (this.#waiting.size === 0 && this.#proposedBytes < proposedBytesMax) {
+    if (this.#waiting.size === 0 && this.#proposedBytes < this.#proposedBytesMax) {
       this.#propose(write);
       return;
     }
     const { bytes, sender } = write;
     this.#waitingBytes += bytes;
-    const release = this.#waitingBytes > unchargedBytesMax ? sender.peer.requests?.retain(bytes) : undefined;
+    const release =
+      this.#waitingBytes > this.#unchargedBytesMax ? sender.peer.requests?.retain(bytes) : undefined;
     this.#waiting.set(write, { sinceMs: this.#clock.monotonicMs(), ...(release && { release }) });
     // The client may retry, so a cancelled write must not be proposed later.
     sender.onCancel(() => {
@@ -103,7 +111,7 @@ export class LargeWrites {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
     for (const write of this.#waiting.keys()) {
-      if (this.#proposedBytes >= proposedBytesMax) break;
+      if (this.#proposedBytes >= this.#proposedBytesMax) break;
       this.#remove(write);
       this.#propose(write);
     }

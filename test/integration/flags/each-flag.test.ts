@@ -30,6 +30,7 @@ const values: Readonly<Record<string, string>> = {
   "data-dir": "@/data",
   "wal-dir": "@/wal",
   "storage-backend": "sqlite",
+  "memory-limit": "128MiB",
   "backup-to": "@/backup",
   "heartbeat-interval": "50",
   "election-timeout": "2000",

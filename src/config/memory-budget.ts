@@ -1,0 +1,74 @@
+/** Divides `--memory-limit` among the caches, queues and buffers of a member. docs/memory.md has the table. */
+import type { Settings } from "./config.ts";
+
+const MiB = 1024 * 1024;
+
+/** Memory that no budget controls: the runtime, compiled code, the backend's thread and short-lived garbage. */
+const runtimeBytes = 64 * MiB;
+/** The budgets are never derived from less than this. */
+const sharedBytesMin = 32 * MiB;
+/** A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush. */
+const copiesPerWrite = 8;
+
+/** All values are in bytes. */
+export interface MemoryBudget {
+  /** The limit from which the others are derived. */
+  readonly limitBytes: number;
+  /** Applied changes that are not in the backend yet. At the limit, writes wait. */
+  readonly overlayBytes: number;
+  /** Rows of recently read ranges. */
+  readonly rowCacheBytes: number;
+  /** Encoded events that watchers have replayed. */
+  readonly historyCacheBytes: number;
+  /** Frequently read values. */
+  readonly hotCacheBytes: number;
+  /** The page caches of SQLite's reader and writer. */
+  readonly readerCacheBytes: number;
+  readonly writerCacheBytes: number;
+  /** Applied Raft entries kept for lagging followers, which are otherwise served from the WAL. */
+  readonly raftLogBytes: number;
+  /** Proposals of this member that are not applied yet. It also scales the queues between members. */
+  readonly proposalBytes: number;
+  /** Large writes that wait to be proposed. Beyond this, they count as requests. */
+  readonly waitingWriteBytes: number;
+  /** Requests that are incomplete or unprocessed. At the limit, flow control blocks their senders. */
+  readonly requestBytes: number;
+  /** Responses that clients have not read: in total, and per connection. At the limit, reads and watchers wait. */
+  readonly responseBytes: number;
+  readonly connectionResponseBytes: number;
+  /** Anonymous memory above which garbage is collected earlier than the runtime would. */
+  readonly collectAboveBytes: number;
+}
+
+type MemorySettings = Pick<Settings, "memoryLimitBytes" | "storageCacheBytes" | "storageOverlayBytes">;
+
+/** Derives every budget from `--memory-limit` or, if that is 0, from `systemBytes`: the cgroup's or host's memory. */
+export function memoryBudget(settings: MemorySettings, systemBytes: number): MemoryBudget {
+  const limitBytes = settings.memoryLimitBytes || systemBytes;
+  const sharedBytes = Math.max(limitBytes - runtimeBytes, sharedBytesMin);
+  const share = (divisor: number, bytesMax: number) => Math.min(Math.floor(sharedBytes / divisor), bytesMax);
+  return {
+    limitBytes,
+    overlayBytes: share(16, settings.storageOverlayBytes),
+    rowCacheBytes: share(16, 256 * MiB),
+    historyCacheBytes: share(32, 128 * MiB),
+    hotCacheBytes: share(64, 4 * MiB),
+    readerCacheBytes: share(32, settings.storageCacheBytes),
+    writerCacheBytes: share(32, 4 * MiB),
+    raftLogBytes: share(32, 32 * MiB),
+    proposalBytes: share(16, 32 * MiB),
+    waitingWriteBytes: share(16, 256 * MiB),
+    requestBytes: share(4, 256 * MiB),
+    responseBytes: share(8, 256 * MiB),
+    connectionResponseBytes: share(16, 16 * MiB),
+    collectAboveBytes: Math.floor(((runtimeBytes + sharedBytes) * 5) / 8),
+  };
+}
+
+/** Returns the smallest limit at which a member can process requests of `maxRequestBytes`. */
+export function memoryLimitBytesMin(maxRequestBytes: number): number {
+  return runtimeBytes + Math.max(sharedBytesMin, copiesPerWrite * maxRequestBytes);
+}
+
+/** Formats a size in the syntax of `--memory-limit`, rounded up. */
+export const formatMebibytes = (bytes: number): string => `${Math.ceil(bytes / MiB)}MiB`;

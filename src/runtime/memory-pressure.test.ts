@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { FakeClock } from "../lib/testing/fake-clock.ts";
+import { collectUnderPressure } from "./memory-pressure.ts";
+
+const MiB = 1024 * 1024;
+
+/** Counts the collections in 5 s at a constant memory use. A blocking collection takes 50 ms. */
+async function collectionsAt(usedMiB: number) {
+  const clock = new FakeClock();
+  const counts = { concurrent: 0, blocking: 0 };
+  const memory = {
+    anonymousBytes: () => usedMiB * MiB,
+    collectSoon: () => void counts.concurrent++,
+    collectNow: () => {
+      counts.blocking++;
+      clock.pause(50);
+    },
+  };
+  const running = collectUnderPressure({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }, memory, clock);
+  while (clock.monotonicMs() < 5_000) await clock.advance(10);
+  running.stop();
+  assert.equal(clock.pendingTimers, 0);
+  return counts;
+}
+
+describe("collectUnderPressure", () => {
+  it("does nothing below the threshold, and does not block just above it", async () => {
+    assert.deepEqual(await collectionsAt(79), { concurrent: 0, blocking: 0 });
+    const { concurrent, blocking } = await collectionsAt(81);
+    assert.ok(concurrent > 0 && blocking === 0, `${concurrent} and ${blocking}`);
+  });
+
+  it("blocks near the limit, for at most a tenth of the time", async () => {
+    const { blocking } = await collectionsAt(120);
+    assert.ok(blocking >= 5 && blocking <= 10, `${blocking} collections`);
+  });
+});

@@ -1,0 +1,62 @@
+/**
+ * Keeps garbage from pushing the process over its memory limit. The runtime schedules collections by the size of
+ * the heap and does not know the limit. Only Bun can force a collection; on other runtimes this does nothing.
+ */
+import { readFileSync } from "node:fs";
+import type { Clock } from "../lib/clock.ts";
+import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
+
+/** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
+const allocatedBytesPerMs = 512 * 1024;
+const pollIntervalMsMin = 20;
+const pollIntervalMsMax = 10_000;
+/** Blocking collections take at most this fraction of the time, even if they free nothing. */
+const blockingFractionMax = 1 / 10;
+
+export interface PressureLimits {
+  readonly limitBytes: number;
+  /** Above this, collections run concurrently. From halfway to the limit, they block. */
+  readonly collectAboveBytes: number;
+}
+
+export interface ProcessMemory {
+  /** Resident memory that the kernel cannot drop and read back from a file. */
+  anonymousBytes(): number;
+  collectSoon(): void;
+  collectNow(): void;
+}
+
+/** This process's memory, or undefined if the runtime cannot force a collection. */
+export const processMemory: ProcessMemory | undefined = canCollect
+  ? { anonymousBytes, collectSoon, collectNow }
+  : undefined;
+
+/** Collects garbage whenever anonymous memory approaches the limit, until `stop` is called. */
+export function collectUnderPressure(
+  { limitBytes, collectAboveBytes }: PressureLimits,
+  memory: ProcessMemory,
+  clock: Pick<Clock, "after" | "monotonicMs">,
+): { stop(): void } {
+  const blockAboveBytes = (collectAboveBytes + limitBytes) / 2;
+  let blockFromMs = 0;
+  let timer = clock.after(pollIntervalMsMin, poll);
+  function poll(): void {
+    const usedBytes = memory.anonymousBytes();
+    const startMs = clock.monotonicMs();
+    if (usedBytes > blockAboveBytes && startMs >= blockFromMs) {
+      memory.collectNow();
+      blockFromMs = startMs + (clock.monotonicMs() - startMs) / blockingFractionMax;
+    } else if (usedBytes > collectAboveBytes) memory.collectSoon();
+    const delayMs = (collectAboveBytes - usedBytes) / allocatedBytesPerMs;
+    timer = clock.after(Math.min(Math.max(delayMs, pollIntervalMsMin), pollIntervalMsMax), poll);
+  }
+  return { stop: () => timer.cancel() };
+}
+
+function anonymousBytes(): number {
+  try {
+    return Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "latin1"))![1]) * 1024;
+  } catch {
+    return process.memoryUsage.rss();
+  }
+}

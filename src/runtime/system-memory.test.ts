@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { cgroupLimitBytes } from "./system-memory.ts";
+
+const v2 = (root: string, at = "/sys/fs/cgroup") =>
+  `30 24 0:26 ${root} ${at} rw shared:4 - cgroup2 cgroup2 rw\n`;
+const v1 = (root: string) => `35 30 0:31 ${root} /cg/memory rw - cgroup cgroup rw,memory\n`;
+
+function limitOf(cgroup: string, mounts: string, files: Record<string, string>): number {
+  const all: Record<string, string> = {
+    "/proc/self/cgroup": cgroup,
+    "/proc/self/mountinfo": mounts,
+    ...files,
+  };
+  return cgroupLimitBytes((path) => all[path] ?? "");
+}
+
+describe("the cgroup's memory limit", () => {
+  it("is the lowest limit of the cgroup and its ancestors", () => {
+    const files = {
+      "/sys/fs/cgroup/a/memory.max": "3000\n",
+      "/sys/fs/cgroup/a/b/memory.max": "5000\n",
+      "/sys/fs/cgroup/a/b/c/memory.max": "max\n",
+      "/sys/fs/cgroup/other/memory.max": "1000\n",
+    };
+    assert.equal(limitOf("0::/a/b/c\n", v2("/"), files), 3000);
+    assert.equal(
+      limitOf("0::/a/b/c\n", v2("/"), { ...files, "/sys/fs/cgroup/a/b/memory.high": "2000\n" }),
+      2000,
+    );
+  });
+
+  it("is found in a cgroup namespace, at any mount point", () => {
+    assert.equal(limitOf("0::/\n", v2("/", "/my\\040cgroup"), { "/my cgroup/memory.max": "4096\n" }), 4096);
+  });
+
+  it("comes from version 1 if that has the memory controller, also if only a subtree is mounted", () => {
+    const cgroup = "5:cpu,cpuacct:/x\n4:memory:/docker/1/app\n0::/\n";
+    const files = {
+      "/cg/memory/memory.limit_in_bytes": "8192\n",
+      "/cg/memory/app/memory.limit_in_bytes": "9223372036854771712\n",
+    };
+    assert.equal(limitOf(cgroup, v2("/") + v1("/docker/1"), files), 8192);
+    assert.equal(limitOf(cgroup, v1("/docker/12"), files), Number.POSITIVE_INFINITY);
+  });
+
+  it("is infinite without a limit or without /proc", () => {
+    assert.equal(
+      limitOf("0::/\n", v2("/"), { "/sys/fs/cgroup/memory.max": "max\n" }),
+      Number.POSITIVE_INFINITY,
+    );
+    assert.equal(limitOf("", "", {}), Number.POSITIVE_INFINITY);
+  });
+});
