@@ -21,8 +21,33 @@ export interface Context {
   readonly keys: number;
   /** Duration of the steady load on each server. */
   readonly minutes: number;
-  /** Multiplier for the number of requests in a throughput run. */
+  /** Multiplier for the number of requests in a throughput run, and for the keys that an application preloads. */
   readonly scale: number;
+  readonly applications: ApplicationOptions;
+}
+
+/** A deployment on which application workloads run. */
+export interface Shape {
+  readonly title: string;
+  readonly members: number;
+  /** Whether clients and peers use TLS. */
+  readonly tls: boolean;
+}
+
+/** Settings of the `applications` and `protocols` workloads. */
+export interface ApplicationOptions {
+  readonly workloads: readonly string[];
+  readonly shapes: readonly Shape[];
+  readonly warmUpSeconds: number;
+  readonly seconds: number;
+  /** Multiplier for value sizes. */
+  readonly valueScale: number;
+  /** One-way latency between members. */
+  readonly peerLatencyMs: number;
+  /** Additional flags for both servers. */
+  readonly flags: readonly string[];
+  /** Additional flags for etclite, but not for the baseline. */
+  readonly etcliteFlags: readonly string[];
 }
 
 /** Returns the subjects in an order that alternates between rounds, so that neither always runs first. */

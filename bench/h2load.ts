@@ -5,11 +5,8 @@ import { mustExec } from "../test/support/exec.ts";
 
 export interface H2loadOptions {
   readonly url: string;
-  /**
-   * The method path, such as `/etcdserverpb.KV/Put`. Given several paths, each connection cycles through them
-   * with the same message.
-   */
-  readonly path: string | readonly string[];
+  /** The method path, such as `/etcdserverpb.KV/Put`. */
+  readonly path: string;
   /** The request message, without the gRPC length prefix. */
   readonly message: Uint8Array;
   readonly requests: number;
@@ -41,7 +38,7 @@ export async function h2loadFor(options: H2loadForOptions): Promise<{ readonly p
     [
       ["-D", options.seconds, "-c", options.connections, "-m", options.streams, "-d", body],
       ["-H", "content-type:application/grpc", "-H", "te:trailers"],
-      [options.path].flat().map((path) => options.url + path),
+      options.url + options.path,
     ]
       .flat()
       .map(String),
@@ -67,7 +64,7 @@ export async function h2load(options: H2loadOptions): Promise<H2loadResult> {
       ["-n", options.requests, "-c", options.connections, "-m", options.streams, "-d", body],
       ["-H", "content-type:application/grpc", "-H", "te:trailers"],
       (options.headers ?? []).flatMap((header) => ["-H", header]),
-      [options.path].flat().map((path) => options.url + path),
+      options.url + options.path,
     ]
       .flat()
       .map(String),

@@ -4,26 +4,42 @@ import { type Cell, table } from "../test/support/table.ts";
 /** kine implements a subset of the etcd API on top of a SQL database. */
 export const kineSubjects = ["kine on SQLite", "kine on PostgreSQL"] as const;
 
-/** The servers that a run can compare. */
-export type SubjectName = "etcd" | "etclite" | (typeof kineSubjects)[number];
+/** The servers that a run can compare. "reference" is another build of etclite, which takes etcd's role. */
+export type SubjectName = "etcd" | "reference" | "etclite" | (typeof kineSubjects)[number];
 
 export interface Metric {
   readonly title: string;
   readonly unit: string;
   readonly digits?: number;
-  /** The baseline by which etclite's value is divided. Defaults to etcd. */
+  /** The baseline by which etclite's value is divided. Defaults to the baseline of the run. */
   readonly against?: SubjectName;
-  /** The target: a bound on etclite's ratio to the baseline, or (`max`) on its absolute value. */
-  readonly goal?: {
-    readonly ratioMin?: number;
-    readonly ratioMax?: number;
-    readonly max?: number;
-  };
+  /** The target: a bound on etclite's ratio to the baseline, or (`min`, `max`) on its absolute value. */
+  readonly goal?: Goal | undefined;
+  /** The workload reports the metric in a section of its own, so the general table omits it. */
+  readonly hasOwnTable?: boolean;
+}
+
+interface Goal {
+  readonly ratioMin?: number;
+  readonly ratioMax?: number;
+  readonly min?: number;
+  readonly max?: number;
 }
 
 export class Results {
+  readonly baseline: SubjectName;
+  readonly #sections: string[] = [];
   readonly #metrics = new Map<string, Metric>();
   readonly #samples = new Map<string, number[]>();
+
+  constructor(baseline: SubjectName) {
+    this.baseline = baseline;
+  }
+
+  /** Adds Markdown that precedes the general table. */
+  addSection(markdown: string): void {
+    this.#sections.push(markdown);
+  }
 
   add(metric: Metric, subject: SubjectName, value: number): void {
     this.#metrics.set(metric.title, metric);
@@ -42,6 +58,13 @@ export class Results {
     return samples.length % 2 === 1 ? upper : (upper + (samples[middle - 1] as number)) / 2;
   }
 
+  /** Returns etclite's median divided by the baseline's, if both were measured. */
+  ratio({ title, against = this.baseline }: Metric): number | undefined {
+    const baseline = this.median(title, against);
+    const value = this.median(title, "etclite");
+    return baseline !== undefined && value !== undefined && baseline > 0 ? value / baseline : undefined;
+  }
+
   /** Renders all metrics. The comparison with kine gets a separate table. */
   markdown(): string {
     const render = (subjects: readonly SubjectName[], against: SubjectName, metrics: readonly Metric[]) => {
@@ -56,16 +79,17 @@ export class Results {
       });
       return rows.length === 0 ? [] : [table(head, rows)];
     };
-    const all = [...this.#metrics.values()];
+    const all = [...this.#metrics.values()].filter(({ hasOwnTable }) => !hasOwnTable);
     const [kine] = kineSubjects;
     return [
+      ...this.#sections,
       ...render(
-        ["etcd", "etclite"],
-        "etcd",
+        [this.baseline, "etclite"],
+        this.baseline,
         all.filter(({ against }) => against === undefined),
       ),
       ...render(
-        ["etcd", ...kineSubjects, "etclite"],
+        [this.baseline, ...kineSubjects, "etclite"],
         kine,
         all.filter(({ against }) => against === kine),
       ),
@@ -87,17 +111,15 @@ export class Results {
 
   /** Returns the table cells for the ratio, the goal, and whether the goal was met. */
   #verdict(metric: Metric): [string, string, string] {
-    const baseline = this.median(metric.title, metric.against ?? "etcd");
     const value = this.median(metric.title, "etclite");
-    const ratio =
-      baseline !== undefined && value !== undefined && baseline > 0 ? value / baseline : undefined;
+    const ratio = this.ratio(metric);
     return [ratio === undefined ? "" : `${ratio.toFixed(2)}x`, goalText(metric), met(metric, value, ratio)];
   }
 
   json(): unknown {
     return [...this.#metrics.values()].map((metric) => ({
       ...metric,
-      etcd: this.#summary(metric.title, "etcd"),
+      [this.baseline]: this.#summary(metric.title, this.baseline),
       ours: this.#summary(metric.title, "etclite"),
       ...(metric.against !== undefined &&
         Object.fromEntries(kineSubjects.map((name) => [name, this.#summary(metric.title, name)]))),
@@ -109,7 +131,7 @@ export class Results {
   }
 }
 
-function format(value: number, metric: Metric): string {
+export function format(value: number, metric: Metric): string {
   const digits = metric.digits ?? 0;
   return value.toLocaleString("en", { minimumFractionDigits: digits, maximumFractionDigits: digits });
 }
@@ -117,11 +139,13 @@ function format(value: number, metric: Metric): string {
 function goalText({ goal, unit }: Metric): string {
   if (goal?.ratioMin !== undefined) return `at least ${goal.ratioMin}x`;
   if (goal?.ratioMax !== undefined) return `at most ${goal.ratioMax}x`;
+  if (goal?.min !== undefined) return `at least ${goal.min} ${unit}`;
   return goal?.max === undefined ? "" : `at most ${goal.max} ${unit}`;
 }
 
 function met({ goal }: Metric, value: number | undefined, ratio: number | undefined): string {
   if (!goal || value === undefined) return "";
+  if (goal.min !== undefined) return value >= goal.min ? "yes" : "no";
   if (goal.max !== undefined) return value <= goal.max ? "yes" : "no";
   if (ratio === undefined) return "";
   return ratio >= (goal.ratioMin ?? 0) && ratio <= (goal.ratioMax ?? Number.POSITIVE_INFINITY) ? "yes" : "no";

@@ -8,7 +8,9 @@ import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../test/support/scratch.ts";
 import { tool } from "../test/support/tools.ts";
+import { applicationNames } from "./applications.ts";
 import type { Context, Subject } from "./context.ts";
+import { shapes } from "./deployment.ts";
 import { Results } from "./results.ts";
 import { workloads } from "./workloads.ts";
 
@@ -18,11 +20,20 @@ const { values: options } = parseArgs({
   options: {
     ...commonOptions,
     etcd: { type: "string" },
+    reference: { type: "string" },
     only: { type: "string", default: allNames.join() },
     "no-etcd": { type: "boolean", default: false },
     rounds: { type: "string" },
     keys: { type: "string" },
     minutes: { type: "string" },
+    workloads: { type: "string", default: applicationNames.join() },
+    shapes: { type: "string", default: Object.keys(shapes).join() },
+    "warm-up": { type: "string" },
+    seconds: { type: "string" },
+    "value-scale": { type: "string" },
+    "peer-latency": { type: "string" },
+    flag: { type: "string", multiple: true, default: [] },
+    "etclite-flag": { type: "string", multiple: true, default: [] },
     quick: { type: "boolean", default: false },
     goals: { type: "boolean", default: false },
     json: { type: "string" },
@@ -33,6 +44,8 @@ if (options.help) {
   console.log(`usage: npm run bench -- [options]
 ${commonHelp}
   --etcd PATH     the etcd to compare with (default: 3.7.5, built from its Go module)
+  --reference PATH
+                  compare with another build of etclite instead of etcd
   --no-etcd       measure etclite only
   --only LIST     workloads to run: ${allNames.join()}
                   (memory, latency, reads and start share one data set)
@@ -41,27 +54,65 @@ ${commonHelp}
   --minutes N     duration of the steady load on each server (default 10)
   --quick         smoke test: one round with a tenth of the requests and keys
   --goals         print only the metrics that have a goal; exit with status 1 unless all are met
-  --json FILE     also write the results to FILE as JSON`);
+  --json FILE     also write the results to FILE as JSON
+
+Options of applications and protocols:
+  --warm-up SECONDS     load before each measurement (default 8)
+  --seconds SECONDS     duration of each measurement (default 8)
+  --value-scale FACTOR  multiplier for all value sizes (default 1)
+  --flag=FLAG           additional flag for both servers; repeatable
+  --etclite-flag=FLAG   additional flag for etclite only; repeatable
+
+Options of applications:
+  --workloads LIST      ${applicationNames.join()}
+  --shapes LIST         cluster (${shapes.cluster.title}), single (${shapes.single.title})
+  --peer-latency MS     one-way latency between members (default 0)`);
   process.exit(0);
 }
 
-const selected = new Set(options.only.split(","));
-for (const name of selected) {
-  if (!allNames.includes(name)) throw new Error(`--only: unknown workload ${name}`);
+function listOption(option: "only" | "workloads" | "shapes", known: readonly string[]): string[] {
+  const names = [...new Set(options[option].split(","))];
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown === undefined) return names;
+  throw new Error(`--${option}: unknown name "${unknown}", expected one of ${known.join(", ")}`);
 }
+
+function numberOption(
+  option: "warm-up" | "seconds" | "value-scale" | "peer-latency",
+  fallback: number,
+): number {
+  const value = Number(options[option] ?? fallback);
+  if (value >= 0) return value;
+  throw new Error(`--${option}: expected a non-negative number, got "${options[option]}"`);
+}
+
+const selected = new Set(listOption("only", allNames));
+const applications = {
+  workloads: listOption("workloads", applicationNames),
+  shapes: listOption("shapes", Object.keys(shapes)).map((name) => shapes[name as keyof typeof shapes]),
+  warmUpSeconds: numberOption("warm-up", options.quick ? 0.5 : 8),
+  seconds: numberOption("seconds", options.quick ? 1 : 8),
+  valueScale: numberOption("value-scale", 1),
+  peerLatencyMs: numberOption("peer-latency", 0),
+  flags: options.flag,
+  etcliteFlags: options["etclite-flag"],
+};
 const etclite: Subject = { name: "etclite", binary: serverBinary(options.server) };
-const etcd = async (): Promise<Subject> => ({
-  name: "etcd",
-  binary: options.etcd === undefined ? await tool("etcd") : resolve(options.etcd),
+const baseline = options.reference === undefined ? "etcd" : "reference";
+const baselinePath = options.reference ?? options.etcd;
+const other = async (): Promise<Subject> => ({
+  name: baseline,
+  binary: baselinePath === undefined ? await tool("etcd") : resolve(baselinePath),
 });
 const context: Context = {
-  subjects: options["no-etcd"] ? [etclite] : [await etcd(), etclite],
-  results: new Results(),
+  subjects: options["no-etcd"] ? [etclite] : [await other(), etclite],
+  results: new Results(baseline),
   dir: scratchDir("bench", options),
   rounds: Number(options.rounds ?? (options.quick ? 1 : 3)),
   keys: Number(options.keys ?? (options.quick ? 100_000 : 1_000_000)),
   minutes: Number(options.minutes ?? (options.quick ? 0.5 : 10)),
   scale: options.quick ? 0.1 : 1,
+  applications,
 };
 
 for (const { names, run } of workloads) {
@@ -75,7 +126,8 @@ for (const { names, run } of workloads) {
   }
 }
 
-console.log(`\n${cpus().length} cores, ${cpus()[0]?.model ?? "unknown"}; medians; etcd 3.7.5\n`);
+const compared = options.reference === undefined ? "etcd 3.7.5" : `reference ${options.reference}`;
+console.log(`\n${cpus().length} cores, ${cpus()[0]?.model ?? "unknown"}; medians; ${compared}\n`);
 const goals = context.results.goals();
 console.log(options.goals ? goals.text : context.results.markdown());
 if (options.json !== undefined) {

@@ -30,7 +30,7 @@ const value = new Uint8Array(256).fill(120);
 const putMessage = toBinary(PutRequestSchema, create(PutRequestSchema, { key, value }));
 const rangeMessage = toBinary(RangeRequestSchema, create(RangeRequestSchema, { key }));
 
-/** The put and range measurements shared by all workloads. `url` defaults to the server's plaintext URL. */
+/** The put and range measurements shared by all workloads. */
 export const requestsPerSecond = { puts: put, ranges: range };
 
 export async function throughput(context: Context, kind: "puts" | "ranges"): Promise<void> {
@@ -65,9 +65,8 @@ function metricOf(kind: "puts" | "ranges", { connections, streams }: Shape): Met
 
 export type Load = Pick<Shape, "connections" | "streams">;
 
-/** The endpoint and auth token for the requests. */
+/** The auth token for the requests. */
 interface Target {
-  readonly url?: string;
   readonly token?: string | undefined;
 }
 
@@ -79,12 +78,20 @@ async function put(
   dir: string,
   requests: number,
   load: Load,
-  { url = server.url, token }: Target = {},
+  { token }: Target = {},
 ): Promise<number> {
   const before = await revision(server, token);
   const path = "/etcdserverpb.KV/Put";
   const headers = headersOf(token);
-  const result = await h2load({ url, path, message: putMessage, requests, ...load, dir, headers });
+  const result = await h2load({
+    url: server.url,
+    path,
+    message: putMessage,
+    requests,
+    ...load,
+    dir,
+    headers,
+  });
   const applied = (await revision(server, token)) - before;
   if (applied !== requests) throw new Error(`${requests} puts created ${applied} revisions`);
   return result.perSecond;
@@ -99,11 +106,19 @@ async function range(
   dir: string,
   requests: number,
   load: Load,
-  { url = server.url, token }: Target = {},
+  { token }: Target = {},
 ): Promise<number> {
   const path = "/etcdserverpb.KV/Range";
   const headers = headersOf(token);
-  const result = await h2load({ url, path, message: rangeMessage, requests, ...load, dir, headers });
+  const result = await h2load({
+    url: server.url,
+    path,
+    message: rangeMessage,
+    requests,
+    ...load,
+    dir,
+    headers,
+  });
   const expectedMin = requests * (value.length + key.length);
   if (result.dataBytes < expectedMin) {
     throw new Error(

@@ -1,6 +1,7 @@
 /**
  * The workloads, in the order in which they run. Add a new workload both here and to the table in DESIGN.md.
  */
+import { applications, protocols } from "./applications.ts";
 import { auth } from "./auth.ts";
 import { backup } from "./backup.ts";
 import { catchup } from "./cluster/catchup.ts";
@@ -12,14 +13,11 @@ import type { Context } from "./context.ts";
 import { disk } from "./disk.ts";
 import { floodedPuts } from "./floods.ts";
 import { compareWithKine } from "./kine.ts";
-import { leases } from "./leases.ts";
 import { million } from "./million.ts";
 import { smallStore } from "./small.ts";
 import { idle, startup } from "./startup.ts";
 import { steady } from "./steady.ts";
 import { throughput } from "./throughput.ts";
-import { tls } from "./tls.ts";
-import { txns } from "./txns.ts";
 import { createsUpperBound } from "./upper-bounds.ts";
 import { watches } from "./watches.ts";
 
@@ -33,12 +31,11 @@ interface Workload {
 }
 
 export const workloads: readonly Workload[] = [
+  { names: ["applications"], run: applications },
+  { names: ["protocols"], run: protocols },
   { names: ["puts"], run: (context) => throughput(context, "puts") },
   { names: ["ranges"], run: (context) => throughput(context, "ranges") },
-  { names: ["txns"], run: txns },
-  { names: ["leases"], run: leases },
   { names: ["watches"], run: watches },
-  { names: ["tls"], run: tls },
   { names: ["auth"], run: auth },
   { names: ["floods"], run: floodedPuts },
   { names: ["startup"], run: startup },

@@ -1,5 +1,6 @@
 // Command load generates benchmark load against an etcd server and prints its measurements as one line of JSON.
 //
+//	load application -workload pods -urls URL -pids PID      an application workload through clientv3 or HTTP
 //	load fill    -endpoint 127.0.0.1:2379 -keys 1000000      puts distinct keys, then verifies them
 //	load database -file snapshot.db -keys 20000000           writes the same keys to an etcd database file, for a restore
 //	load overwrite -endpoint 127.0.0.1:2379 -keys 1000000    overwrites random existing keys
@@ -29,11 +30,13 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fail("usage: load fill|database|overwrite|latency|reads|stream|creates|kubernetes|logins|steady [flags]")
+		fail("usage: load application|fill|database|overwrite|latency|reads|stream|creates|kubernetes|logins|steady [flags]")
 	}
 	var result any
 	var err error
 	switch os.Args[1] {
+	case "application":
+		result, err = application(os.Args[2:])
 	case "fill":
 		result, err = fill(os.Args[2:])
 	case "database":
