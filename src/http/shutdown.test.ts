@@ -7,7 +7,6 @@ import { Code, ConnectError, createClient, type Transport } from "@connectrpc/co
 import { createConnectTransport, createGrpcWebTransport } from "@connectrpc/connect-web";
 import { Maintenance, Watch, WatchRequestSchema } from "../gen/etcdserverpb/rpc_pb.ts";
 import { RawClient, requestFields } from "../transport/testing/raw-client.ts";
-import { waitFor } from "../transport/testing/wait-for.ts";
 import { clientFrame, WebSocketClient } from "../transport/testing/web-socket-client.ts";
 import { startTestApp, type TestApp } from "./testing/test-app.ts";
 
@@ -19,13 +18,13 @@ const stopped = { code: 14, message: "etcdserver: server stopped" };
  * Hash is called.
  */
 async function stopDuring<T>(open: (app: TestApp) => Promise<T>): Promise<T> {
-  let calls = 0;
-  const silent = { kind: "single" as const, onRequest: () => void calls++ };
+  const called = Promise.withResolvers<void>();
+  const silent = { kind: "single" as const, onRequest: () => called.resolve() };
   const app = await startTestApp({
     wrapRoutes: (routes) => new Map([...routes, ["/etcdserverpb.Maintenance/Hash", silent]]),
   });
   const opened = open(app);
-  await Promise.race([opened, waitFor("the call", () => calls > 0)]);
+  await Promise.race([opened, called.promise]);
   await app.stop();
   return opened;
 }

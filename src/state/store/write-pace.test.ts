@@ -46,9 +46,10 @@ describe("WritePace", () => {
 
   it("admits less and less when a write takes longer than expected", () => {
     const pace = setUp();
+    const waiting = entries(10_000);
     let capacityBytes = 1_000_000;
     for (let nowMs = 3000; nowMs < 9000; nowMs += 5) {
-      capacityBytes -= pace.admit(entries(10_000), capacityBytes, nowMs) * bytesEach;
+      capacityBytes -= pace.admit(waiting, capacityBytes, nowMs) * bytesEach;
     }
     assert.ok(capacityBytes > -bytesEach);
   });
