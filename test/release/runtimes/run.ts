@@ -3,6 +3,7 @@
  * Node version.
  */
 import { readdirSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec } from "../../support/exec.ts";
@@ -15,6 +16,7 @@ interface Counts {
 }
 
 interface Runtime extends NpmBinary {
+  /** The arguments that precede the path of a test file. */
   readonly test: readonly string[];
   /** Matches the start of the failure details in the output. */
   readonly failures: RegExp;
@@ -22,8 +24,11 @@ interface Runtime extends NpmBinary {
   readonly counts: (output: string) => Counts | undefined;
 }
 
-/** Shorter than the timeout in `.ci/run`, so that the last output can still be printed. */
-const runMsMax = 1_750_000;
+/** The time limit of one file. It is shorter than the timeout in `.ci/run`, so that a hung file is named. */
+const fileMsMax = 600_000;
+
+/** Tests spend much of their time waiting for timers and disk I/O, so one process per core leaves cores idle. */
+const concurrency = 2 * availableParallelism();
 
 const runtimes: readonly Runtime[] = [
   {
@@ -48,8 +53,8 @@ const runtimes: readonly Runtime[] = [
   },
   {
     ...node,
+    // Without `--test`, which would start a second process for the file.
     test: [
-      "--test",
       "--test-reporter=spec",
       "--disable-warning=ExperimentalWarning",
       `--import=${new URL("./exit-after-tests.ts", import.meta.url)}`,
@@ -67,39 +72,69 @@ const runtimes: readonly Runtime[] = [
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
-  options: { only: { type: "string" }, help: { type: "boolean", default: false } },
+  options: {
+    only: { type: "string" },
+    install: { type: "boolean", default: false },
+    help: { type: "boolean", default: false },
+  },
 });
 if (options.help) {
-  console.log("usage: npm run suite -- runtimes [--only deno|node] [part of a file name ...]");
+  console.log(`usage: npm run suite -- runtimes [--only deno|node] [--install] [part of a file name ...]
+  --install   install the runtimes and exit`);
   process.exit(0);
 }
 
-const files = ["src", "test"]
+// The slowest files are in `test`. Starting with them keeps all cores busy until the end.
+const files = ["test", "src"]
   .flatMap((dir) =>
-    readdirSync(join(repository, dir), { recursive: true, encoding: "utf8" }).map((name) => `${dir}/${name}`),
+    readdirSync(join(repository, dir), { recursive: true, encoding: "utf8" })
+      .toSorted()
+      .map((name) => `${dir}/${name}`),
   )
   .map((name) => name.replaceAll("\\", "/"))
   .filter((name) => name.endsWith(".test.ts"))
-  .filter((name) => positionals.length === 0 || positionals.some((part) => name.includes(part)))
-  .toSorted();
+  .filter((name) => positionals.length === 0 || positionals.some((part) => name.includes(part)));
 
 const selected = runtimes.filter(({ name }) => options.only === undefined || options.only === name);
-const binaries = await Promise.all(selected.map(fetchBinary));
-// Run in parallel, because each runtime mostly uses a single core.
-const totals = await Promise.all(selected.map((runtime, at) => run(runtime, binaries[at]!)));
-const sum = (of: (counts: Counts) => number): number => totals.reduce((total, one) => total + of(one), 0);
-const [passed, failed] = [sum((counts) => counts.passed), sum((counts) => counts.failed)];
-console.log(`${passed} passed, ${failed} failed`);
-process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
+const runs = await Promise.all(
+  selected.map(async (runtime) => ({ runtime, binary: await fetchBinary(runtime), passed: 0, failed: 0 })),
+);
+if (options.install) process.exit(0);
 
-async function run(runtime: Runtime, binary: string): Promise<Counts> {
-  const result = await exec(binary, [...runtime.test, ...files], {
+// All workers take their next file from this iterator.
+const queue = runs.flatMap((run) => files.map((file) => ({ run, file }))).values();
+const durations: { readonly name: string; readonly seconds: number }[] = [];
+const work = async (): Promise<void> => {
+  for (const { run, file } of queue) {
+    const startMs = performance.now();
+    const counts = await runFile(run.runtime, run.binary, file);
+    run.passed += counts.passed;
+    run.failed += counts.failed;
+    durations.push({ name: `${file} on ${run.runtime.name}`, seconds: (performance.now() - startMs) / 1000 });
+  }
+};
+await Promise.all(Array.from({ length: concurrency }, work));
+
+console.log("slowest files:");
+for (const { name, seconds } of durations.toSorted((a, b) => b.seconds - a.seconds).slice(0, 10)) {
+  console.log(`${seconds.toFixed(1).padStart(7)} s  ${name}`);
+}
+for (const { runtime, passed, failed } of runs) {
+  console.log(`${runtime.name} ${runtime.version}: ${passed} passed, ${failed} failed`);
+}
+const sum = (count: keyof Counts): number => runs.reduce((total, run) => total + run[count], 0);
+console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
+process.exitCode = sum("failed") > 0 || sum("passed") === 0 ? 1 : 0;
+
+/** Runs one test file in a new process and prints its failures. */
+async function runFile(runtime: Runtime, binary: string, file: string): Promise<Counts> {
+  const result = await exec(binary, [...runtime.test, join(repository, file)], {
     cwd: repository,
-    timeoutMs: runMsMax,
+    timeoutMs: fileMsMax,
     env: {
       ...process.env,
+      // The caches keep each process from recompiling the same modules.
       DENO_DIR: join(toolsDir, "deno-cache"),
-      // Node runs each file in a separate process, which would otherwise recompile the same modules.
       NODE_COMPILE_CACHE: join(toolsDir, "node-compile-cache"),
       NO_COLOR: "1",
     },
@@ -108,12 +143,10 @@ async function run(runtime: Runtime, binary: string): Promise<Counts> {
   const counts = runtime.counts(output) ?? { passed: 0, failed: 1 };
   // A non-zero exit status counts as a failure even if no test was reported as failed.
   if (result.status !== 0 && counts.failed === 0) counts.failed = 1;
-  if (result.timedOut) {
-    console.log(`${output.slice(-3_000)}\n${runtime.name} timed out after ${runMsMax / 1000} seconds`);
-  } else if (counts.failed > 0) {
+  if (counts.failed > 0) {
+    const outcome = result.timedOut ? `timed out after ${fileMsMax / 1000} seconds` : "failed";
     const from = output.search(runtime.failures);
-    console.log(output.slice(from < 0 ? -3_000 : from));
+    console.log(`${file} ${outcome} on ${runtime.name}:\n${output.slice(from < 0 ? -3_000 : from)}`);
   }
-  console.log(`${runtime.name} ${runtime.version}: ${counts.passed} passed, ${counts.failed} failed`);
   return counts;
 }
