@@ -5,12 +5,13 @@ import { collectUnderPressure } from "./memory-pressure.ts";
 
 const MiB = 1024 * 1024;
 
-/** Counts the collections in 5 s at a constant memory use. A blocking collection takes 50 ms. */
-async function collectionsAt(usedMiB: number) {
+/** Counts the collections in 5 s in which `garbageMiB` is freed and allocated in turn. A blocking collection takes 50 ms. */
+async function collectionsAt(usedMiB: number, garbageMiB = 10) {
   const clock = new FakeClock();
   const counts = { concurrent: 0, blocking: 0 };
+  let polls = 0;
   const memory = {
-    anonymousBytes: () => usedMiB * MiB,
+    anonymousBytes: () => (usedMiB - (polls++ % 2) * garbageMiB) * MiB,
     collectSoon: () => void counts.concurrent++,
     collectNow: () => {
       counts.blocking++;
@@ -29,6 +30,10 @@ describe("collectUnderPressure", () => {
     assert.deepEqual(await collectionsAt(79), { concurrent: 0, blocking: 0 });
     const { concurrent, blocking } = await collectionsAt(81);
     assert.ok(concurrent > 0 && blocking === 0, `${concurrent} and ${blocking}`);
+  });
+
+  it("does not repeat a collection while memory stays constant", async () => {
+    assert.deepEqual(await collectionsAt(120, 0), { concurrent: 0, blocking: 1 });
   });
 
   it("blocks near the limit, for at most a tenth of the time", async () => {

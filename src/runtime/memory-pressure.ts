@@ -10,6 +10,8 @@ import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
 const allocatedBytesPerMs = 512 * 1024;
 const pollIntervalMsMin = 20;
 const pollIntervalMsMax = 10_000;
+/** Memory must grow by this fraction of the limit between collections, so that live data alone causes none. */
+const growthFraction = 1 / 64;
 /** Blocking collections take at most this fraction of the time, even if they free nothing. */
 const blockingFractionMax = 1 / 10;
 
@@ -39,14 +41,22 @@ export function collectUnderPressure(
 ): { stop(): void } {
   const blockAboveBytes = (collectAboveBytes + limitBytes) / 2;
   let blockFromMs = 0;
+  /** The lowest use since the last collection. */
+  let lowestBytes = 0;
   let timer = clock.after(pollIntervalMsMin, poll);
   function poll(): void {
     const usedBytes = memory.anonymousBytes();
     const startMs = clock.monotonicMs();
-    if (usedBytes > blockAboveBytes && startMs >= blockFromMs) {
+    lowestBytes = Math.min(lowestBytes, usedBytes);
+    const hasGrown = usedBytes >= lowestBytes + limitBytes * growthFraction;
+    if (hasGrown && usedBytes > blockAboveBytes && startMs >= blockFromMs) {
+      lowestBytes = usedBytes;
       memory.collectNow();
       blockFromMs = startMs + (clock.monotonicMs() - startMs) / blockingFractionMax;
-    } else if (usedBytes > collectAboveBytes) memory.collectSoon();
+    } else if (hasGrown && usedBytes > collectAboveBytes) {
+      lowestBytes = usedBytes;
+      memory.collectSoon();
+    }
     const delayMs = (collectAboveBytes - usedBytes) / allocatedBytesPerMs;
     timer = clock.after(Math.min(Math.max(delayMs, pollIntervalMsMin), pollIntervalMsMax), poll);
   }
