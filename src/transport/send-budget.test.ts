@@ -147,6 +147,25 @@ describe("ConnectionSendBudget", () => {
 });
 
 describe("ServerSendBudget", () => {
+  it("passes the exemption to an older read of the same connection when both are paused", () => {
+    const { memory: server, turns } = setUp({ connectionBytes: 2400 });
+    const budget = server.open();
+    const log: string[] = [];
+    const [older, newer] = [reserve(budget, 600), reserve(budget, 600)];
+    proceed(newer, log, "newer");
+    turns();
+    assert.deepEqual(log, ["newer"]);
+    // The connection limit now stops the newer read, and the server limit the older one.
+    newer.add(1000);
+    proceed(newer, log, "newer again");
+    proceed(older, log, "older");
+    turns();
+    assert.deepEqual(log, ["newer", "older"]);
+    older.end();
+    turns();
+    assert.deepEqual(log, ["newer", "older", "newer again"]);
+  });
+
   it("admits small connections and one large read at a time when over the limit", () => {
     const { memory: server, turns } = setUp();
     const idle = [server.open(), server.open()];

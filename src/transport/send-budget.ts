@@ -367,10 +367,16 @@ export class ServerSendBudget {
 
   /**
    * The exemption passes to another read once the current one has ended and its response has drained to the
-   * fair share.
+   * fair share. While the current one is paused, it passes to the oldest paused read of the same connection,
+   * which resumes first and would otherwise wait for the exemption forever.
    */
   #chooseExempt(): ReadReservation | undefined {
     const current = this.#exempt;
+    const older = current?.isPaused === true ? current.budget!.nextRead : undefined;
+    if (older !== undefined) {
+      this.#ready.add(older.budget!);
+      return older;
+    }
     if (current && (!current.isEnded || current.budget!.pendingBytes > this.#fairShare)) return current;
     for (const budget of this.#waiting) {
       const read = budget.nextRead;
