@@ -79,6 +79,41 @@ describe("6.4 linearizable reads", () => {
     }
   });
 
+  it("a follower that forms a quorum with the leader needs no heartbeat round", () => {
+    for (const [size, learners, heartbeats] of [
+      [3, 0, 0],
+      [4, 0, 3],
+      [5, 0, 4],
+      [4, 1, 3],
+    ] as const) {
+      const cluster = new Cluster({ size, learners });
+      cluster.elect(1);
+      cluster.node(size).readIndex(encode("a"));
+      cluster.work(size);
+      cluster.deliver();
+      cluster.work(1);
+      assert.equal(cluster.takeType(MessageType.heartbeat).length, heartbeats);
+      assert.equal(cluster.takeType(MessageType.readIndexResp).length, heartbeats === 0 ? 1 : 0);
+    }
+  });
+
+  it("a follower that has voted in a later term ignores the old leader's read index", () => {
+    const cluster = new Cluster({ size: 3 });
+    cluster.elect(1);
+    cluster.node(2).readIndex(encode("a"));
+    cluster.work(2);
+    const [request] = cluster.takeType(MessageType.readIndex);
+    cluster.isolate(1);
+    cluster.elect(3);
+    cluster.heal();
+    assert.equal(cluster.node(1).role, "leader");
+    cluster.deliverOne(request!);
+    cluster.work(1);
+    cluster.deliverOne(cluster.takeType(MessageType.readIndexResp)[0]!);
+    cluster.work(2);
+    assert.deepEqual(cluster.member(2).reads, []);
+  });
+
   it("the number of pending reads is limited", () => {
     const cluster = new Cluster({ size: 3, config: { maxPendingReads: 2 } });
     cluster.elect(1);

@@ -104,7 +104,7 @@ const bugScenarios: Record<string, { scenario: BugScenario; property: RegExp }> 
     property: /linearizable reads/,
   },
   "stale heartbeat responses that confirm reads": {
-    scenario: { from: 54, size: 3, nodeClass: bugs.CountsStaleResponses, config: fastElections },
+    scenario: { from: 4, size: 3, nodeClass: bugs.CountsStaleResponses, config: fastElections },
     property: /linearizable reads/,
   },
   "skipped entries": {

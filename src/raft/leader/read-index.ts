@@ -39,8 +39,9 @@ function startRead(raft: Raft, request: Message): void {
     context: request.entries[0]!.data,
     index: raft.log.committed,
   };
-  const isOnlyVoter = raft.tracker.isSingleton && raft.tracker.config.voters[0] === raft.id;
-  if (isOnlyVoter) {
+  // The requester confirms its own read: it ignores the response if it has entered a later term. If it forms a quorum with
+  // this leader, no later leader can have been elected before the read started.
+  if (raft.tracker.quorumOf((id) => (id === raft.id || id === read.from ? 1 : 0)) === 1) {
     completeRead(raft, read);
     return;
   }

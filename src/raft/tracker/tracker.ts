@@ -37,11 +37,6 @@ export class Tracker {
     return this.#config.votersOutgoing.length > 0;
   }
 
-  /** Whether the configuration has exactly one voter and is not joint. */
-  get isSingleton(): boolean {
-    return this.#config.voters.length === 1 && !this.isJoint;
-  }
-
   isVoter(id: MemberId): boolean {
     return this.#config.voters.includes(id) || this.#config.votersOutgoing.includes(id);
   }
