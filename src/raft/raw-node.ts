@@ -56,6 +56,10 @@ export class RawNode {
     const { role, leader, electionElapsed } = this.raft;
     return role === "leader" || (leader !== noMember && electionElapsed <= 1);
   }
+  /** Whether this member is the leader and has reads that a quorum has yet to confirm. */
+  get hasPendingReads(): boolean {
+    return this.raft.readOnly.pending > 0;
+  }
   get term(): Term {
     return this.raft.term;
   }

@@ -14,6 +14,7 @@ import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { LogReads } from "./log-reads.ts";
+import { Outbox } from "./outbox.ts";
 import { ProposalWindow } from "./proposal-window.ts";
 import { Staleness } from "./staleness.ts";
 
@@ -49,6 +50,9 @@ export class RaftLoop {
   readonly staleness: Staleness;
   readonly #options: RaftLoopOptions;
   readonly #logReads: LogReads;
+  readonly #outbox: Outbox;
+  /** Readys whose WAL write waits for the outbox, oldest first. */
+  readonly #unsaved: Ready[] = [];
   #batch: Entry[] = [];
   readonly #window: ProposalWindow;
   /** Whether the queued entries are waiting for a leader or for earlier proposals to complete. */
@@ -72,6 +76,11 @@ export class RaftLoop {
     this.staleness = new Staleness(options);
     this.#window = new ProposalWindow(options.machine.proposals, options.proposalBytesMax);
     this.#logReads = new LogReads(options.wal, options.logger);
+    this.#outbox = new Outbox({
+      ...options,
+      hasWatchers: () => options.machine.watchHub.counts.streams > 0,
+      onExpired: () => this.withNode(() => this.#saveReleased()),
+    });
   }
 
   /** Starts the election and heartbeat ticks. */
@@ -80,9 +89,11 @@ export class RaftLoop {
   }
 
   stop(): void {
+    if (!this.#stopped) for (const ready of this.#unsaved.splice(0)) this.#save(ready);
     this.#stopped = true;
     this.#timer?.cancel();
     this.#paceTimer?.cancel();
+    this.#outbox.reset();
   }
 
   /** Adds an entry to the batch of this event-loop iteration. */
@@ -107,7 +118,10 @@ export class RaftLoop {
    * Steps a message from a peer. The resulting work is batched with the rest of this event-loop iteration.
    */
   receive(message: Message): void {
-    this.withNode((node) => node.step(message));
+    this.withNode((node) => {
+      node.step(message);
+      this.#outbox.received(message);
+    });
   }
 
   /** Reports that messages to member `id` were lost. */
@@ -219,27 +233,42 @@ export class RaftLoop {
   }
 
   #handleReady(): void {
-    const { node, machine, send, onSoftState, onReadState } = this.#options;
+    const { node, machine, onSoftState, onReadState } = this.#options;
     const ready = node.ready();
     if (ready.softState) {
       onSoftState(ready.softState);
       this.#window.reset();
+      this.#outbox.reset();
       if (this.#isBlocked) this.#runSoon();
     }
-    if (ready.messages.length > 0) send(ready.messages);
+    this.#outbox.send(ready.messages);
     if (ready.snapshot) {
       // Raft has already adopted the snapshot's configuration, so older configuration changes must not be
       // applied on top of it.
       machine.pause();
       this.#options.onSnapshot(ready.snapshot);
     }
-    if (ready.hardState || ready.entries.length > 0 || ready.snapshot) this.#save(ready);
+    if (ready.hardState || ready.entries.length > 0 || ready.snapshot) this.#unsaved.push(ready);
+    this.#saveReleased();
     machine.apply(ready.committedEntries);
     for (const read of ready.logReads) {
       void this.#logReads.read(read).then((result) => this.withNode(() => node.logRead(read, result)));
     }
     for (const { index, context } of ready.readStates) {
       if (!this.staleness.handleReadState(index, context)) onReadState(index, context);
+    }
+  }
+
+  /**
+   * Starts the WAL writes, in order. A leader writes its entries when it sends them to the first peer: they cannot commit
+   * earlier, and one write then covers all of them.
+   */
+  #saveReleased(): void {
+    const unsaved = this.#unsaved;
+    while (unsaved.length > 0) {
+      const { entries } = unsaved[0]!;
+      if (entries.length > 0 && this.#outbox.holdsEntry(entries[0]!.index)) return;
+      this.#save(unsaved.shift()!);
     }
   }
 
@@ -286,6 +315,7 @@ export class RaftLoop {
    */
   applyConfChange(change: Parameters<RawNode["applyConfChange"]>[0]): ConfState {
     const { node, wal, onFatal } = this.#options;
+    for (const ready of this.#unsaved.splice(0)) this.#save(ready);
     wal.save({ entries: [], mustSync: true }, (error) => {
       if (error && !this.#stopped) onFatal(error);
     });
@@ -310,6 +340,7 @@ export class RaftLoop {
     this.#timer = clock.after(tickMs, () => {
       if (this.#stopped) return;
       try {
+        this.#outbox.tick();
         node.tick();
         this.staleness.tick();
         this.#logReads.tick();
