@@ -6,7 +6,7 @@
 import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import { fail } from "../lib/assert.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
-import type { RaftIndex } from "../lib/ids.ts";
+import type { RaftIndex, Term } from "../lib/ids.ts";
 import { SegmentCursor } from "./entry-cursor.ts";
 import { frameTargetBytes } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";
@@ -198,7 +198,7 @@ export class GroupCommit implements Wal {
       if (frame.buffer.size >= frameTargetBytes) {
         finishRun();
         firstIndex = entry.index;
-        this.#state = { ...this.#state, lastIndex, lastTerm };
+        this.#setLast(lastIndex, lastTerm);
         frame = this.#currentFrame();
       }
       frame.buffer.addEntry(entry);
@@ -208,8 +208,13 @@ export class GroupCommit implements Wal {
       lastTerm = entry.term;
     }
     finishRun();
-    this.#state = { ...this.#state, lastIndex, lastTerm };
+    this.#setLast(lastIndex, lastTerm);
     return frame;
+  }
+
+  #setLast(lastIndex: RaftIndex, lastTerm: Term): void {
+    const { hardState, snapshot } = this.#state;
+    this.#state = { hardState, snapshot, lastIndex, lastTerm };
   }
 
   #addHardState(frame: PendingFrame, hardState: HardState): void {

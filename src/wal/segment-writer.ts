@@ -78,7 +78,7 @@ export class SegmentWriter {
   async append(frame: FrameBuffer, before: LogState): Promise<void> {
     const full = this.#position + frame.size > this.#options.segmentBytes;
     // Never rotate an empty segment: an oversized frame gets a segment to itself.
-    if (full && !this.#isEmpty()) await this.#retryWhileDiskFull(() => this.#rotate(before));
+    while (full && !this.#isEmpty()) await this.#rotate(before).catch((error) => this.#waitIfDiskFull(error));
     const { sync } = this.#options;
     const sectorPrefix = sync ? (this.#sectorPrefix ?? (await this.#readSectorPrefix())) : emptyBytes;
     const { file, name, salt } = this.#open;
@@ -87,12 +87,20 @@ export class SegmentWriter {
     const start = this.#position - sectorPrefix.length;
     const neededBytes = Math.ceil((sectorPrefix.length + frameBytes) / sectorBytes) * sectorBytes;
     let written = bytes;
-    await this.#retryWhileDiskFull(async (isFirstAttempt) => {
-      // Do not preallocate on a full disk.
-      if (!isFirstAttempt) written = bytes.subarray(0, neededBytes);
-      if (sync) await this.#timedWrite(name.name, () => file.writeDurably(written, start));
-      else await withIoContext("write", this.#path(name.name), file.write(written, start));
-    });
+    const { clock } = this.#options;
+    for (;;) {
+      const startMs = sync ? clock.monotonicMs() : 0;
+      try {
+        await (sync ? file.writeDurably(written, start) : file.write(written, start));
+      } catch (cause) {
+        await this.#waitIfDiskFull(new WalIoError("write", this.#path(name.name), cause));
+        // Do not preallocate on a full disk.
+        written = bytes.subarray(0, neededBytes);
+        continue;
+      }
+      if (sync) this.#recordSync((clock.monotonicMs() - startMs) / 1000);
+      break;
+    }
     const current = this.segments.at(-1)!;
     current.sizeBytes = Math.max(current.sizeBytes, start + written.length);
     this.#position += frameBytes;
@@ -103,20 +111,13 @@ export class SegmentWriter {
   }
 
   /**
-   * Retries `write` while it fails because the disk is full. This is safe because the entire write is
-   * repeated, regardless of where it failed (DESIGN.md, "Full disk").
+   * Resolves when a write that failed because the disk is full should be retried, and rethrows any other error. A retry is
+   * safe because the entire write is repeated, regardless of where it failed (DESIGN.md, "Full disk").
    */
-  async #retryWhileDiskFull(write: (isFirstAttempt: boolean) => Promise<void>): Promise<void> {
+  async #waitIfDiskFull(error: unknown): Promise<void> {
     const { whenFull } = this.#options;
-    for (let isFirstAttempt = true; ; isFirstAttempt = false) {
-      try {
-        await write(isFirstAttempt);
-        return;
-      } catch (error) {
-        if (whenFull === undefined || !(error instanceof WalIoError && error.diskFull)) throw error;
-        await whenFull(error);
-      }
-    }
+    if (whenFull === undefined || !(error instanceof WalIoError && error.diskFull)) throw error;
+    await whenFull(error);
   }
 
   async #readSectorPrefix(): Promise<Uint8Array> {
@@ -163,11 +164,8 @@ export class SegmentWriter {
     return Math.max(end - frameEnd, sectorPadding);
   }
 
-  async #timedWrite(name: string, write: () => Promise<void>): Promise<void> {
-    const { clock, onSync, onWarning } = this.#options;
-    const startMs = clock.monotonicMs();
-    await withIoContext("write", this.#path(name), write());
-    const seconds = (clock.monotonicMs() - startMs) / 1000;
+  #recordSync(seconds: number): void {
+    const { onSync, onWarning } = this.#options;
     onSync(seconds);
     if (seconds > slowSyncSeconds) {
       onWarning("slow fdatasync", { took: `${seconds}s`, "expected-duration": `${slowSyncSeconds}s` });
