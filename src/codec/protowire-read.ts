@@ -26,6 +26,8 @@ const groupDepthLimit = 10_000;
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 const two32 = 0x1_0000_0000;
+/** Scratch space for joining two 32-bit halves. It allocates one bigint, whereas `<<` and `|` allocate four. */
+const halves = new DataView(new ArrayBuffer(8));
 
 export class Reader {
   readonly bytes: Uint8Array;
@@ -90,14 +92,18 @@ export class Reader {
   bigUint(): bigint {
     this.#varint();
     if (this.#high === 0) return BigInt(this.#low >>> 0);
-    return (BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0);
+    halves.setInt32(0, this.#high);
+    halves.setInt32(4, this.#low);
+    return halves.getBigUint64(0);
   }
 
   /** Reads an int64 without loss of precision. */
   bigInt(): bigint {
     this.#varint();
     if (this.#high === 0) return BigInt(this.#low >>> 0);
-    return (BigInt(this.#high) << 32n) | BigInt(this.#low >>> 0);
+    halves.setInt32(0, this.#high);
+    halves.setInt32(4, this.#low);
+    return halves.getBigInt64(0);
   }
 
   /** Reads an enum value, truncated to int32 as in Go. */

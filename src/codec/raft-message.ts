@@ -1,5 +1,4 @@
 /** raftpb.Message: the message type exchanged between members. */
-import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import { DecodeError, noBytes, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
@@ -109,18 +108,7 @@ export function decodeMessage(bytes: Uint8Array, entriesMax = Number.POSITIVE_IN
   }
   if (draft.type < 0 || draft.type > MessageType.forgetLeader)
     throw new DecodeError("raftpb: unknown message type");
-  return {
-    ...draft,
-    type: draft.type as MessageType,
-    to: draft.to as MemberId,
-    from: draft.from as MemberId,
-    term: draft.term as Term,
-    logTerm: draft.logTerm as Term,
-    index: draft.index as RaftIndex,
-    commit: draft.commit as RaftIndex,
-    vote: draft.vote as MemberId,
-    rejectHint: draft.rejectHint as RaftIndex,
-  };
+  return draft as Message;
 }
 
 function readField(reader: Reader, tag: number, draft: Draft): void {

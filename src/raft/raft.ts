@@ -133,7 +133,7 @@ export class Raft {
    * pending writes; all others go into the next Ready.
    */
   send(fields: Partial<Message> & { readonly type: MessageType; readonly to: MemberId }): void {
-    const message = createMessage({ from: this.id, term: this.term, ...fields });
+    const message = createMessage(fields, this.id, this.term);
     if (requiresDurability(message.type)) this.#defer(message);
     else {
       assert(message.to !== this.id, "raft: message addressed to self");
@@ -149,8 +149,9 @@ export class Raft {
   /** Like `forward`, but to a given member, such as the expected next leader. */
   forwardTo(to: MemberId, message: Message): void {
     assert(to !== this.id, "raft: message addressed to self");
+    const { type, entries, context } = message;
     const from = message.from === noMember ? this.id : message.from;
-    this.messages.push({ ...message, to, from, term: 0 as Term });
+    this.messages.push(createMessage({ type, to, entries, context }, from));
   }
 
   /** Records a vote. A member votes at most once per term (Raft paper, 5.2). */

@@ -81,13 +81,17 @@ export interface Message {
 export const noEntries: readonly Entry[] = [];
 export const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Creates a message, filling omitted fields with zero values. */
-export function createMessage(fields: Partial<Message> & { readonly type: MessageType }): Message {
+/** Creates a message, filling omitted fields with zero values or with the given sender and term. */
+export function createMessage(
+  fields: Partial<Message> & { readonly type: MessageType },
+  from = noMember,
+  term = 0 as Term,
+): Message {
   return {
     type: fields.type,
     to: fields.to ?? noMember,
-    from: fields.from ?? noMember,
-    term: fields.term ?? (0 as Term),
+    from: fields.from ?? from,
+    term: fields.term ?? term,
     logTerm: fields.logTerm ?? (0 as Term),
     index: fields.index ?? (0 as RaftIndex),
     entries: fields.entries ?? noEntries,

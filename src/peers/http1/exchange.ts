@@ -47,8 +47,9 @@ export const chunkTailBytes = 2;
  */
 export function sealChunk(buffer: Buffer): void {
   const size = buffer.length - chunkHeadBytes - chunkTailBytes;
-  buffer.write(`${size.toString(16).padStart(8, "0")}\r\n`, 0, "latin1");
-  buffer.write("\r\n", buffer.length - chunkTailBytes, "latin1");
+  for (let at = 0; at < 8; at++) buffer[at] = "0123456789abcdef".charCodeAt((size >>> (28 - 4 * at)) & 15);
+  buffer[8] = buffer[buffer.length - 2] = 0x0d;
+  buffer[9] = buffer[buffer.length - 1] = 0x0a;
 }
 
 export class Exchange {

@@ -45,6 +45,11 @@ export class StreamWriter {
   /** Write timeout, active while the socket is blocked. */
   readonly #stall: IdleTimer;
 
+  readonly #scheduledFlush = (): void => {
+    this.#isFlushScheduled = false;
+    this.#flush();
+  };
+
   constructor(options: StreamWriterOptions) {
     this.#options = options;
     this.#logger = options.logger;
@@ -86,10 +91,7 @@ export class StreamWriter {
     if (!this.#isBlocked && !this.#isFlushScheduled) {
       // Coalesce all messages sent synchronously into one write.
       this.#isFlushScheduled = true;
-      queueMicrotask(() => {
-        this.#isFlushScheduled = false;
-        this.#flush();
-      });
+      queueMicrotask(this.#scheduledFlush);
     }
     return true;
   }
@@ -106,7 +108,8 @@ export class StreamWriter {
       this.#batch ??= this.#nextBatch();
       if (this.#batch === undefined) return;
       const end = Math.min(this.#batchAt + this.#options.limits.writeBytes, this.#batch.length);
-      const part = this.#batch.subarray(this.#batchAt, end);
+      const isComplete = end - this.#batchAt === this.#batch.length;
+      const part = isComplete ? this.#batch : this.#batch.subarray(this.#batchAt, end);
       this.#batchAt = end;
       if (end === this.#batch.length) this.#batch = undefined;
       if (!this.#stream.write(part)) this.#block();

@@ -59,7 +59,7 @@ export function proposeForwarded(raft: Raft, message: Message): void {
 export function tryAppendForwarded(raft: Raft, { entries }: Message): boolean {
   if (checkLeaderAccepts(raft) !== undefined || waitsForChange(raft, entries)) return false;
   // Copy the entries, because the sender owns the message and it may be delivered twice.
-  const copies = entries.map((entry) => ({ ...entry }));
+  const copies = entries.map(({ type, term, index, data }) => ({ type, term, index, data }));
   return appendProposals(raft, copies) === undefined;
 }
 

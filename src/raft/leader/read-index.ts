@@ -72,15 +72,19 @@ function completeRead(raft: Raft, { from, context, index }: PendingRead): void {
   raft.send({ type: MessageType.readIndexResp, to: from, index, entries: [entry] });
 }
 
+/** Scratch space for the conversions below. A DataView for each context would cost more than the rest of a read. */
+const scratch = new DataView(new ArrayBuffer(8));
+const scratchBytes = new Uint8Array(scratch.buffer);
+
 /** Encodes the sequence number of the latest pending read as a heartbeat context, which followers echo. */
 export function heartbeatContext(latestRead: number): Uint8Array {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setFloat64(0, latestRead);
-  return bytes;
+  scratch.setFloat64(0, latestRead);
+  return scratchBytes.slice();
 }
 
 /** Decodes a heartbeat context. Returns undefined if it was not created by `heartbeatContext`. */
 export function parseHeartbeatContext(context: Uint8Array): number | undefined {
   if (context.length !== 8) return undefined;
-  return new DataView(context.buffer, context.byteOffset, 8).getFloat64(0);
+  scratchBytes.set(context);
+  return scratch.getFloat64(0);
 }

@@ -27,9 +27,9 @@ export class PersistQueue {
   }
 
   /** Registers a write that is about to start and returns its token. */
-  add(record: { lastIndex: number; snapshotIndex: number; deferredMessages: Message[] }): number {
+  add({ lastIndex, snapshotIndex, deferredMessages }: Omit<PersistRecord, "token">): number {
     this.#lastToken++;
-    this.#records.push({ token: this.#lastToken, ...record });
+    this.#records.push({ token: this.#lastToken, lastIndex, snapshotIndex, deferredMessages });
     return this.#lastToken;
   }
 

@@ -12,6 +12,11 @@ export function majorityIndex(voters: readonly MemberId[], acked: (id: MemberId)
   const count = voters.length;
   if (count === 0) return Number.POSITIVE_INFINITY;
   if (count === 1) return acked(voters[0]!);
+  if (count === 3) {
+    const a = acked(voters[0]!);
+    const b = acked(voters[1]!);
+    return Math.max(Math.min(a, b), Math.min(Math.max(a, b), acked(voters[2]!)));
+  }
   const sorted: number[] = [];
   for (const id of voters) {
     const index = acked(id);

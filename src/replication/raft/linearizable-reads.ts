@@ -6,6 +6,7 @@
 
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
+import { compareBytes } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { YieldingQueue } from "../../lib/yielding-queue.ts";
@@ -40,8 +41,6 @@ export interface LinearizableReadsOptions {
   readonly metrics: Pick<ServerMetrics, "readIndexesSlow" | "readIndexesFailed">;
 }
 
-const requestMask = (1n << 64n) - 1n;
-
 export class LinearizableReads {
   readonly #options: LinearizableReadsOptions;
   /** Reads waiting for the next ReadIndex request. */
@@ -60,12 +59,12 @@ export class LinearizableReads {
    * ID of the latest ReadIndex request. IDs start at a random value, so that a response meant for another
    * member, or for this member before a restart, is not mistaken for the current one.
    */
-  #requestId: bigint;
+  #requestId: Uint8Array = new Uint8Array(8);
   #scheduled = false;
 
   constructor(options: LinearizableReadsOptions) {
     this.#options = options;
-    this.#requestId = options.random64();
+    new DataView(this.#requestId.buffer).setBigUint64(0, options.random64());
     this.#ready = new YieldingQueue(options.clock, (read) => read.ready());
     this.#rejected = new YieldingQueue(options.clock, ({ read, error }) => read.failed(error));
   }
@@ -89,7 +88,7 @@ export class LinearizableReads {
   confirmed(index: RaftIndex, context: Uint8Array): void {
     const reads = this.#inFlight;
     if (reads.length === 0) return;
-    if (readRequest(context) !== this.#requestId) {
+    if (compareBytes(context, this.#requestId) !== 0) {
       this.#options.metrics.readIndexesSlow.inc();
       return;
     }
@@ -157,7 +156,7 @@ export class LinearizableReads {
 
   #startRequest(): void {
     if (this.#waiting.length === 0 || this.#inFlight.length > 0) return;
-    this.#requestId = (this.#requestId + 1n) & requestMask;
+    this.#requestId = nextRequestId(this.#requestId);
     this.#inFlight = this.#waiting;
     this.#waiting = [];
     this.#send();
@@ -169,18 +168,14 @@ export class LinearizableReads {
    */
   #send(): void {
     this.#sentAtMs = this.#options.clock.monotonicMs();
-    this.#options.node.readIndex(requestContext(this.#requestId));
+    this.#options.node.readIndex(this.#requestId);
     this.#options.loop.process();
   }
 }
 
-function requestContext(request: bigint): Uint8Array {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigUint64(0, request);
-  return bytes;
-}
-
-function readRequest(context: Uint8Array): bigint | undefined {
-  if (context.length !== 8) return undefined;
-  return new DataView(context.buffer, context.byteOffset).getBigUint64(0);
+/** Returns the big-endian 64-bit number after `id`, in a new array: messages in flight still refer to the old one. */
+function nextRequestId(id: Uint8Array): Uint8Array {
+  const next = id.slice();
+  for (let at = next.length - 1; at >= 0; at--) if (next[at]!++ !== 0xff) break;
+  return next;
 }
