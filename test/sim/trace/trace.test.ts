@@ -1,6 +1,7 @@
 /** Checks that the traces for `npm run suite -- specification` are complete and deterministic. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { InjectedBug } from "../injected-bug.ts";
 import { countKinds, type TraceEvent } from "./trace-event.ts";
 import { TracedRun } from "./traced-run.ts";
 
@@ -33,6 +34,25 @@ async function traceOf(seed: number): Promise<TraceEvent[]> {
   assert.equal(run.fatal, undefined);
   return events;
 }
+
+/** Kills a member just before it overwrites WAL entries, a window that random faults rarely hit. */
+const crashesOnOverwrite: InjectedBug = {
+  name: "crash before overwriting entries",
+  found: /^/,
+  faults: ["isolate leader"],
+  wrapWal: (wal, member) => {
+    const save = wal.save.bind(wal);
+    let lastIndex = 0;
+    wal.save = (batch, done) => {
+      const { entries } = batch;
+      if (entries.length > 0 && entries[0]!.index <= lastIndex)
+        return queueMicrotask(() => member.crash("kill"));
+      lastIndex = entries.at(-1)?.index ?? lastIndex;
+      save(batch, done);
+    };
+    return wal;
+  },
+};
 
 describe("the trace of a simulated cluster", () => {
   it("is deterministic for a given seed", { timeout: limitMs }, async () => {
@@ -72,8 +92,12 @@ describe("the trace of a simulated cluster", () => {
   });
 
   it("ends before a restart that restores replaced entries", { timeout: limitMs }, async () => {
-    const { end } = await new TracedRun({ seed: 365_848_120, linesMax }).run();
-    assert.equal(end, "a restart with entries that had been replaced in memory only");
+    const expected = "a restart with entries that had been replaced in memory only";
+    for (let seed = 1; seed <= seedsMax; seed++) {
+      const { end } = await new TracedRun({ seed, linesMax: 2 * linesMax, bug: crashesOnOverwrite }).run();
+      if (end === expected) return;
+    }
+    assert.fail(`no trace ended with "${expected}"`);
   });
 
   it("covers every kind of event across seeds", { timeout: limitMs }, async () => {
