@@ -108,7 +108,8 @@ export function decodeMessage(bytes: Uint8Array, entriesMax = Number.POSITIVE_IN
   }
   if (draft.type < 0 || draft.type > MessageType.forgetLeader)
     throw new DecodeError("raftpb: unknown message type");
-  return draft as Message;
+  // The draft has the fields of a Message in the same order, and lacks only the branded types.
+  return draft as unknown as Message;
 }
 
 function readField(reader: Reader, tag: number, draft: Draft): void {
