@@ -40,6 +40,8 @@ export interface VersionHead {
 
 export interface Version extends VersionHead {
   readonly value: Uint8Array;
+  /** An opaque reference to the key's previous version, for `Backend.versionAt`. Only `history` may set it. */
+  readonly link?: number | undefined;
 }
 
 /** The length and CRC-32C that a value had when it was written. */
@@ -214,9 +216,9 @@ export interface Backend {
 
   /**
    * Returns the latest version with modRevision <= atRevision, which may be a tombstone, or undefined if
-   * there is none.
+   * there is none. `link` saves the search; it must come from a version of `key` after `atRevision`.
    */
-  versionAt(key: BinaryKey, atRevision: Revision): Version | undefined;
+  versionAt(key: BinaryKey, atRevision: Revision, link?: number): Version | undefined;
   /** Returns the latest version without its value. Every put of an existing key needs this read. */
   latestHead(key: BinaryKey): VersionHead | undefined;
   /**

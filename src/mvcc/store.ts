@@ -1,5 +1,5 @@
 /** The MVCC store. Implements the interface in types.ts with the modules in overlay/, read/ and write/. */
-import type { BackendPosition, BinaryKey, Generation, MetaChange } from "../backend/backend.ts";
+import type { BackendPosition, BinaryKey, Generation, MetaChange, Version } from "../backend/backend.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -15,6 +15,7 @@ import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../lib/ids.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import { keyBytesOf, toKeyValue } from "./overlay/generation.ts";
+import { CachedVersion } from "./overlay/history-cache.ts";
 import type { CacheLimits, ReadableBackend } from "./overlay/layers.ts";
 import { Layers } from "./overlay/layers.ts";
 import { changesAfter } from "./read/changes.ts";
@@ -115,12 +116,15 @@ export class MvccStore implements KeyValueStore {
     return version === undefined || version.version === 0 ? undefined : toKeyValue(version, key);
   }
 
-  keyValueAt(key: BinaryKey, revision: Revision): KeyValue | undefined {
+  keyValueAt(key: BinaryKey, revision: Revision, next?: Version): KeyValue | undefined {
     const layers = this.#layers;
     if (revision < layers.compactRevision || revision > layers.revision) return undefined;
-    const version = new ReadView(layers, revision).versionAt(key);
+    if (next instanceof CachedVersion && next.previous !== undefined) return next.previous;
+    const version = new ReadView(layers, revision).versionAt(key, next?.link);
     if (version === undefined || version.version === 0) return undefined;
-    return toKeyValue(version, keyBytesOf(version));
+    const kv = toKeyValue(version, keyBytesOf(version));
+    if (next instanceof CachedVersion) layers.history.addPrevious(next, kv);
+    return kv;
   }
 
   *range(request: RangeRequest): Steps<RangeResult> {

@@ -151,9 +151,9 @@ export interface KeyValueStore {
 
   /**
    * Returns a key's state at `revision`. Undefined if the key was not live then, or if that revision is
-   * compacted or in the future.
+   * compacted or in the future. `next` saves the search: a version of the key at `revision + 1`, from `changes`.
    */
-  keyValueAt(key: BinaryKey, revision: Revision): KeyValue | undefined;
+  keyValueAt(key: BinaryKey, revision: Revision, next?: Version): KeyValue | undefined;
   /**
    * Returns the changes after revision `after`, up to about `limitRows` rows or `limitBytes` bytes of values,
    * but at least one revision.

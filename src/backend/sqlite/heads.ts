@@ -39,7 +39,12 @@ export function headFrom(row: Omit<HeadRow, "key">, key: BinaryKey): VersionHead
   };
 }
 
-export function versionFrom(row: Omit<HeadRow, "key">, key: BinaryKey, value: Uint8Array): Version {
+export function versionFrom(
+  row: Omit<HeadRow, "key">,
+  key: BinaryKey,
+  value: Uint8Array,
+  link?: number,
+): Version {
   return {
     key,
     modRevision: row.main as Revision,
@@ -48,5 +53,6 @@ export function versionFrom(row: Omit<HeadRow, "key">, key: BinaryKey, value: Ui
     version: row.version,
     lease: leaseOf(row.lease),
     value,
+    link,
   };
 }

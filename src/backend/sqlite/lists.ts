@@ -126,7 +126,7 @@ export class ListReader {
     const key = toBinaryKey(row.key);
     try {
       verifyValue(row, this.#file);
-      return versionFrom(row, key, this.#values.valueOf(row));
+      return versionFrom(row, key, this.#values.valueOf(row), row.prev);
     } catch (error) {
       if (onCorruption === undefined || !(error instanceof BackendCorruptError)) throw error;
       onCorruption(error);

@@ -88,6 +88,18 @@ export class PastReader {
     return row;
   }
 
+  /**
+   * Returns row `prev`, the predecessor of a verified version after revision `at`, if it was current at `at`.
+   * Undefined if the row is missing or too recent, in which case the caller must search.
+   */
+  linkedVersion(key: Uint8Array, prev: number, at: number): LogRow | undefined {
+    const row = this.#row.get(prev);
+    if (!row) return undefined;
+    verifyLogRow(row, this.#file);
+    this.#verifyKey(row, key);
+    return row.seq === prev && row.main <= at ? row : undefined;
+  }
+
   /** Returns the version of `key` that was current at revision `at`, starting from a newer version. */
   versionBefore(key: Uint8Array, newer: { seq: number; chain: number }, at: number): LogRow | undefined {
     if (newer.chain === 0) return undefined;

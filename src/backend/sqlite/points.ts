@@ -98,8 +98,10 @@ export class PointReader {
     return headFrom(row, key);
   }
 
-  versionAt(key: BinaryKey, at: number): Version | undefined {
+  versionAt(key: BinaryKey, at: number, link?: number): Version | undefined {
     const bytes = fromBinaryKey(key);
+    const linked = link ? this.#past.linkedVersion(bytes, link, at) : undefined;
+    if (linked) return versionFrom(linked, key, this.#values.valueOf(linked));
     if (this.#keys.isMissing(bytes)) return undefined;
     const latest = this.#latest.get(bytes);
     if (!latest) return this.#notFound(bytes);

@@ -175,8 +175,8 @@ export class SqliteBackend implements Backend {
     if (this.#lastCorruption !== undefined) listener(this.#lastCorruption);
   }
 
-  versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
-    return this.#read(() => this.#points.versionAt(key, atRevision));
+  versionAt(key: BinaryKey, atRevision: Revision, link?: number): Version | undefined {
+    return this.#read(() => this.#points.versionAt(key, atRevision, link));
   }
 
   latestHead(key: BinaryKey): VersionHead | undefined {

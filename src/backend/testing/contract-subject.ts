@@ -21,7 +21,9 @@ export const allBytes = Number.POSITIVE_INFINITY;
 
 /** Converts the value to a plain Uint8Array, so that a Buffer compares equal. */
 export function plain<T extends { readonly value: Uint8Array }>(row: T | undefined): T | undefined {
-  return row && { ...row, value: new Uint8Array(row.value) };
+  if (row === undefined) return undefined;
+  const { link: _, ...fields } = row as T & Pick<Version, "link">;
+  return { ...fields, value: new Uint8Array(row.value) } as unknown as T;
 }
 
 export function sameRows(actual: readonly Version[], expected: readonly Version[]): void {

@@ -176,7 +176,13 @@ class Run {
     assert.equal(count, rows.length, `count of ${JSON.stringify(span)} at ${at}`);
     const after = { revision: at, sub: this.#random.below(3) };
     const history = model.history(after).filter((version) => version.modRevision <= written);
-    assert.deepEqual(backend.history(after, 1e6, Number.POSITIVE_INFINITY).map(plain), history);
+    const versions = backend.history(after, 1e6, Number.POSITIVE_INFINITY);
+    assert.deepEqual(versions.map(plain), history);
+    for (const { key, modRevision, link } of versions.slice(0, 20)) {
+      const at = rev(modRevision - 1);
+      if (at < after.revision) continue;
+      assert.deepEqual(plain(backend.versionAt(key, at, link)), plain(backend.versionAt(key, at)));
+    }
     if (this.#unwritten.length === 0) this.#compareLatest(backend, model);
   }
 

@@ -27,6 +27,11 @@ function setUp(historyCacheBytes: number) {
     rows += page.length;
     return page;
   };
+  const versionAt = backend.versionAt.bind(backend);
+  backend.versionAt = (...parameters) => {
+    rows++;
+    return versionAt(...parameters);
+  };
   const hub = new WatchHub(store);
   /** Returns what a new watcher receives, and the number of rows that the backend returned for it. */
   const replay = (options: Partial<WatchOptions> = {}) => {
@@ -41,7 +46,12 @@ function setUp(historyCacheBytes: number) {
     );
     return { rows, wire: Buffer.concat(parts).toString("latin1") };
   };
-  return { ...fixture, replay };
+  const isCached = (after: number) => {
+    rows = 0;
+    finish(store.changes(after as Revision, 10, 1e9));
+    return rows === 0;
+  };
+  return { ...fixture, replay, isCached };
 }
 
 describe("the history cache", () => {
@@ -53,7 +63,6 @@ describe("the history cache", () => {
     for (const options of [
       {},
       { startRevision: 777 },
-      { prevKv: true },
       { noDelete: true },
       { key: bytes("k1"), rangeEnd: bytes("k2") },
       { key: bytes("k7"), rangeEnd: bytes("") },
@@ -62,6 +71,21 @@ describe("the history cache", () => {
       assert.equal(rows, 0);
       assert.ok(wire === uncached.replay(options).wire, JSON.stringify(options));
     }
+  });
+
+  it("keeps previous values, but not for a revision before the compact revision", () => {
+    const cached = setUp(1 << 24);
+    const uncached = setUp(0);
+    const options = { prevKv: true, startRevision: 1700 };
+    assert.ok(cached.replay(options).rows > 500);
+    cached.replay(options);
+    const expected = uncached.replay(options).wire;
+    assert.deepEqual(cached.replay(options), { rows: 0, wire: expected });
+    cached.compact(1700);
+    uncached.compact(1700);
+    const compacted = uncached.replay(options).wire;
+    assert.ok(compacted.length < expected.length);
+    assert.ok(cached.replay(options).wire === compacted);
   });
 
   it("fills the gaps between its blocks without repeating or skipping an event", () => {
@@ -82,7 +106,7 @@ describe("the history cache", () => {
   });
 
   it("evicts blocks that are unused or compacted", () => {
-    const { store, replay, compact } = setUp(1 << 24);
+    const { store, replay, compact, isCached } = setUp(1 << 24);
     replay();
     replay();
     store.evictUnusedRows();
@@ -91,10 +115,9 @@ describe("the history cache", () => {
     store.evictUnusedRows();
     assert.ok(replay().rows >= 2000);
     replay();
-    const isCached = () => "block" in finish(store.changes(1 as Revision, 10, 1e9)).versions[0]!;
-    assert.equal(isCached(), true);
+    assert.equal(isCached(1), true);
     compact(1500);
-    assert.equal(isCached(), false);
+    assert.equal(isCached(1), false);
     assert.equal(replay().wire, "compacted");
     assert.equal(replay({ startRevision: 1500 }).rows, 0);
   });

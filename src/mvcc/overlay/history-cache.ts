@@ -4,6 +4,7 @@
  * same rows. The history never changes, so no write invalidates a block.
  */
 import type { BinaryKey, Version } from "../../backend/backend.ts";
+import type { KeyValue } from "../../codec/kv.ts";
 import { bigFieldSize } from "../../codec/protowire-write.ts";
 import { encodeWatchEvents, type WatchEvent } from "../../codec/watch.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
@@ -11,6 +12,8 @@ import { keyBytesOf, toKeyValue } from "./generation.ts";
 
 /** Memory used by a cached version in addition to its encoding and its key. */
 const versionOverheadBytes = 180;
+/** Memory used by a previous value in addition to its key and value. */
+const previousOverheadBytes = 300;
 /** Memory charged for a block in addition to its versions. It also bounds the number of blocks. */
 const blockOverheadBytes = 4096;
 /** A block is encoded in one step, so a slice with a very large revision is not cached. */
@@ -31,6 +34,9 @@ export class CachedVersion implements Version, CachedEvent {
   readonly createRevision: Revision;
   readonly version: number;
   readonly lease: LeaseId;
+  readonly link: number | undefined;
+  /** The key's state at the previous revision, once a watcher has needed it. */
+  previous: KeyValue | undefined = undefined;
   readonly block: Uint8Array;
   readonly start: number;
   readonly end: number;
@@ -43,6 +49,7 @@ export class CachedVersion implements Version, CachedEvent {
     this.createRevision = version.createRevision;
     this.version = version.version;
     this.lease = version.lease;
+    this.link = version.link;
     this.block = block;
     this.start = start;
     this.end = end;
@@ -64,7 +71,9 @@ export interface HistorySlice {
 
 interface Block extends HistorySlice {
   readonly after: Revision;
-  readonly bytes: number;
+  /** The encoded events, which `versions` refer to. */
+  readonly events: Uint8Array;
+  bytes: number;
   /** The block was added or read since the last eviction pass. */
   used: boolean;
 }
@@ -98,19 +107,39 @@ export class HistoryCache {
   /**
    * Offers a slice that was read after `find(after)` missed. It is cached only if those revisions were probably read
    * before, so that a single replay uses no memory. A full cache keeps its blocks: if it replaced them, repeated
-   * replays of more history than it holds would never hit.
+   * replays of more history than it holds would never hit. Returns the slice to deliver, which may be shorter.
    */
-  add(after: Revision, slice: HistorySlice): void {
+  add(after: Revision, slice: HistorySlice): HistorySlice {
     const isRepeated = slice.upTo <= this.#readUpTo;
     this.#readUpTo = Math.max(this.#readUpTo, slice.upTo);
-    if (!isRepeated) return;
+    if (!isRepeated) return slice;
     const index = this.#firstEndingAfter(after);
     const upTo = Math.min(slice.upTo, this.#blocks[index]?.after ?? slice.upTo) as Revision;
     const versions = slice.versions.filter(({ modRevision }) => modRevision <= upTo);
     let bytes = blockOverheadBytes;
     for (const { key, value } of versions) bytes += 2 * key.length + value.length + versionOverheadBytes;
-    if (versions.length === 0 || bytes > Math.min(blockBytesMax, this.#limitBytes - this.#bytes)) return;
-    this.#blocks.splice(index, 0, { after, upTo, versions: encoded(versions), bytes, used: true });
+    if (versions.length === 0 || bytes > Math.min(blockBytesMax, this.#limitBytes - this.#bytes))
+      return slice;
+    const cached = encoded(versions);
+    this.#blocks.splice(index, 0, {
+      after,
+      upTo,
+      events: cached[0]!.block,
+      versions: cached,
+      bytes,
+      used: true,
+    });
+    this.#bytes += bytes;
+    return { versions: cached, upTo };
+  }
+
+  /** Stores the previous value of a cached version, if there is capacity. */
+  addPrevious(version: CachedVersion, previous: KeyValue): void {
+    const bytes = previous.key.length + previous.value.length + previousOverheadBytes;
+    const block = this.#blocks[this.#firstEndingAfter((version.modRevision - 1) as Revision)];
+    if (block?.events !== version.block || this.#bytes + bytes > this.#limitBytes) return;
+    version.previous = previous;
+    block.bytes += bytes;
     this.#bytes += bytes;
   }
 

@@ -70,8 +70,7 @@ function* fromBackend(layers: Layers, after: Revision, limits: ChangeLimits): St
   const versions: Version[] = [];
   try {
     const slice = yield* readBackend(layers, after, limits, versions);
-    if (!versions.some((version) => "corruption" in version)) layers.history.add(after, slice);
-    return slice;
+    return versions.some((version) => "corruption" in version) ? slice : layers.history.add(after, slice);
   } catch (error) {
     if (!(error instanceof BackendCorruptError)) throw error;
     // The corrupt row may belong to the last revision that was read.

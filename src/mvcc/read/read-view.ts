@@ -55,8 +55,8 @@ export class ReadView {
     );
   }
 
-  /** Returns the latest visible version of a key, which may be a tombstone. */
-  versionAt(key: BinaryKey): Version | undefined {
+  /** Returns the latest visible version of a key, which may be a tombstone. See `Backend.versionAt` for `link`. */
+  versionAt(key: BinaryKey, link?: number): Version | undefined {
     // Reads at the current revision, or at that of the transaction in progress, can use the hot cache.
     if (this.layers.revision === this.revision) return this.layers.latest(key);
     if (this.layers.writeRevision === this.revision) return this.layers.latestWritten(key);
@@ -64,7 +64,7 @@ export class ReadView {
       const version = this.overlayVersionAt(key);
       if (version !== undefined) return version;
     }
-    return this.backend.versionAt(key, this.backendRevision);
+    return this.backend.versionAt(key, this.backendRevision, link);
   }
 
   /**

@@ -56,11 +56,12 @@ export class VersionEvent implements StoreEvent {
   #readPrevKv(): KeyValue | undefined {
     const version = this.#version;
     if (version.version !== 0 && version.createRevision === version.modRevision) return undefined;
+    const { key, modRevision } = version;
     if (version instanceof OverlayVersion) {
       let older = version.older;
-      while (older !== undefined && older.modRevision === version.modRevision) older = older.older;
+      while (older !== undefined && older.modRevision === modRevision) older = older.older;
       if (older !== undefined) return older.version === 0 ? undefined : toKeyValue(older, older.keyBytes);
     }
-    return this.#source.keyValueAt(version.key, (version.modRevision - 1) as Revision);
+    return this.#source.keyValueAt(key, (modRevision - 1) as Revision, version);
   }
 }
