@@ -120,7 +120,8 @@ export class MvccStore implements KeyValueStore {
     const layers = this.#layers;
     if (revision < layers.compactRevision || revision > layers.revision) return undefined;
     if (next instanceof CachedVersion && next.previous !== undefined) return next.previous;
-    const version = new ReadView(layers, revision).versionAt(key, next?.link);
+    const version =
+      layers.replaced.take(key, revision) ?? new ReadView(layers, revision).versionAt(key, next?.link);
     if (version === undefined || version.version === 0) return undefined;
     const kv = toKeyValue(version, keyBytesOf(version));
     if (next instanceof CachedVersion) layers.history.addPrevious(next, kv);

@@ -12,9 +12,10 @@ import { EtcdError } from "../../errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { detached, OverlayGeneration, tombstone } from "./generation.ts";
 import { HistoryCache } from "./history-cache.ts";
-import { HotCache } from "./hot-cache.ts";
+import { HotCache, hotCacheBytesDefault } from "./hot-cache.ts";
 import { LiveCounts } from "./live-counts.ts";
 import { PastCounts } from "./past-counts.ts";
+import { ReplacedVersions } from "./replaced-versions.ts";
 import { RowCache } from "./row-cache.ts";
 import { ShadowedSpans } from "./shadowed-spans.ts";
 
@@ -48,6 +49,7 @@ export interface CacheLimits {
 export class Layers {
   readonly backend: ReadableBackend;
   readonly cache: HotCache;
+  readonly replaced: ReplacedVersions;
   readonly rows: RowCache;
   readonly history: HistoryCache;
   /** Key counts of the latest state, including the changes of the transaction in progress. */
@@ -87,6 +89,7 @@ export class Layers {
     const { position } = backend;
     this.backend = backend;
     this.cache = new HotCache(limits.cacheBytes);
+    this.replaced = new ReplacedVersions((limits.cacheBytes ?? hotCacheBytesDefault) / 2);
     this.rows = new RowCache(limits.rowCacheBytes ?? 0);
     this.history = new HistoryCache(limits.historyCacheBytes ?? 0);
     this.liveCounts = new LiveCounts(limits.countSegmentsMax);
@@ -205,6 +208,8 @@ export class Layers {
    * Removes a key from the hot cache when it enters the active generation, and records whether it was hot.
    */
   #removeFromCache(key: BinaryKey): void {
+    const replaced = this.replaced.isWanted ? this.cache.get(key)?.version : undefined;
+    if (replaced !== undefined) this.replaced.add(replaced, this.revision);
     if (this.cache.delete(key) || this.sealed?.hotKeys.has(key)) this.active.hotKeys.add(key);
   }
 
@@ -247,6 +252,7 @@ export class Layers {
   /** Makes later point reads consult the backend again. */
   dropCaches(): void {
     this.cache.clear();
+    this.replaced.clear();
     this.shadowed = new ShadowedSpans();
     this.#lastKey = undefined;
   }

@@ -283,6 +283,37 @@ describe("previous values", () => {
     assert.equal(hub.counts.slow, 0);
   });
 
+  it("are not read from the backend again after a read that preceded the write", () => {
+    const { backend, store, watch, put, sink, deliver, flush } = withKeys(3, "old");
+    watch("k", "l", { prevKv: true });
+    put("k0", "new");
+    deliver();
+    let backendReads = 0;
+    const versionAt = backend.versionAt.bind(backend);
+    backend.versionAt = (...parameters) => {
+      backendReads++;
+      return versionAt(...parameters);
+    };
+    const swap = (key: string, value: string) => {
+      store.get(bytes(key));
+      put(key, value);
+    };
+    const previousValues = () => {
+      sink.received.length = 0;
+      deliver();
+      const events = sink.received.flatMap((one) => (one.kind === "events" ? one.events : []));
+      return events.map(({ prevKv }) => text(prevKv!.value));
+    };
+    swap("k1", "new");
+    swap("k2", "new");
+    assert.deepEqual([previousValues(), backendReads], [["old", "old"], 2]);
+    flush();
+    swap("k1", "newer");
+    flush();
+    swap("k1", "newest");
+    assert.deepEqual(previousValues(), ["new", "newer"]);
+  });
+
   it("are not read for a full stream", () => {
     const { watch, put, remove, sink, deliver, reads } = withKeys(100, "v");
     watch("k", "l", { prevKv: true });
