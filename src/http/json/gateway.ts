@@ -307,14 +307,17 @@ const prefix = "grpc-metadata-";
  * becomes `x`.
  */
 function metadataOf(headers: HttpHeaders): Metadata {
-  const metadata = new Map<string, string>();
-  const authorization = headers.get("authorization");
-  if (authorization !== undefined) metadata.set("authorization", authorization);
+  let metadata: Map<string, string> | undefined;
   for (const name of headers.keys()) {
-    if (name.startsWith(prefix)) metadata.set(name.slice(prefix.length), headers.get(name)!);
+    const isPrefixed = name.startsWith(prefix);
+    if (!isPrefixed && (name !== "authorization" || metadata?.has(name))) continue;
+    metadata ??= new Map();
+    metadata.set(isPrefixed ? name.slice(prefix.length) : name, headers.get(name)!);
   }
-  return metadata;
+  return metadata ?? noMetadata;
 }
+
+const noMetadata: Metadata = new Map();
 
 const marker = "base64:";
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });

@@ -1,5 +1,5 @@
 /**
- * Transcodes the JSON that clients commonly send to protobuf, in one pass over its bytes. It has no errors of
+ * Transcodes the JSON that clients commonly send to protobuf, reading each byte once. It has no errors of
  * its own: invalid or unusual input (escapes, non-ASCII text, null, unknown fields, negative or fractional
  * numbers, other base64 variants) is left to `parse-message.ts`, which gives the same bytes for any input that
  * both accept.
@@ -7,8 +7,9 @@
 import { layoutOf, type MessageTable, type TableField } from "../../codec/message-table.ts";
 import { varintSize, writeBigVarint, writeVarint } from "../../codec/protowire-write.ts";
 
-/** Transcoding this many bytes takes less than a millisecond. */
-const inputBytesMax = 64 * 1024;
+/** The parser cannot yield, and these limits keep it to about a millisecond. */
+const inputBytesMax = 256 * 1024;
+const valuesMax = 4096;
 const depthMax = 16;
 
 const quote = 0x22;
@@ -81,6 +82,7 @@ class CommonParser {
   length = 0;
   readonly #json: Uint8Array;
   #at = 0;
+  #values = 0;
 
   constructor(json: Uint8Array) {
     this.#json = json;
@@ -144,6 +146,7 @@ class CommonParser {
 
   #element(named: NamedField, depth: number): boolean {
     const { field } = named;
+    if (++this.#values > valuesMax) return false;
     if (field.message !== undefined) return this.#nested(named, depth);
     if (field.scalar === "bytes") return this.#bytes(field);
     if (field.scalar === "string") return this.#string(field);

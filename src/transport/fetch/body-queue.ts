@@ -76,7 +76,10 @@ export class BodyQueue implements RequestBody {
   push(source: Uint8Array): void {
     if (this.#length === 0) {
       // A view of a few bytes would keep an entire socket chunk alive.
-      this.#bytes = source.length >= uncopiedBytesMin ? source : new Uint8Array(source);
+      const isCopied = source.length < uncopiedBytesMin;
+      this.#bytes = isCopied
+        ? new Uint8Array(source)
+        : new Uint8Array(source.buffer, source.byteOffset, source.length);
     } else {
       if (this.#bytes.length - this.#length < source.length) {
         const larger = new Uint8Array(Math.max(this.#length * 2, this.#length + source.length));

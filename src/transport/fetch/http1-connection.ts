@@ -278,6 +278,10 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     return this.socket.writableLength >= this.#host.service.limits.bodyHighWaterBytes;
   }
 
+  get unsentBytes(): number {
+    return this.socket.writableLength;
+  }
+
   get isStopping(): boolean {
     return this.#host.isStopping;
   }

@@ -5,10 +5,12 @@ import type { ResponseSink } from "./respond.ts";
 /** The connection on which a response is sent. */
 export interface ResponseConnection {
   readonly isClosed: boolean;
-  /** Whether the socket holds so much that the producer must wait. */
+  /** Whether the socket is at its high-water mark, so that the producer must wait. */
   readonly isFull: boolean;
   /** Whether the server is shutting down. */
   readonly isStopping: boolean;
+  /** Bytes that the kernel has not accepted yet. While there are any, the socket may retain what was sent. */
+  readonly unsentBytes: number;
   send(bytes: Uint8Array): void;
   onResponseEnd(): void;
   destroy(): void;
@@ -23,6 +25,10 @@ export interface ResponseFraming {
 
 /** A larger body or chunk is written separately from its framing, instead of being copied. */
 const copiedBytesMax = 128 * 1024;
+const sharedBytes = 16 * 1024;
+
+/** Small output of all connections is assembled here. The buffer is replaced when a socket retains it. */
+let shared: Buffer | undefined;
 
 /** Sends one response over HTTP/1.1. */
 export class Http1Response implements ResponseSink {
@@ -133,14 +139,17 @@ export class Http1Response implements ResponseSink {
       }
       return;
     }
-    const bytes = Buffer.allocUnsafe(totalBytes);
+    shared ??= Buffer.allocUnsafeSlow(sharedBytes);
+    const isShared = totalBytes <= sharedBytes && connection.unsentBytes === 0;
+    const bytes = isShared ? shared : Buffer.allocUnsafe(totalBytes);
     let at = bytes.write(before, 0, "latin1");
     for (const part of parts) {
       bytes.set(part, at);
       at += part.length;
     }
     for (let index = 0; index < suffix.length; index++) bytes[at + index] = suffix.charCodeAt(index);
-    connection.send(bytes);
+    connection.send(isShared ? new Uint8Array(bytes.buffer, bytes.byteOffset, totalBytes) : bytes);
+    if (isShared && connection.unsentBytes > 0) shared = undefined;
   }
 }
 

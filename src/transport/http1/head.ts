@@ -50,15 +50,35 @@ export const untilClose = -2;
 
 const requestLine = /^([A-Z]{1,16}) (\S+) HTTP\/1\.([01])$/;
 const statusLine = /^HTTP\/1\.([01]) ([1-5]\d\d)(?: [^\r\n]*)?$/;
-const fieldLine = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):(.*)$/;
+const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 
-/** `lines` are the lines of the head, without line terminators. */
+/** Common header names as clients write them, mapped to lower case. Looking one up is cheaper than validating it. */
+const commonNames: ReadonlyMap<string, string> = new Map(
+  [
+    "Host",
+    "User-Agent",
+    "Content-Length",
+    "Content-Type",
+    "Accept",
+    "Accept-Encoding",
+    "Authorization",
+    "Connection",
+  ].flatMap((name) => {
+    const lowerCase = name.toLowerCase();
+    return [
+      [name, lowerCase],
+      [lowerCase, lowerCase],
+    ];
+  }),
+);
+
+/** `lines` are the lines of the head, without line terminators or other control characters. */
 export function parseRequestHead(lines: readonly string[], limits: ParserLimits): RequestHead {
   const match = requestLine.exec(lines[0] ?? "");
   if (match === null) throw new HttpError("malformed request line");
   const target = match[2]!;
   // The absolute form, "http://host/path", is equivalent.
-  const origin = /^https?:\/\/[^/]*(\/.*)?$/.exec(target);
+  const origin = target[0] === "/" ? null : /^https?:\/\/[^/]*(\/.*)?$/.exec(target);
   const path = (origin ? (origin[1] ?? "/") : target).replace(/[?#].*$/s, "");
   const headers = parseHeaders(lines, 1, limits);
   const body = framing(headers) ?? 0;
@@ -84,22 +104,23 @@ export function parseHeaders(lines: readonly string[], first: number, limits: Pa
   if (lines.length - first > limits.headers) throw new HttpError("too many headers", 431);
   const headers = new HeaderMap();
   for (let i = first; i < lines.length; i++) {
-    const match = fieldLine.exec(lines[i]!);
-    if (match === null) throw new HttpError("malformed header");
-    const name = match[1]!.toLowerCase();
+    const line = lines[i]!;
+    const colon = line.indexOf(":");
+    const written = line.slice(0, Math.max(0, colon));
+    const name = commonNames.get(written) ?? (token.test(written) ? written.toLowerCase() : undefined);
+    if (name === undefined) throw new HttpError("malformed header");
     const isUnique = name === "content-length" || name === "transfer-encoding" || name === "host";
     if (isUnique && headers.has(name)) throw new HttpError(`duplicate ${name} header`);
-    headers.append(name, trimWhitespace(match[2]!));
+    headers.append(name, trimWhitespace(line, colon + 1));
   }
   return headers;
 }
 
 /**
- * Avoids a regular expression, because matching trailing whitespace takes quadratic time on a head full of
- * spaces.
+ * Returns `text` from `start`, trimmed. Avoids a regular expression, because matching trailing whitespace takes
+ * quadratic time on a head full of spaces.
  */
-function trimWhitespace(text: string): string {
-  let start = 0;
+function trimWhitespace(text: string, start: number): string {
   let end = text.length;
   while (start < end && isSpace(text.charCodeAt(start))) start++;
   while (end > start && isSpace(text.charCodeAt(end - 1))) end--;
@@ -123,9 +144,8 @@ function framing(headers: HttpHeaders): BodyKind | undefined {
 }
 
 function keepsAlive(minor: string, headers: HttpHeaders): boolean {
-  const options = headers.get("connection")?.toLowerCase() ?? "";
-  if (minor === "0") return false;
-  return !/(?:^|,)\s*close\s*(?:,|$)/.test(options);
+  const options = headers.get("connection");
+  return minor !== "0" && (options === undefined || !/(?:^|,)\s*close\s*(?:,|$)/i.test(options));
 }
 
 /**
