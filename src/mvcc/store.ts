@@ -158,7 +158,7 @@ export class MvccStore implements KeyValueStore {
     const layers = this.#layers;
     const { revision: current, compactRevision } = layers;
     const view = new ReadView(layers, readRevision(request.revision, current, compactRevision));
-    const batches = encodedRange(view, request, { rows: batchRows, bytes: batchBytes }, meter);
+    const batches = encodedRange(view, request, { rows: batchRows, bytes: batchBytes }, meter, isStreamed);
     const totals = yield* whilePinned(this.#pins, view.backendRevision, batches, isStreamed);
     return { ...totals, revision: current };
   }

@@ -37,6 +37,17 @@ function filled(count: number, rowCacheBytes: number) {
 }
 
 describe("a range of many keys", () => {
+  it("meters the rows that it has read but not yet returned", () => {
+    let meteredBytes = 0;
+    let peakBytes = 0;
+    const steps = filled(600, 0).store.encodedRange(rangeRequest("k", "l"), 50, 1000, (bytes) => {
+      meteredBytes += bytes;
+    });
+    for (const _ of steps) peakBytes = Math.max(peakBytes, meteredBytes);
+    assert.ok(peakBytes >= 1000, `${peakBytes} bytes`);
+    assert.equal(meteredBytes, 0);
+  });
+
   it("is read from the backend only once, despite later writes", () => {
     const { put, remove, read } = filled(600, 10_000_000);
     const first = read("k", "l");

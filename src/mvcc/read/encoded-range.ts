@@ -46,6 +46,7 @@ export function encodedRange(
   request: RangeRequest,
   limits: BatchLimits,
   meter?: Meter,
+  isStreamed = false,
 ): EncodedBatches {
   const isPlain =
     isKeyOrdered(request) &&
@@ -54,7 +55,9 @@ export function encodedRange(
     !request.keysOnly &&
     !request.countOnly &&
     !hasRevisionFilters(request);
-  return isPlain ? plainRange(view, request, limits) : encodedBatches(view, request, limits, meter);
+  if (!isPlain) return encodedBatches(view, request, limits, meter);
+  // The rows that a stream holds while its client does not read must not block the other reads of its connection.
+  return plainRange(view, request, limits, isStreamed ? undefined : meter);
 }
 
 function* encodedBatches(
@@ -73,7 +76,12 @@ function* encodedBatches(
   }
 }
 
-function* plainRange(view: ReadView, request: RangeRequest, limits: BatchLimits): EncodedBatches {
+function* plainRange(
+  view: ReadView,
+  request: RangeRequest,
+  limits: BatchLimits,
+  meter: Meter | undefined,
+): EncodedBatches {
   const { rows: cache, writeRevision } = view.layers;
   const span = spanOfRequest(request);
   const limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
@@ -86,7 +94,7 @@ function* plainRange(view: ReadView, request: RangeRequest, limits: BatchLimits)
     const isLast: boolean = found.to === undefined || (to !== undefined && to <= found.to);
     const end: BinaryKey | undefined = isLast ? to : found.to;
     if (found.block === undefined) {
-      const options = { rowsMax: limit - rows, isGap: !isLast, limits };
+      const options = { rowsMax: limit - rows, isGap: !isLast, limits, meter };
       rows += yield* readRows(view, { from, to: end }, options);
     } else {
       const { block } = found;
@@ -105,15 +113,19 @@ function* plainRange(view: ReadView, request: RangeRequest, limits: BatchLimits)
   return { count, more: count > rows };
 }
 
+interface ReadRowsOptions {
+  readonly rowsMax: number;
+  readonly isGap: boolean;
+  readonly limits: BatchLimits;
+  /** Counts the rows from the time they are read until they are encoded. */
+  readonly meter: Meter | undefined;
+}
+
 /** Reads rows that are not cached and adds them to the cache. Returns the number of rows. */
 function* readRows(
   view: ReadView,
   { from, to }: KeySpan,
-  {
-    rowsMax,
-    isGap,
-    limits,
-  }: { readonly rowsMax: number; readonly isGap: boolean; readonly limits: BatchLimits },
+  { rowsMax, isGap, limits, meter }: ReadRowsOptions,
 ): Generator<EncodedRows | undefined, number, undefined> {
   const scan = new MergedScan(view, { from, to }, { expectedRows: rowsMax });
   const cachedMin = Math.min(cachedRowsMin, limits.rows);
@@ -121,9 +133,12 @@ function* readRows(
   while (!scan.done && rows < rowsMax) {
     const found: Version[] = [];
     const wanted = Math.min(rowsMax - rows, limits.rows);
-    for (;;) {
+    for (let meteredBytes = 0; ; ) {
       scan.fill(found, wanted);
-      if (scan.done || found.length === wanted || sizeOfRows(found) >= limits.bytes) break;
+      const foundBytes = sizeOfRows(found);
+      meter?.(foundBytes - meteredBytes);
+      meteredBytes = foundBytes;
+      if (scan.done || found.length === wanted || foundBytes >= limits.bytes) break;
       yield undefined;
     }
     // Yield before encoding, so that a caller that stops here does not pay for it.
@@ -133,7 +148,9 @@ function* readRows(
       const endRow = first + rowsWithin(found, first, limits.bytes);
       const isEnd = scan.done && endRow === found.length;
       const end: BinaryKey | undefined = isEnd ? to : `${found[endRow - 1]!.key}\0`;
-      const block = RowBlock.of(found.slice(first, endRow).map(toKeyValue));
+      const encoded = found.slice(first, endRow);
+      const block = RowBlock.of(encoded.map(toKeyValue));
+      meter?.(-sizeOfRows(encoded));
       rows += block.rows;
       // Also cache a short block if it fills a gap before cached rows, or if it completes a long range.
       if (block.rows >= cachedMin || (isEnd && (isGap || rows >= cachedMin))) {

@@ -16,7 +16,7 @@ import { countLive } from "./count.ts";
 import { MergedScan } from "./merged-scan.ts";
 import { isEmpty, type ReadView, spanOf } from "./read-view.ts";
 
-/** Receives the size in bytes of rows as they are read and retained. */
+/** Receives the size in bytes of rows as they are read and retained. A negative size releases rows. */
 export type Meter = (bytes: number) => void;
 
 /** Approximate memory used by a row in addition to its key and value. */
