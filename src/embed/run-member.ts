@@ -4,6 +4,7 @@ import type { Config } from "../config/config.ts";
 import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
+import { releaseExecutablePages } from "../runtime/executable-pages.ts";
 import { collectUnderPressure, processMemory } from "../runtime/memory-pressure.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
 import { releaseMemoryWhenIdle } from "../runtime/release-memory.ts";
@@ -81,6 +82,8 @@ async function supervise(
       logger.info("ready to serve client requests");
       reportToSystemd(logger, "READY=1");
       onReady(member.clientPorts);
+      // The startup code does not run again.
+      void releaseExecutablePages();
     }
     // After an error the process may continue, halted or with new data.
     if ((await ended) === undefined) reportToSystemd(logger, "STOPPING=1");

@@ -21,7 +21,6 @@ const { binary, dir, options } = setUpSuite(
 const report = new Report({ prefix: "memory" });
 const MiB = 1024 * 1024;
 const limitBytes = 128 * MiB;
-
 async function startCluster(size: number): Promise<ServerProcess[]> {
   const peerPorts: number[] = [];
   while (peerPorts.length < size) peerPorts.push(await freePort());
@@ -64,9 +63,10 @@ for (const size of options.members.split(",").map(Number)) {
     assert.equal(Number(/^etclite_memory_limit_bytes (\S+)$/m.exec(body)?.[1]), limitBytes);
   });
   for (const [name, run] of Object.entries(workloads)) {
-    const clients = Array.from({ length: 6 }, (_, at) => new GrpcClient(servers[at % size]!.url));
+    const urls = Array.from({ length: 6 }, (_, at) => servers[at % size]!.url);
+    const clients = urls.map((url) => new GrpcClient(url));
     const check = async () => {
-      const peakBytes = await peakDuring(servers, () => run(clients));
+      const peakBytes = await peakDuring(servers, () => run(clients, urls));
       console.log(`peak anonymous memory: ${Math.ceil(peakBytes / MiB)} MiB`);
       assert.ok(peakBytes < limitBytes, `${peakBytes} bytes exceed the limit`);
     };

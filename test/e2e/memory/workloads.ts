@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import { Client } from "../../../src/client/client.ts";
+import { put } from "../../../src/client/methods/kv.ts";
 import {
-  PutRequestSchema,
   RangeRequestSchema,
   RangeResponseSchema,
   TxnRequestSchema,
@@ -26,10 +27,10 @@ const callKv = (client: GrpcClient, method: string, request: Uint8Array) =>
   client.unary(`/etcdserverpb.KV/${method}`, request, timeoutMs);
 
 /** Calls `send` `count` times, with `callers` calls in flight over all clients. */
-async function repeat(
-  clients: Clients,
+async function repeat<Caller>(
+  clients: readonly Caller[],
   { count, callers }: { count: number; callers: number },
-  send: (client: GrpcClient, index: number) => Promise<unknown>,
+  send: (client: Caller, index: number) => Promise<unknown>,
 ): Promise<void> {
   let next = 0;
   const caller = async (_: unknown, at: number) => {
@@ -60,7 +61,9 @@ function watchObjects(client: GrpcClient, count: number): Promise<void> {
 }
 
 /** In order: the lists and the replay read what the first workload wrote. */
-export const workloads: Readonly<Record<string, (clients: Clients) => Promise<unknown>>> = {
+export const workloads: Readonly<
+  Record<string, (clients: Clients, urls: readonly string[]) => Promise<unknown>>
+> = {
   "100 MB of 5 kB objects, with a watcher": (clients) => {
     const value = randomBytes(objectBytes);
     const writes = repeat(clients, { count: objects / 10, callers: 50 }, (client, index) => {
@@ -77,9 +80,15 @@ export const workloads: Readonly<Record<string, (clients: Clients) => Promise<un
     }),
   "two watchers that replay 100 MB": (clients) =>
     Promise.all(clients.slice(0, 2).map((client) => watchObjects(client, objects))),
-  "150 concurrent puts of 1 MB": (clients) => {
-    const request = encode(PutRequestSchema, { key: Buffer.from("large"), value: randomBytes(1_000_000) });
-    return repeat(clients, { count: 150, callers: 150 }, (client) => callKv(client, "Put", request));
+  // With Bun's node:http2 as the client, these calls fail with FLOW_CONTROL_ERROR once the stream windows shrink.
+  "150 concurrent puts of 1 MB": (_, urls) => {
+    const clients = urls.map((url) => new Client({ endpoints: [url] }));
+    const request = { key: Buffer.from("large"), value: randomBytes(1_000_000) };
+    return repeat(clients, { count: 150, callers: 150 }, (client) => client.unary(put, request)).finally(
+      () => {
+        for (const client of clients) client.close();
+      },
+    );
   },
   "100,000 small keys in random order": (clients) => {
     const value = randomBytes(256);
