@@ -8,16 +8,16 @@ import { canCollect, collectNow, collectSoon } from "./release-memory.ts";
 
 /** Memory is polled often enough to reach no threshold unnoticed at this allocation rate. */
 const allocatedBytesPerMs = 512 * 1024;
-const pollIntervalMsMin = 20;
+const pollIntervalMsMin = 10;
 const pollIntervalMsMax = 10_000;
 /** Memory must grow by this fraction of the limit between collections, so that live data alone causes none. */
 const growthFraction = 1 / 64;
 /** Blocking collections take at most this fraction of the time, even if they free nothing. */
-const blockingFractionMax = 1 / 10;
+const blockingFractionMax = 1 / 4;
 
 export interface PressureLimits {
   readonly limitBytes: number;
-  /** Above this, collections run concurrently. From halfway to the limit, they block. */
+  /** Above this, collections run concurrently. From a third of the way to the limit, they block. */
   readonly collectAboveBytes: number;
 }
 
@@ -39,7 +39,7 @@ export function collectUnderPressure(
   memory: ProcessMemory,
   clock: Pick<Clock, "after" | "monotonicMs">,
 ): { stop(): void } {
-  const blockAboveBytes = (collectAboveBytes + limitBytes) / 2;
+  const blockAboveBytes = collectAboveBytes + (limitBytes - collectAboveBytes) / 3;
   let blockFromMs = 0;
   /** The lowest use since the last collection. */
   let lowestBytes = 0;
