@@ -129,6 +129,8 @@ export class PeerTransport implements Peers {
       if (peer !== undefined) peer.send(message);
       else this.#sendToRemote(message);
     }
+    // Write now, so that the peers work while this member applies entries.
+    for (const peer of this.#peers.values()) peer.flush();
   }
 
   sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {

@@ -106,6 +106,12 @@ export class Peer {
     } else if (!this.#pipeline.send(message)) this.#dropped(message, "pipeline");
   }
 
+  /** Writes the messages that `send` has queued, with one write per stream. */
+  flush(): void {
+    this.#writers.append.flush();
+    this.#writers.message.flush();
+  }
+
   /** Sends a snapshot. `done` is called once, possibly synchronously, with whether the peer accepted it. */
   sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
     const { snapshots, limits } = this.#environment;

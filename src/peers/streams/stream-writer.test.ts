@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
+import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { parseResponseHead } from "../../transport/http1/head.ts";
 import { HttpParser } from "../../transport/http1/parser.ts";
@@ -95,25 +95,25 @@ const append = (index: number, bytes: number): Message =>
   });
 
 describe("StreamWriter", () => {
-  it("coalesces messages sent synchronously into one write", async () => {
+  it("coalesces queued messages into one write", () => {
     const clock = new FakeClock();
     const { writer } = writerOn(clock);
     const stream = new SlowStream();
     writer.attach(stream);
     for (let i = 0; i < 10; i++) assert.ok(writer.send(heartbeat));
     assert.equal(stream.writes.length, 0);
-    await settle();
+    writer.flush();
     assert.equal(stream.writes.length, 1);
     assert.equal(stream.received.length, 10);
   });
 
-  it("delays a heartbeat only by the message being written", async () => {
+  it("delays a heartbeat only by the message being written", () => {
     const clock = new FakeClock();
     const { writer } = writerOn(clock);
     const stream = new SlowStream();
     writer.attach(stream);
     for (let i = 1; i <= 20; i++) assert.ok(writer.send(append(i, 1_000_000)));
-    await settle();
+    writer.flush();
     assert.ok(writer.send(heartbeat));
     for (let drains = 0; drains < 11; drains++) stream.drain();
     assert.ok(stream.writes.every((bytes) => bytes <= 100_000));
@@ -150,7 +150,7 @@ describe("StreamWriter", () => {
     writer.attach(stream);
     assert.ok(status.isActive);
     writer.send(heartbeat);
-    await settle();
+    writer.flush();
     writer.send(heartbeat);
     await clock.advance(defaultPeerLimits.streamTimeoutMs + 1);
     clock.turn();
@@ -158,20 +158,20 @@ describe("StreamWriter", () => {
     assert.deepEqual([writer.isWorking, status.isActive, lost.times], [false, false, 1]);
   });
 
-  it("rejects messages at the queue limit, and resets the queue for a new stream", async () => {
+  it("rejects messages at the queue limit, and resets the queue for a new stream", () => {
     const clock = new FakeClock();
     const { writer, lost } = writerOn(clock);
     const first = new SlowStream();
     writer.attach(first);
     writer.send(append(1, 10));
-    await settle();
+    writer.flush();
     for (let i = 0; i < 100; i++) assert.ok(writer.send(heartbeat));
     assert.equal(writer.send(heartbeat), false);
     const second = new SlowStream();
     writer.attach(second);
     assert.deepEqual([first.isEnded, lost.times], [true, 1]);
     assert.ok(writer.send(append(2, 10)));
-    await settle();
+    writer.flush();
     assert.deepEqual(second.received, [append(2, 10)]);
     // Closing the replaced stream has no effect.
     first.close();

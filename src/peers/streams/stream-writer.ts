@@ -40,15 +40,9 @@ export class StreamWriter {
   #batch: Buffer | undefined;
   #batchAt = 0;
   #isBlocked = false;
-  #isFlushScheduled = false;
   #heartbeatTimer: Timer | undefined;
   /** Write timeout, active while the socket is blocked. */
   readonly #stall: IdleTimer;
-
-  readonly #scheduledFlush = (): void => {
-    this.#isFlushScheduled = false;
-    this.#flush();
-  };
 
   constructor(options: StreamWriterOptions) {
     this.#options = options;
@@ -85,15 +79,9 @@ export class StreamWriter {
     this.#scheduleHeartbeat();
   }
 
-  /** Call only while `isWorking`. Returns false if the queue is full. */
+  /** Queues a message until `flush`. Call only while `isWorking`. Returns false if the queue is full. */
   send(message: Message): boolean {
-    if (!this.#queue.push(message)) return false;
-    if (!this.#isBlocked && !this.#isFlushScheduled) {
-      // Coalesce all messages sent synchronously into one write.
-      this.#isFlushScheduled = true;
-      queueMicrotask(this.#scheduledFlush);
-    }
-    return true;
+    return this.#queue.push(message);
   }
 
   stop(): void {
@@ -103,7 +91,8 @@ export class StreamWriter {
     this.#log("info", "stopped TCP streaming connection with remote peer");
   }
 
-  #flush(): void {
+  /** Writes the queued messages, as far as the socket accepts them. The rest follow when it drains. */
+  flush(): void {
     while (this.#stream !== undefined && !this.#isBlocked) {
       this.#batch ??= this.#nextBatch();
       if (this.#batch === undefined) return;
@@ -145,7 +134,7 @@ export class StreamWriter {
   #onDrain(): void {
     this.#stall.stop();
     this.#isBlocked = false;
-    this.#flush();
+    this.flush();
   }
 
   #scheduleHeartbeat(): void {
@@ -155,7 +144,7 @@ export class StreamWriter {
       if (!this.#isBlocked && this.#batch === undefined && this.#queue.length === 0) {
         this.#batchAt = 0;
         this.#batch = this.#encode(this.#encoder.add(linkHeartbeat));
-        this.#flush();
+        this.flush();
       }
       if (this.#stream !== undefined) this.#scheduleHeartbeat();
     });
