@@ -12,7 +12,7 @@ export const disabledRules: readonly InjectedBug[] = [
   {
     name: "members are replaced while another one is still a learner",
     size: 5,
-    firstSeed: 14,
+    firstSeed: 15,
     faults: ["isolate leader", "partition"],
     autoFaults: ["lost disk"],
     autoFaultEveryMs: 500,

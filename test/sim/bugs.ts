@@ -77,7 +77,7 @@ class BelievesItsLog extends RawNode {
 const acksBeforeSync: InjectedBug = {
   name: "respond before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
-  firstSeed: 23,
+  firstSeed: 32,
   faults: ["power loss"],
   wrapWal: (wal) => ({
     get sizeBytes() {
@@ -234,6 +234,7 @@ export const bugs: readonly InjectedBug[] = [
   {
     name: "trust own log",
     found: /state machine safety|corrupted or lost|conflicts/,
+    firstSeed: 4,
     faults: ["isolate leader", "partition", "kill"],
     nodeClass: BelievesItsLog,
   },

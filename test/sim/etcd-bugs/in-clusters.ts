@@ -16,7 +16,7 @@ const indexBeforeData: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during high load",
   equivalent: "The applied index is persisted before the corresponding data.",
   found: /revision/,
-  firstSeed: 21,
+  firstSeed: 27,
   faults: ["kill", "slow disk"],
   onStore: (store) => {
     const write = store.write.bind(store);
@@ -59,7 +59,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
-  firstSeed: 46,
+  firstSeed: 113,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {
@@ -85,7 +85,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
   name: "Watch traveling back in time after network partition",
   equivalent: "Installing a snapshot resets watchers to their original start revision.",
   found: /watches are (ordered and unique|complete)/,
-  firstSeed: 136,
+  firstSeed: 250,
   faults: ["partition", "kill"],
   onServer: ({ watchHub }) => {
     const watchers = new Set<Watcher>();
@@ -181,7 +181,7 @@ const compactionTakesDeletion: InjectedEtcdBug = {
   equivalent:
     "Compaction also removes tombstones at the compact revision, so watchers starting there miss them.",
   found: /watches are complete/,
-  firstSeed: 8,
+  firstSeed: 10,
   faults: [],
   changesHistory: true,
   onStore: (store) => {
@@ -235,7 +235,7 @@ const progressBeforeStart: InjectedEtcdBug = {
   name: "Watch on future revision returns notifications",
   equivalent: "A watcher on a future revision receives progress notifications for earlier revisions.",
   found: /watches are ordered and unique: .* was notified of revision/,
-  firstSeed: 29,
+  firstSeed: 31,
   faults: ["partition", "freeze"],
   changesHistory: true,
   onServer: ({ watchHub }) => {
