@@ -138,8 +138,8 @@ export interface ScanPartOptions extends ScanOptions {
   /** Stop once the keys and values read total this many bytes. Default: no limit. */
   readonly bytes?: number;
   /**
-   * Maximum number of keys to visit, including those that do not exist at `atRevision`. Bounds the duration
-   * of a call. Default: 5,000.
+   * Maximum number of live keys, and of deleted keys, to visit, including those that do not exist at
+   * `atRevision`. Bounds the duration of a call. Default: 5,000.
    */
   readonly visits?: number;
 }

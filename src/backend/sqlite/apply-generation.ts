@@ -1,24 +1,23 @@
 /**
  * Writes one generation inside the caller's transaction.
  *
- * Rows are appended to `log` in order. `cur` is updated once per key, in key order: adjacent keys share
+ * Rows are appended to `log` in order. The head is updated once per key, in key order: adjacent keys share
  * pages, which keeps scattered writes cheap.
  */
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headCheck, leasedCheck, valueCheck } from "./checks.ts";
+import { headCheck, leasedCheck, valueCheck } from "./checks.ts";
 import type { GenerationReader } from "./generation-buffer.ts";
+import { HeadWriter, inconsistentVersion, type StoredHead } from "./head-tables.ts";
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
 import type { KeyCollector } from "./known-keys.ts";
 import type { MetaWriter } from "./meta-writer.ts";
-import { type CurRow, isMilestone } from "./schema.ts";
+import { isMilestone, tableOf } from "./schema.ts";
 import type { State } from "./state.ts";
 import { largeValueBytesMin } from "./value-file.ts";
 import type { ValueWriter } from "./value-writer.ts";
-import { keyName, verifyCur } from "./verify-row.ts";
-
-const headColumns = "version, main, sub, create_rev, lease, seq, chain, head_check";
+import { keyName } from "./verify-row.ts";
 
 export class GenerationWriter {
   readonly #db: SqliteDatabase;
@@ -28,9 +27,7 @@ export class GenerationWriter {
   /** Set during an import. */
   #import: ImportWriter | undefined;
   readonly #insertLog: SqliteStatement;
-  readonly #findCur: SqliteStatement<CurRow>;
-  readonly #insertCur: SqliteStatement;
-  readonly #updateCur: SqliteStatement;
+  readonly #heads: HeadWriter;
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #insertMilestone: SqliteStatement;
@@ -49,13 +46,7 @@ export class GenerationWriter {
     this.#db = db;
     this.#file = file;
     this.#insertLog = db.prepare("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)");
-    this.#findCur = db.prepare(`SELECT ${headColumns} FROM cur WHERE key = +?`);
-    this.#insertCur =
-      db.prepare(`INSERT INTO cur (version, main, sub, create_rev, lease, seq, chain, head_check, key)
-      VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`);
-    this.#updateCur =
-      db.prepare(`UPDATE cur SET version = ?, main = ?, sub = ?, create_rev = ?, lease = ?, seq = ?,
-      chain = ?, head_check = ? WHERE key = +?`);
+    this.#heads = new HeadWriter(db, file);
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
@@ -98,8 +89,9 @@ export class GenerationWriter {
       firstSeq,
       prev: new Float64Array(rowCount),
       chain: new Float64Array(rowCount),
+      nextTombstone: "",
     };
-    for (const key of keys) this.#applyKey(work, lastRowOf.get(key)!);
+    for (const key of keys) this.#applyKey(work, key, lastRowOf.get(key)!);
     for (let row = 0; row < rowCount; row++) {
       this.#appendLog(generation, row, firstSeq + row, { prev: work.prev[row]!, chain: work.chain[row]! });
     }
@@ -118,21 +110,16 @@ export class GenerationWriter {
   }
 
   /**
-   * Links the new versions of one key to each other and to the stored version, and updates its row in `cur`.
+   * Links the new versions of one key to each other and to the stored version, and stores its head.
    */
-  #applyKey(work: Work, lastRow: number): void {
+  #applyKey(work: Work, text: string, lastRow: number): void {
     const { generation, before, firstSeq, prev, chain } = work;
     // Oldest first, for the links.
     const rows = [lastRow];
     for (let row = before[lastRow]!; row >= 0; row = before[row]!) rows.push(row);
     rows.reverse();
     const key = generation.key(lastRow);
-    const creates = generation.version(rows[0]!) === 1;
-    // A created key usually has no row yet. Trying the insert first saves a statement.
-    const mayBeNew = creates || generation.isImport;
-    const isNew = mayBeNew && this.#putCur(this.#insertCur, work, lastRow, rows.length - 1) > 0;
-    if (isNew) this.#keys.add(key);
-    const previous = isNew ? undefined : this.#stored(key, generation.isImport ? undefined : creates);
+    const previous = this.#stored(work, text, key, generation.version(rows[0]!) === 1);
     let previousSeq = previous?.seq ?? 0;
     let position = previous === undefined ? 0 : previous.chain + 1;
     for (const row of rows) {
@@ -142,10 +129,13 @@ export class GenerationWriter {
       if (isMilestone(position)) this.#insertMilestone.run(key, previousSeq);
       position++;
     }
-    if (!isNew) {
-      const updated = this.#putCur(this.#updateCur, work, lastRow, position - 1);
-      assert(updated === 1, `sqlite: ${updated} rows of cur for one key`);
-    }
+    const head = headOf(generation, lastRow, firstSeq + lastRow, position - 1);
+    const storedIn = previous && tableOf(previous.version);
+    // Storing a live head fails if the key is live already, but storing a tombstone would not.
+    if (head.version === 0 && storedIn !== "cur" && this.#heads.cur.get(key))
+      throw inconsistentVersion(this.#file, key);
+    this.#heads.store(key, head, storedIn);
+    if (storedIn !== tableOf(head.version)) this.#keys.add(key);
     this.#moveLease(key, previous?.lease ?? null, generation.lease(lastRow));
   }
 
@@ -162,32 +152,25 @@ export class GenerationWriter {
     if (to !== null) this.#insertLeased.run(to, key, leasedCheck(to, key));
   }
 
-  /**
-   * Reads and verifies the key's row in `cur`. `creates` states whether that row must be a tombstone;
-   * undefined skips the check.
-   */
-  #stored(key: Uint8Array, creates: boolean | undefined): CurRow {
-    const row = this.#findCur.get(key);
-    const location = `key ${keyName(key)}`;
-    if (!row)
-      throw new BackendCorruptError(this.#file, location, "an existing key has no row in the cur table");
-    verifyCur(row, key, this.#file);
-    if (creates !== undefined && creates !== (row.version === 0)) {
-      throw new BackendCorruptError(
-        this.#file,
-        location,
-        "the new version is inconsistent with the stored version",
-      );
+  /** Reads and verifies the key's stored head. `creates` states that the key is not live. */
+  #stored(work: Work, text: string, key: Uint8Array, creates: boolean): StoredHead | undefined {
+    const { isImport } = work.generation;
+    const { cur, tombstone } = this.#heads;
+    if (isImport || !creates) {
+      const row = cur.get(key);
+      if (row !== undefined) return row;
+      if (!isImport) {
+        throw new BackendCorruptError(
+          this.#file,
+          `key ${keyName(key)}`,
+          "an existing key has no row in the cur table",
+        );
+      }
     }
-    return row;
-  }
-
-  #putCur(statement: SqliteStatement, { generation, firstSeq }: Work, row: number, chain: number): number {
-    const key = generation.key(row);
-    const head = headOf(generation, row, firstSeq + row, chain);
-    const { version, main, sub, create_rev, lease, seq } = head;
-    const check = headCheck(head, curRow, key);
-    return Number(statement.run(version, main, sub, create_rev, lease, seq, chain, check, key).changes);
+    // Keys arrive in ascending order, so one search serves all keys up to the next tombstone.
+    if (work.nextTombstone !== null && work.nextTombstone < text)
+      work.nextTombstone = tombstone.firstKeyFrom(key);
+    return work.nextTombstone === text ? tombstone.get(key) : undefined;
   }
 
   #appendLog(generation: GenerationReader, row: number, seq: number, { prev, chain }: Link): void {
@@ -212,6 +195,8 @@ interface Work {
   /** For each row, the values of its columns `prev` and `chain`. */
   readonly prev: Float64Array;
   readonly chain: Float64Array;
+  /** No key between the last search and this one has a tombstone. Null if no further key has. */
+  nextTombstone: string | null;
 }
 
 function headOf(generation: GenerationReader, row: number, seq: number, chain: number) {

@@ -1,6 +1,6 @@
 /**
  * Read-only check of an entire store: SQLite's structure, every checksum, and the consistency of `log`,
- * `cur`, `milestone` and `state`. Intended for stores that are not open elsewhere, and for tests.
+ * `cur`, `tombstone`, `milestone` and `state`. Intended for stores that are not open elsewhere, and for tests.
  */
 import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -18,14 +18,17 @@ import { headerProblems } from "./header.ts";
 import {
   type CurRow,
   fileName,
+  type HeadTableName,
   isMilestone,
   type LeasedRow,
   type LogHeadRow,
   type LogRow,
   type MetaRow,
+  tableOf,
 } from "./schema.ts";
 import { isCopy, isOtherFile, sealBucket, sealProblems } from "./seal.ts";
 import { readState, type State } from "./state.ts";
+import { headTablesOf } from "./upgrade.ts";
 import { keyName } from "./verify-row.ts";
 
 export interface StoreReport {
@@ -144,6 +147,7 @@ class StoreCheck {
   readonly #values: ValueFileCheck;
   readonly #problems: string[];
   readonly #onProgress: OnCheckProgress;
+  readonly #headTables: readonly HeadTableName[];
   readonly #logHead: SqliteStatement<LogHeadRow>;
   readonly #milestone: SqliteStatement<{ seq: number }>;
   state: State | undefined;
@@ -177,7 +181,7 @@ class StoreCheck {
     this.#file = file;
     this.#problems = problems;
     this.#onProgress = onProgress;
-    verify(db, file);
+    this.#headTables = headTablesOf(verify(db, file));
     this.#logHead =
       db.prepare(`SELECT seq, main, sub, create_rev, version, lease, prev, chain, head_check, key
       FROM log WHERE seq = +?`);
@@ -196,7 +200,8 @@ class StoreCheck {
     this.state = state;
     this.#checkState(state);
     this.#checkLog(state);
-    this.#checkCur(state);
+    for (const table of this.#headTables) this.#checkHeads(table, state);
+    this.#checkDisjoint();
     this.#checkMilestones();
     this.#checkLeased();
     this.#checkMeta();
@@ -221,7 +226,7 @@ class StoreCheck {
     if (this.#problems.length >= problemsMax) throw new ProblemLimitReached();
   }
 
-  /** Runs SQLite's integrity check, which also compares the index with its table. */
+  /** Runs SQLite's integrity check, which also compares the index of format 1 with its table. */
   #checkStructure(): void {
     const rows = this.#db
       .prepare<{ integrity_check: string }>(`PRAGMA integrity_check(${problemsMax})`)
@@ -314,13 +319,15 @@ class StoreCheck {
     if (previous.chain !== row.chain - 1) this.#report(`${name}: its chain number is not consecutive`);
   }
 
-  #checkCur(state: State): void {
-    for (const row of this.#db.prepare<CurRow>("SELECT * FROM cur ORDER BY key").iterate()) {
+  #checkHeads(table: HeadTableName, state: State): void {
+    for (const row of this.#db.prepare<CurRow>(`SELECT * FROM ${table} ORDER BY key`).iterate()) {
       // Every key has a version, so the version count is an upper bound.
       if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
-      const name = `cur ${keyName(row.key)}`;
+      const name = `${table} ${keyName(row.key)}`;
       if (headCheck(row, curRow, row.key) !== row.head_check)
         this.#corruptHead(`${name}: fails its checksum`);
+      else if (this.#headTables.length > 1 && tableOf(row.version) !== table)
+        this.#report(`${name}: in the wrong table`);
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== null) this.#leased++;
       if (row.seq >= state.next_seq) this.#report(`${name}: points beyond the log`);
@@ -328,6 +335,14 @@ class StoreCheck {
       if (!version) this.#report(`${name}: points to log row ${row.seq}, which is missing`);
       else if (!sameHead(row, version)) this.#report(`${name}: differs from log row ${row.seq}`);
     }
+  }
+
+  #checkDisjoint(): void {
+    if (!this.#headTables.includes("tombstone")) return;
+    const both = this.#db.prepare<{ key: Uint8Array }>(
+      "SELECT key FROM tombstone CROSS JOIN cur USING (key)",
+    );
+    for (const { key } of both.iterate()) this.#report(`tombstone ${keyName(key)}: the key is also live`);
   }
 
   #checkMilestones(): void {

@@ -2,7 +2,7 @@
  * Physical compaction, in time slices.
  *
  * Each version at or before the compact revision supersedes its `prev`, which is deleted. A tombstone before
- * that revision is deleted too, along with the key's row in `cur` unless the key was recreated. One pass over
+ * that revision is deleted too, along with the key's row in `tombstone` unless the key was recreated. One pass over
  * `log`, starting where the last compaction ended, is therefore enough. Only the versions at the compact
  * revision are scanned again by the next compaction.
  *
@@ -65,10 +65,10 @@ export class Compactor {
   readonly #next: SqliteStatement<LogHeadRow>;
   readonly #head: SqliteStatement<LogHeadRow & ReferenceRow>;
   readonly #deleteLog: SqliteStatement;
-  readonly #deleteCur: SqliteStatement;
+  readonly #deleteTombstone: SqliteStatement;
   readonly #deleteMilestone: SqliteStatement;
   /** Statements for a row whose key is corrupt. They match by seq and scan the entire table. */
-  readonly #deleteCurOf: SqliteStatement;
+  readonly #deleteTombstoneOf: SqliteStatement;
   readonly #deleteMilestoneOf: SqliteStatement;
 
   constructor(db: SqliteDatabase, file: string, values: ValueWriter) {
@@ -78,9 +78,9 @@ export class Compactor {
     this.#next = db.prepare(`SELECT ${columns}, head_check FROM log WHERE seq > +? ORDER BY seq LIMIT +?`);
     this.#head = db.prepare(`SELECT ${columns}, ${referenceColumns} FROM log WHERE seq = +?`);
     this.#deleteLog = db.prepare("DELETE FROM log WHERE seq = +?");
-    this.#deleteCur = db.prepare("DELETE FROM cur WHERE key = +? AND seq = +?");
+    this.#deleteTombstone = db.prepare("DELETE FROM tombstone WHERE key = +? AND seq = +?");
     this.#deleteMilestone = db.prepare("DELETE FROM milestone WHERE key = +? AND seq = +?");
-    this.#deleteCurOf = db.prepare("DELETE FROM cur WHERE version = 0 AND seq = +?");
+    this.#deleteTombstoneOf = db.prepare("DELETE FROM tombstone WHERE seq = +?");
     this.#deleteMilestoneOf = db.prepare("DELETE FROM milestone WHERE seq = +?");
   }
 
@@ -151,11 +151,11 @@ export class Compactor {
       removed++;
       if (!isHeadIntact(row)) {
         // Corruption in an obsolete version is harmless, but its key cannot be trusted.
-        this.#deleteCurOf.run(seq);
+        this.#deleteTombstoneOf.run(seq);
         this.#deleteMilestoneOf.run(seq);
         continue;
       }
-      if (row.version === 0) this.#deleteCur.run(row.key, seq);
+      if (row.version === 0) this.#deleteTombstone.run(row.key, seq);
       if (isMilestone(row.chain)) this.#deleteMilestone.run(row.key, seq);
     }
     return removed;

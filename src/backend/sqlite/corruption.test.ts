@@ -167,8 +167,8 @@ describe("corruption in a closed store", () => {
     flip(join(foreign, fileName), 71, 0);
     await assert.rejects(openLocally(foreign), /belongs to another application/);
     const newer = copyOf(dir, false);
-    flip(join(newer, fileName), 63, 0);
-    await assert.rejects(openLocally(newer), /format 3; expected format 1/);
+    flip(join(newer, fileName), 63, 3);
+    await assert.rejects(openLocally(newer), /format 12; expected format 4 or older/);
   });
 });
 

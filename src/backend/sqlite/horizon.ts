@@ -8,6 +8,8 @@ import type { State } from "./state.ts";
 export class Horizon {
   /** The latest revision that is guaranteed to be readable. */
   writtenRevision: number;
+  /** The latest revision that may be readable. */
+  submittedRevision: number;
   /** The last seq that is guaranteed to be readable. */
   writtenSeq: number;
   /** Rows superseded at or before this revision may be gone. */
@@ -18,12 +20,14 @@ export class Horizon {
   constructor(state: State) {
     this.writtenRevision = state.revision;
     this.writtenSeq = state.next_seq - 1;
+    this.submittedRevision = state.revision;
     this.compactRevision = state.compact_revision;
     this.nextSeq = state.next_seq;
   }
 
   submitted(generation: Generation): void {
     this.compactRevision = Math.max(this.compactRevision, generation.compactRevision);
+    this.submittedRevision = Math.max(this.submittedRevision, generation.revision);
     this.nextSeq += generation.versions.length;
   }
 

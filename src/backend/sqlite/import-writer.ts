@@ -10,11 +10,12 @@
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { curRow, headCheck, leasedCheck } from "./checks.ts";
+import { leasedCheck } from "./checks.ts";
 import type { GenerationReader } from "./generation-buffer.ts";
+import { HeadWriter } from "./head-tables.ts";
 import { KeyFilter } from "./key-filter.ts";
-import { type CurRow, isMilestone } from "./schema.ts";
-import { keyName, verifyCur } from "./verify-row.ts";
+import { type HeadTableName, isMilestone, tableOf } from "./schema.ts";
+import { keyName } from "./verify-row.ts";
 
 /** Maximum number of buffered heads. */
 export const defaultKeysMax = 2 ** 18;
@@ -41,8 +42,7 @@ const noLink: Link = { prev: 0, chain: 0 };
 export class ImportWriter {
   readonly #file: string;
   readonly #keysMax: number;
-  readonly #findCur: SqliteStatement<CurRow>;
-  readonly #putCur: SqliteStatement;
+  readonly #heads: HeadWriter;
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #insertMilestone: SqliteStatement;
@@ -53,6 +53,8 @@ export class ImportWriter {
   readonly #leases = new Map<number, Uint8Array>();
   /** The leases of heads in `cur` that are about to be replaced, by slot. */
   readonly #replaced = new Map<number, Uint8Array>();
+  /** The table that has an earlier head of the key, by slot. */
+  #storedIn: (HeadTableName | undefined)[] = [];
   #milestones: { readonly key: string; readonly seq: number }[] = [];
   #keyBytes = 0;
   /** Bloom filter of the keys in `cur`; undefined until the first flush. */
@@ -62,13 +64,7 @@ export class ImportWriter {
     this.#keysMax = keysMax;
     this.#numbers = new Float64Array(keysMax * columns);
     this.#file = file;
-    this.#findCur = db.prepare(`SELECT version, main, sub, create_rev, lease, seq, chain, head_check
-      FROM cur WHERE key = +?`);
-    this.#putCur =
-      db.prepare(`INSERT INTO cur (version, main, sub, create_rev, lease, seq, chain, head_check, key)
-      VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO UPDATE SET version = excluded.version, main = excluded.main,
-      sub = excluded.sub, create_rev = excluded.create_rev, lease = excluded.lease, seq = excluded.seq,
-      chain = excluded.chain, head_check = excluded.head_check`);
+    this.#heads = new HeadWriter(db, file);
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
@@ -88,6 +84,7 @@ export class ImportWriter {
     if (slot === undefined) {
       slot = this.#slots.size;
       assert(slot < this.#keysMax, "sqlite: the import buffer is full");
+      this.#storedIn.push(undefined);
       link = this.#known === undefined ? noLink : this.#stored(this.#known, generation.key(row), slot);
       this.#slots.set(key, slot);
       this.#keyBytes += key.length;
@@ -136,14 +133,15 @@ export class ImportWriter {
     this.#slots.clear();
     this.#leases.clear();
     this.#replaced.clear();
+    this.#storedIn = [];
     this.#keyBytes = 0;
   }
 
   /** Looks up the link for a key that is not buffered. */
   #stored(known: KeyFilter, key: Uint8Array, slot: number): Link {
-    const row = known.mayHave(key) ? this.#findCur.get(key) : undefined;
+    const row = known.mayHave(key) ? (this.#heads.cur.get(key) ?? this.#heads.tombstone.get(key)) : undefined;
     if (!row) return noLink;
-    verifyCur(row, key, this.#file);
+    this.#storedIn[slot] = tableOf(row.version);
     if (row.lease !== null) this.#replaced.set(slot, row.lease);
     return { prev: row.seq, chain: row.chain + 1 };
   }
@@ -161,9 +159,7 @@ export class ImportWriter {
       seq: numbers[at + seqAt]!,
       chain: numbers[at + chainAt]!,
     };
-    const { version, main, sub, create_rev, seq, chain } = head;
-    const check = headCheck(head, curRow, key);
-    this.#putCur.run(version, main, sub, create_rev, lease, seq, chain, check, key);
+    this.#heads.store(key, head, this.#storedIn[slot]);
     const replaced = this.#replaced.get(slot);
     if (replaced !== undefined && Number(this.#deleteLeased.run(replaced, key).changes) !== 1) {
       throw new BackendCorruptError(

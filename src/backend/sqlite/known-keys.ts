@@ -8,7 +8,7 @@
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { KeyFilter } from "./key-filter.ts";
-import type { CurRow } from "./schema.ts";
+import type { CurRow, HeadTableName } from "./schema.ts";
 import { verifyCur } from "./verify-row.ts";
 
 /** Keys read between clock checks. */
@@ -17,25 +17,29 @@ const batchKeys = 200;
 /** Fills the filter in the writer thread. */
 export class KeyCollector {
   readonly #file: string;
-  readonly #next: SqliteStatement<CurRow>;
+  readonly #next: Readonly<Record<HeadTableName, SqliteStatement<CurRow>>>;
   #filter: KeyFilter | undefined;
-  /** The last key scanned. */
+  /** The table being scanned, and the last key scanned in it. */
+  #table: HeadTableName = "cur";
   #after: Uint8Array = new Uint8Array(0);
 
   constructor(db: SqliteDatabase, file: string) {
     this.#file = file;
-    this.#next = db.prepare("SELECT * FROM cur WHERE key > +? ORDER BY key LIMIT +?");
+    const next = (table: HeadTableName) =>
+      db.prepare<CurRow>(`SELECT * FROM ${table} WHERE key > +? ORDER BY key LIMIT +?`);
+    this.#next = { cur: next("cur"), tombstone: next("tombstone") };
   }
 
   /** Starts a scan into an empty filter. */
   begin(memory: SharedArrayBuffer): void {
     this.#filter = new KeyFilter(memory);
+    this.#table = "cur";
     this.#after = new Uint8Array(0);
     // The scan uses `key > ?` and would miss the empty key.
     this.#filter.add(this.#after);
   }
 
-  /** Adds a key that is being written. */
+  /** Adds a key that is being inserted into either table, which the scan may have passed. */
   add(key: Uint8Array): void {
     this.#filter?.add(key);
   }
@@ -45,14 +49,15 @@ export class KeyCollector {
     const start = performance.now();
     let scanned = 0;
     while (performance.now() - start < budgetMs) {
-      const rows = this.#next.all(this.#after, batchKeys);
+      const rows = this.#next[this.#table].all(this.#after, batchKeys);
       for (const row of rows) {
-        verifyCur(row, row.key, this.#file);
+        verifyCur(row, row.key, this.#file, this.#table);
         this.#filter?.add(row.key);
       }
       scanned += rows.length;
-      if (rows.length < batchKeys) return { scanned, done: true };
-      this.#after = rows.at(-1)!.key;
+      if (rows.length === batchKeys) this.#after = rows.at(-1)!.key;
+      else if (this.#table === "tombstone") return { scanned, done: true };
+      else [this.#table, this.#after] = ["tombstone", new Uint8Array(0)];
     }
     return { scanned, done: false };
   }

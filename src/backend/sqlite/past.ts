@@ -14,6 +14,9 @@ import { keyName, verifyLogHead, verifyLogRow } from "./verify-row.ts";
 
 const headColumns = "seq, main, sub, create_rev, version, lease, prev, chain, head_check, key";
 
+/** Maximum number of keys of one table whose history a scan or count searches per call. Each can take 20 us. */
+export const pastVisitsMax = 200;
+
 /** A sub-revision greater than any real one. */
 export const lastSub = Number.POSITIVE_INFINITY;
 

@@ -3,13 +3,14 @@ import { fromBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BinaryKey, Version, VersionHead } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { headFrom, versionFrom } from "./heads.ts";
+import { HeadTable } from "./head-tables.ts";
+import { headFrom, noBytes, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
 import type { KnownKeys } from "./known-keys.ts";
 import type { PastReader } from "./past.ts";
-import type { CurRow, LogRow } from "./schema.ts";
+import { type CurRow, type LogRow, tableOf } from "./schema.ts";
 import type { ValueReader } from "./value-file.ts";
-import { keyName, verifyCur, verifyLogRow } from "./verify-row.ts";
+import { keyName, outOfOrder, verifyLogRow } from "./verify-row.ts";
 
 /**
  * Columns of the join of `cur` and `log`. Shared columns are taken from `cur` and verified against the
@@ -19,16 +20,6 @@ export const joinedColumns = `c.key AS key, c.version AS version, c.main AS main
   l.sub AS sub, l.create_rev AS create_rev, l.lease AS lease, l.prev AS prev, l.head_check AS head_check,
   l.value_check AS value_check, l.value AS value`;
 export const joined = `SELECT ${joinedColumns} FROM cur c LEFT JOIN log l ON l.seq = c.seq`;
-/**
- * Like `joined`, but reads `log` only for live keys. `cur` has all of a tombstone's data, and tens of
- * thousands of tombstones may separate two live keys. Tombstones are verified with the checksum from `cur`,
- * which also catches a row that corruption turned into one.
- */
-export const joinedLive = `SELECT c.key AS key, c.version AS version, c.main AS main, c.seq AS seq, c.chain AS chain,
-  coalesce(l.sub, c.sub) AS sub, coalesce(l.create_rev, c.create_rev) AS create_rev, l.lease AS lease, l.prev AS prev,
-  coalesce(l.head_check, c.head_check) AS head_check, l.value_check AS value_check, l.value AS value
-  FROM cur c LEFT JOIN log l ON l.seq = iif(c.version = 0, NULL, c.seq)`;
-export const curColumns = "key, version, main, sub, create_rev, lease, seq, chain, head_check";
 
 /** Throws unless both rows exist and are intact. */
 export function verifyJoined(row: LogRow, file: string): void {
@@ -43,21 +34,15 @@ export function verifyJoined(row: LogRow, file: string): void {
   verifyLogRow(row, file);
 }
 
-/** Throws unless a row returned by `joinedLive` is intact. */
-export function verifyJoinedLive(row: LogRow, file: string): void {
-  if (row.version === 0) verifyCur(row, row.key, file);
-  else verifyJoined(row, file);
-}
-
 export class PointReader {
   readonly #file: string;
   readonly #horizon: Horizon;
   readonly #past: PastReader;
   readonly #keys: KnownKeys;
   readonly #values: ValueReader;
-  readonly #head: SqliteStatement<Omit<CurRow, "key">>;
+  readonly #cur: HeadTable;
+  readonly #tombstone: HeadTable;
   readonly #latest: SqliteStatement<LogRow>;
-  readonly #neighbors: SqliteStatement<CurRow>;
 
   constructor(
     db: SqliteDatabase,
@@ -72,26 +57,20 @@ export class PointReader {
     this.#horizon = horizon;
     this.#past = past;
     this.#keys = keys;
-    this.#head = db.prepare(
-      "SELECT version, main, sub, create_rev, lease, seq, chain, head_check FROM cur WHERE key = +?",
-    );
+    this.#cur = new HeadTable(db, file, "cur");
+    this.#tombstone = new HeadTable(db, file, "tombstone");
     this.#latest = db.prepare(`${joined} WHERE c.key = +?`);
-    this.#neighbors =
-      db.prepare(`SELECT * FROM (SELECT ${curColumns} FROM cur WHERE key < +? ORDER BY key DESC LIMIT 1)
-      UNION ALL SELECT * FROM (SELECT ${curColumns} FROM cur WHERE key > +? ORDER BY key LIMIT 1)`);
   }
 
   latestHead(key: BinaryKey): VersionHead | undefined {
     const bytes = fromBinaryKey(key);
     if (this.#keys.isMissing(bytes)) return undefined;
-    const row = this.#head.get(bytes);
-    if (!row) return this.#notFound(bytes);
-    verifyCur(row as CurRow, bytes, this.#file);
+    const row = this.#cur.get(bytes) ?? this.#tombstoneOf(bytes);
+    if (!row) return undefined;
     if (row.seq >= this.#horizon.nextSeq) {
-      const location = `row of cur, key ${keyName(key)}`;
       throw new BackendCorruptError(
         this.#file,
-        location,
+        `row of ${tableOf(row.version)}, key ${keyName(key)}`,
         `the key's latest version is beyond the end of the log table (row ${row.seq})`,
       );
     }
@@ -103,20 +82,21 @@ export class PointReader {
     const linked = link ? this.#past.linkedVersion(bytes, link, at) : undefined;
     if (linked) return versionFrom(linked, key, this.#values.valueOf(linked));
     if (this.#keys.isMissing(bytes)) return undefined;
-    const latest = this.#latest.get(bytes);
-    if (!latest) return this.#notFound(bytes);
-    verifyJoined(latest, this.#file);
-    const row = latest.main <= at ? latest : this.#past.versionBefore(bytes, latest, at);
+    const live = this.#latest.get(bytes);
+    if (live) verifyJoined(live, this.#file);
+    const latest = live ?? this.#tombstoneOf(bytes);
+    if (!latest) return undefined;
+    if (latest.main <= at) return versionFrom(latest, key, live ? this.#values.valueOf(live) : noBytes);
+    const row = this.#past.versionBefore(bytes, latest, at);
     return row && versionFrom(row, key, this.#values.valueOf(row));
   }
 
-  #notFound(key: Uint8Array): undefined {
+  /** Returns the tombstone of a key that was not found in `cur`, or verifies that neither table has the key. */
+  #tombstoneOf(key: Uint8Array): CurRow | undefined {
+    const row = this.#tombstone.verifyAround(key);
+    if (row !== undefined) return row;
     this.#keys.recordMiss();
-    this.verifyAround(key);
-  }
-
-  /** Verifies the neighbors of `key`. A search that a corrupt key has misdirected ends next to that key. */
-  verifyAround(key: Uint8Array): void {
-    for (const row of this.#neighbors.all(key, key)) verifyCur(row, row.key, this.#file);
+    if (this.#cur.verifyAround(key) !== undefined) throw outOfOrder(this.#file, "cur", key);
+    return undefined;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Copies what is intact in a corrupt database into an empty backend. The `log` table is the source. `cur` confirms the latest
- * version of each key, and names the keys whose row in `log` is lost. All other index tables are rebuilt by the copy.
+ * Copies what is intact in a corrupt database into an empty backend. The `log` table is the source. `cur` and `tombstone` confirm the
+ * latest version of each key, and name the keys whose row in `log` is lost. All other index tables are rebuilt by the copy.
  */
 import { join } from "node:path";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
@@ -13,8 +13,9 @@ import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
 import { noBytes, versionFrom } from "./heads.ts";
-import { type CurRow, fileName, type LogRow, type MetaRow } from "./schema.ts";
+import { type CurRow, fileName, type HeadTableName, type LogRow, type MetaRow, tableOf } from "./schema.ts";
 import { emptyState, readState, type State, toPosition } from "./state.ts";
+import { headTablesOf } from "./upgrade.ts";
 import { ValueReader } from "./value-file.ts";
 import { isHeadIntact, keyName } from "./verify-row.ts";
 
@@ -47,9 +48,10 @@ export class Salvage {
   readonly #file: string;
   readonly #state: State;
   readonly #values: ValueReader;
+  readonly #headTables: readonly HeadTableName[];
 
   private constructor(db: SqliteDatabase, file: string) {
-    verify(db, file);
+    this.#headTables = headTablesOf(verify(db, file));
     // `cell_size_check` fails only on the first access to a cached page, but both passes over `log` must see
     // the same rows.
     pragmaValue(db, "cell_size_check = OFF");
@@ -136,11 +138,13 @@ export class Salvage {
     const onCorrupt = () => {
       isIndexIntact = false;
     };
-    for (const row of this.#curRows([...unconfirmed.keys()].sort(), onCorrupt)) {
-      const key = toBinaryKey(row.key);
-      const latest = unconfirmed.get(key) ?? 0;
-      if (row.seq > latest) replacements.push(row);
-      unconfirmed.delete(key);
+    for (const table of this.#headTables) {
+      for (const row of this.#headRows(table, [...unconfirmed.keys()].sort(), onCorrupt)) {
+        const key = toBinaryKey(row.key);
+        const latest = unconfirmed.get(key) ?? 0;
+        if (row.seq > latest) replacements.push(row);
+        unconfirmed.delete(key);
+      }
     }
     for (const { seq } of replacements) lost.delete(seq);
     return {
@@ -204,15 +208,20 @@ export class Salvage {
     }
   }
 
-  /** The intact rows of `cur`. After a corrupt row or page, the scan resumes at the next of the sorted `knownKeys`. */
-  *#curRows(knownKeys: readonly BinaryKey[], onCorrupt: () => void): Generator<CurRow> {
-    const select = this.#db.prepare<CurRow>("SELECT * FROM cur WHERE key >= +? ORDER BY key LIMIT 1");
+  /** The intact rows of a table. After a corrupt row or page, the scan resumes at the next of the sorted `knownKeys`. */
+  *#headRows(
+    table: HeadTableName,
+    knownKeys: readonly BinaryKey[],
+    onCorrupt: () => void,
+  ): Generator<CurRow> {
+    const select = this.#db.prepare<CurRow>(`SELECT * FROM ${table} WHERE key >= +? ORDER BY key LIMIT 1`);
     let next = 0;
     for (let from: BinaryKey | undefined = ""; from !== undefined; ) {
       const bytes: Uint8Array = fromBinaryKey(from);
       const row = this.#attempt(() => select.get(bytes) ?? null);
       if (row === null) return;
-      if (row && headCheck(row, curRow, row.key) === row.head_check && toBinaryKey(row.key) >= from) {
+      const belongs = row && (this.#headTables.length === 1 || tableOf(row.version) === table);
+      if (belongs && headCheck(row, curRow, row.key) === row.head_check && toBinaryKey(row.key) >= from) {
         yield row;
         from = `${toBinaryKey(row.key)}\0`;
         continue;

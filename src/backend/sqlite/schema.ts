@@ -2,8 +2,9 @@
  * The tables of the SQLite backend. See ../DESIGN.md for a diagram and the rationale.
  *
  * log        every retained version, in transaction order. `prev` is the seq of the key's previous version
- *            (0 if none); `chain` counts its predecessors since the key entered `cur`.
- * cur        one row per key: the head of its latest version and that version's seq.
+ *            (0 if none); `chain` counts its predecessors since the key was first stored.
+ * cur        one row per live key: the head of its latest version and that version's seq.
+ * tombstone  the same for each deleted key, until compaction removes it. Scans of `cur` never meet these rows.
  * leased     keys attached to a lease. A table, because index rows have no checksum.
  * milestone  every 8th version of a key, so that historical reads need not follow all `prev` links.
  * meta       the durable rows of other modules.
@@ -18,10 +19,10 @@
 
 /** PRAGMA application_id of an etclite database: "etcl". */
 export const applicationId = 0x6574636c;
-/** PRAGMA user_version of a new file. A file with an unknown version is rejected. */
-export const schemaVersion = 1;
+/** PRAGMA user_version of a new file. An older format is upgraded (upgrade.ts), and an unknown one is rejected. */
+export const schemaVersion = 3;
 /** The version from the first large value on. The tables are the same, but `log` may hold references. */
-export const schemaVersionWithValueFile = 2;
+export const schemaVersionWithValueFile = 4;
 export const fileName = "store.db";
 
 /** A version whose `chain` is a positive multiple of this has a row in `milestone`. */
@@ -30,6 +31,18 @@ export const milestoneEvery = 8;
 export function isMilestone(chain: number): boolean {
   return chain > 0 && chain % milestoneEvery === 0;
 }
+
+export type HeadTableName = "cur" | "tombstone";
+
+/** The table that holds the head of a key whose latest version has this version number. */
+export function tableOf(version: number): HeadTableName {
+  return version === 0 ? "tombstone" : "cur";
+}
+
+export const tombstoneTable = `CREATE TABLE tombstone (
+    key BLOB PRIMARY KEY, version INTEGER NOT NULL, main INTEGER NOT NULL, sub INTEGER NOT NULL,
+    create_rev INTEGER NOT NULL, lease BLOB, seq INTEGER NOT NULL, chain INTEGER NOT NULL,
+    head_check INTEGER NOT NULL) WITHOUT ROWID`;
 
 export const schema: readonly string[] = [
   `CREATE TABLE log (
@@ -40,7 +53,7 @@ export const schema: readonly string[] = [
     key BLOB PRIMARY KEY, version INTEGER NOT NULL, main INTEGER NOT NULL, sub INTEGER NOT NULL,
     create_rev INTEGER NOT NULL, lease BLOB, seq INTEGER NOT NULL, chain INTEGER NOT NULL,
     head_check INTEGER NOT NULL) WITHOUT ROWID`,
-  "CREATE INDEX cur_tombstone ON cur (key) WHERE version = 0",
+  tombstoneTable,
   `CREATE TABLE leased (
     lease BLOB NOT NULL, key BLOB NOT NULL, row_check INTEGER NOT NULL, PRIMARY KEY (lease, key)) WITHOUT ROWID`,
   "CREATE TABLE milestone (key BLOB NOT NULL, seq INTEGER NOT NULL, PRIMARY KEY (key, seq)) WITHOUT ROWID",
@@ -67,7 +80,7 @@ export interface HeadRow {
   readonly head_check: number;
 }
 
-/** A row of `cur`. */
+/** A row of `cur` or `tombstone`. */
 export type CurRow = HeadRow;
 
 /** A row of `log` without its value. */

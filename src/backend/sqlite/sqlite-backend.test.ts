@@ -112,8 +112,12 @@ it("fails a write that the read connection cannot see", async () => {
     name: driver.name,
     open: (file, options) => {
       const db = driver.open(file, options);
-      if (options.readOnly) reader = db;
-      return db;
+      if (!options.readOnly) return db;
+      reader = db;
+      // The test controls the read connection's transactions.
+      const prepare = <Row>(sql: string) =>
+        db.prepare<Row>(/^(BEGIN|ROLLBACK)$/.test(sql) ? "SELECT 1" : sql);
+      return { ...db, prepare };
     },
   }));
   const builder = new HistoryBuilder();

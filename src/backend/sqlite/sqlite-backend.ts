@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
-import type { SqliteDatabase, SqliteDriverName, SqliteStatement } from "../../runtime/sqlite.ts";
+import type { SqliteDatabase, SqliteDriverName } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type {
   Backend,
@@ -31,18 +31,21 @@ import { BackendClosedError, BackendCorruptError } from "../errors.ts";
 import { assertPageSize, openReader } from "./connection.ts";
 import { openCorruptionJournal } from "./corruption-journal.ts";
 import { CountReader } from "./count.ts";
+import { DeletedReader } from "./deleted.ts";
 import { toBackendError } from "./failures.ts";
 import { Horizon } from "./horizon.ts";
 import { KnownKeys, keysMax } from "./known-keys.ts";
 import { ListReader } from "./lists.ts";
 import { PastReader } from "./past.ts";
 import { PointReader } from "./points.ts";
+import type { Request } from "./protocol.ts";
 import { LogPrefetcher } from "./read-ahead.ts";
+import { ReadTransaction } from "./read-transaction.ts";
 import { ScanReader } from "./scan.ts";
-import { fileName, type StateRow } from "./schema.ts";
+import { fileName } from "./schema.ts";
 import { toPosition } from "./state.ts";
 import { ReadEpoch, ValueReader } from "./value-file.ts";
-import { WorkerClient, type WriterClient } from "./worker-client.ts";
+import { type SuccessReply, WorkerClient, type WriterClient } from "./worker-client.ts";
 
 export interface SqliteBackendOptions {
   /** The database directory, created if missing. The caller must hold an exclusive lock on it. */
@@ -114,13 +117,13 @@ export class SqliteBackend implements Backend {
   readonly #client: WriterClient;
   readonly #horizon: Horizon;
   readonly #values: ValueReader;
-  readonly #epoch: ReadEpoch;
   readonly #points: PointReader;
   readonly #keys: KnownKeys;
   readonly #scans: ScanReader;
   readonly #counts: CountReader;
   readonly #lists: ListReader;
-  readonly #readState: SqliteStatement<StateRow>;
+  readonly #deleted: DeletedReader;
+  readonly #transaction: ReadTransaction;
   readonly corruptionJournal: CorruptionJournal | undefined;
   #onCorruption: ((error: BackendCorruptError) => void) | undefined;
   #lastCorruption: BackendCorruptError | undefined;
@@ -151,13 +154,13 @@ export class SqliteBackend implements Backend {
     this.#client = client;
     this.#horizon = new Horizon(state);
     this.#values = new ValueReader(file);
-    this.#epoch = new ReadEpoch(options.readEpoch);
     const past = new PastReader(db, file, this.#horizon);
     this.#points = new PointReader(db, file, this.#horizon, past, this.#keys, this.#values);
-    this.#scans = new ScanReader(db, file, this.#points, past, this.#values);
-    this.#counts = new CountReader(db, file, this.#horizon, past);
+    this.#transaction = new ReadTransaction(db, file, this.#horizon, new ReadEpoch(options.readEpoch));
+    this.#deleted = new DeletedReader(db, file, this.#transaction, past, state.revision);
+    this.#scans = new ScanReader(db, file, past, this.#deleted, this.#values);
+    this.#counts = new CountReader(db, file, this.#transaction, past, this.#deleted);
     this.#lists = new ListReader(db, file, this.#horizon, past, this.#values);
-    this.#readState = db.prepare("SELECT * FROM state WHERE id = 0");
     this.#position = toPosition(state);
     this.#durable = toPosition(durable);
   }
@@ -210,7 +213,7 @@ export class SqliteBackend implements Backend {
 
   prefetchHistory(content: HistoryContent): HistoryPrefetcher {
     return new LogPrefetcher(async (seq) => {
-      return (await this.#client.request({ kind: "prefetch", seq, content })).prefetched;
+      return (await this.#request({ kind: "prefetch", seq, content })).prefetched;
     });
   }
 
@@ -225,7 +228,10 @@ export class SqliteBackend implements Backend {
   async write(generation: Generation): Promise<void> {
     if (this.#closed) throw new BackendClosedError();
     this.#horizon.submitted(generation);
+    this.#deleted.record(generation);
+    this.#transaction.end();
     await this.#client.write(generation);
+    this.#transaction.end();
     if (!this.#closed && !this.#isBulkLoad) this.#assertReadable();
     this.#catchUp();
     const { inUseBytes } = this.sizes();
@@ -239,7 +245,7 @@ export class SqliteBackend implements Backend {
       let keys = 0;
       while (!this.#closed && keys <= keysMax) {
         const slice = { kind: "keys", memory: keys === 0 ? memory : undefined, budgetMs: sliceMs } as const;
-        const { scanned, done } = await this.#client.request(slice);
+        const { scanned, done } = await this.#request(slice);
         keys += scanned;
         if (done) return this.#keys.complete(memory);
       }
@@ -254,8 +260,7 @@ export class SqliteBackend implements Backend {
    */
   #assertReadable(): void {
     const { state } = this.#client.status;
-    const row = this.#read(() => this.#readState.get());
-    const { revision = 0, applied_index = 0 } = row ?? {};
+    const { revision, applied_index } = this.#read(() => this.#transaction.state);
     const isVisible = revision >= state.revision && applied_index >= state.applied_index;
     assert(
       isVisible,
@@ -265,7 +270,7 @@ export class SqliteBackend implements Backend {
 
   async sync(): Promise<void> {
     if (this.#closed) throw new BackendClosedError();
-    await this.#client.request({ kind: "sync" });
+    await this.#request({ kind: "sync" });
     this.#isBulkLoad = false;
     this.#catchUp();
   }
@@ -281,7 +286,7 @@ export class SqliteBackend implements Backend {
       let remaining = batchRows;
       while (!this.#closed && !signal?.aborted) {
         const request = { kind: "compact", revision, budgetMs: sliceMs, rowsMax: remaining } as const;
-        const slice = await this.#client.request(request);
+        const slice = await this.#request(request);
         this.#catchUp();
         removed += slice.removed;
         if (slice.done) break;
@@ -297,10 +302,10 @@ export class SqliteBackend implements Backend {
   defragment(signal?: { readonly aborted: boolean }): Promise<void> {
     return this.#inBackground(async () => {
       while (!this.#closed && !signal?.aborted) {
-        if ((await this.#client.request({ kind: "vacuum", budgetMs: sliceMs })).done) break;
+        if ((await this.#request({ kind: "vacuum", budgetMs: sliceMs })).done) break;
       }
       // The file only shrinks at a checkpoint.
-      if (!this.#closed) await this.#client.request({ kind: "checkpoint" });
+      if (!this.#closed) await this.#request({ kind: "checkpoint" });
       this.#catchUp();
     });
   }
@@ -313,8 +318,9 @@ export class SqliteBackend implements Backend {
     if (this.#closed) return;
     this.#closed = true;
     this.#values.close();
+    this.#transaction.end();
     await this.#background.catch(() => undefined);
-    await this.#client.request({ kind: "checkpoint" }).catch(() => undefined);
+    await this.#request({ kind: "checkpoint" }).catch(() => undefined);
     if ((statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
       this.#db.close();
       await this.#client.close();
@@ -325,15 +331,20 @@ export class SqliteBackend implements Backend {
     await this.#client.close().finally(() => this.#db.close());
   }
 
+  /** Sends a request to the writer, which must not wait for the read transaction if it runs in this thread. */
+  #request(request: Request): Promise<SuccessReply> {
+    this.#transaction.end();
+    return this.#client.request(request);
+  }
+
   #read<T>(read: () => T): T {
     if (this.#closed) throw new BackendClosedError();
-    this.#epoch.enter();
     try {
+      this.#transaction.begin();
       return read();
     } catch (error) {
+      this.#transaction.end();
       return this.#fail(error);
-    } finally {
-      this.#epoch.leave();
     }
   }
 

@@ -42,12 +42,18 @@ export function values(state: State): number[] {
   ];
 }
 
+export const selectState = "SELECT * FROM state WHERE id = 0";
+
 /**
  * Reads the `state` row.
  * @throws BackendCorruptError if it is missing or fails its checksum.
  */
 export function readState(db: SqliteDatabase, file: string): State {
-  const row = db.prepare<StateRow>("SELECT * FROM state WHERE id = 0").get();
+  return verifyState(db.prepare<StateRow>(selectState).get(), file);
+}
+
+/** Returns the result of `selectState`, or throws like `readState`. */
+export function verifyState(row: StateRow | null | undefined, file: string): StateRow {
   if (!row) throw new BackendCorruptError(file, "state", "the state row is missing");
   if (stateCheck(row) !== row.row_check) {
     throw new BackendCorruptError(file, "state", "the state row fails its checksum");

@@ -104,9 +104,9 @@ it("changes the format version with the first large value", async () => {
   const db = openReader(await sqliteDriver(), store.file, 1e6);
   const history = new HistoryBuilder();
   await store.write(history.put("a", largeValue("a", 2047)).generation());
-  assert.equal(pragmaValue(db, "user_version"), 1);
+  assert.equal(pragmaValue(db, "user_version"), 3);
   await store.write(history.put("a", largeValue("a", 2048)).generation());
-  assert.equal(pragmaValue(db, "user_version"), 2);
+  assert.equal(pragmaValue(db, "user_version"), 4);
   db.close();
   await store.close();
 });

@@ -2,7 +2,15 @@
 import type { SqliteValue } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
-import type { CurRow, LeasedRow, LogHeadRow, LogRow, MetaRow } from "./schema.ts";
+import {
+  type CurRow,
+  type HeadTableName,
+  type LeasedRow,
+  type LogHeadRow,
+  type LogRow,
+  type MetaRow,
+  tableOf,
+} from "./schema.ts";
 
 /** Formats a key for an error message. A corrupt key may have any type. */
 export function keyName(key: SqliteValue): string {
@@ -14,11 +22,21 @@ export function outOfOrder(file: string, table: string, key: SqliteValue): Backe
   return new BackendCorruptError(file, `row of ${table}, key ${keyName(key)}`, "keys are out of order");
 }
 
-export function verifyCur(row: CurRow, key: Uint8Array, file: string): void {
-  if (headCheck(row, curRow, key) !== row.head_check) {
+/** Whether the row passes its checksum and belongs in `table`. */
+export function isCurIntact(row: Omit<CurRow, "key">, key: Uint8Array, table: HeadTableName): boolean {
+  return headCheck(row, curRow, key) === row.head_check && tableOf(row.version) === table;
+}
+
+export function verifyCur(
+  row: Omit<CurRow, "key">,
+  key: Uint8Array,
+  file: string,
+  table: HeadTableName = "cur",
+): void {
+  if (!isCurIntact(row, key, table)) {
     throw new BackendCorruptError(
       file,
-      `row of cur, key ${keyName(key)}`,
+      `row of ${table}, key ${keyName(key)}`,
       "a key's entry fails its checksum",
     );
   }

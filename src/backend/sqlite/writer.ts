@@ -20,8 +20,10 @@ import { GenerationReader } from "./generation-buffer.ts";
 import { KeyCollector } from "./known-keys.ts";
 import { MetaWriter } from "./meta-writer.ts";
 import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
+import { schemaVersion } from "./schema.ts";
 import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
+import { upgrade } from "./upgrade.ts";
 import { ReadEpoch } from "./value-file.ts";
 import { ValueWriter } from "./value-writer.ts";
 
@@ -82,8 +84,11 @@ export class SqliteWriter {
       this.#db = db;
       this.#state = readState(db, file);
       this.#durable = this.#state;
-      this.#keys = new KeyCollector(db, file);
+      this.#pageSize = Number(pragmaValue(db, "page_size"));
+      this.#checkpoint = db.prepare("PRAGMA wal_checkpoint(TRUNCATE)");
       this.#seal = new SealWriter(db, file, this.#state);
+      this.#upgradeFormat();
+      this.#keys = new KeyCollector(db, file);
       const meta = new MetaWriter(db, this.#seal);
       const reads = new ReadEpoch(options.readEpoch);
       const beforeReuse = () => {
@@ -98,15 +103,21 @@ export class SqliteWriter {
       this.#updateState = prepareStateUpdate(db);
       this.#begin = db.prepare("BEGIN IMMEDIATE");
       this.#commit = db.prepare("COMMIT");
-      this.#checkpoint = db.prepare("PRAGMA wal_checkpoint(TRUNCATE)");
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
-      this.#pageSize = Number(pragmaValue(db, "page_size"));
       if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options.sync, () => values.sync());
     } catch (error) {
       db?.close();
       throw toBackendError(error, file);
     }
+  }
+
+  #upgradeFormat(): void {
+    const version = Number(pragmaValue(this.#db, "user_version"));
+    if (version >= schemaVersion) return;
+    // As in `#transaction`, the seal's closed flag is cleared first.
+    if (this.#seal.isClosed) this.#sealAndCheckpoint("checkpoint");
+    upgrade(this.#db, version);
   }
 
   get state(): State {

@@ -6,18 +6,20 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import type { SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
+import type { SqliteDriver } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { KeySpan, ScanPartOptions } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { countAll, everything, rev } from "../testing/contract-subject.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
+import { checkStore } from "./check.ts";
+import { pragmaValue } from "./connection.ts";
 import { fileName } from "./schema.ts";
 import type { SqliteBackend } from "./sqlite-backend.ts";
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
-const tempDir = mkdtempSync(join(tmpdir(), "etclite-sparse-"));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-deleted-"));
 after(() => rmSync(tempDir, { recursive: true, force: true }));
 
 const keyCount = 1600;
@@ -37,47 +39,12 @@ function scanAll(store: SqliteBackend, span: KeySpan, options: ScanPartOptions):
   return lines;
 }
 
-/** A driver that counts the rows that are fetched. */
-function counting(driver: SqliteDriver, count: { rows: number }): SqliteDriver {
-  const counted = <Row>(statement: SqliteStatement<Row>): SqliteStatement<Row> => ({
-    get: (...parameters) => {
-      const row = statement.get(...parameters);
-      if (row) count.rows++;
-      return row;
-    },
-    all: (...parameters) => {
-      const rows = statement.all(...parameters);
-      count.rows += rows.length;
-      return rows;
-    },
-    *iterate(...parameters) {
-      for (const row of statement.iterate(...parameters)) {
-        count.rows++;
-        yield row;
-      }
-    },
-    run: (...parameters) => statement.run(...parameters),
-  });
-  return {
-    name: driver.name,
-    open: (file, options) => {
-      const db = driver.open(file, options);
-      return {
-        exec: (sql) => db.exec(sql),
-        prepare: <Row>(sql: string) => counted(db.prepare<Row>(sql)),
-        close: () => db.close(),
-      };
-    },
-  };
-}
-
 type Live = ReadonlyMap<string, string>;
 
 describe("a range of mostly deleted keys", () => {
   const dir = join(tempDir, "store");
   /** The live keys at revisions before, between and after the deletions. */
   const states: { readonly at: Revision; readonly live: Live }[] = [];
-  const fetched = { rows: 0 };
   let store: SqliteBackend;
 
   before(async () => {
@@ -85,7 +52,7 @@ describe("a range of mostly deleted keys", () => {
     const random = new Prng(seed);
     const builder = new HistoryBuilder();
     const live = new Map<string, string>();
-    store = await openLocally(dir, {}, (driver) => counting(driver, fetched));
+    store = await openLocally(dir);
     const put = (key: string, value: string, lease: bigint) => {
       builder.put(key, value, lease);
       live.set(key, `${key} ${builder.revision} ${value}`);
@@ -114,7 +81,7 @@ describe("a range of mostly deleted keys", () => {
   });
   after(() => store.close());
 
-  it(`is scanned correctly at every revision and limit (seed ${seed})`, { timeout: 120_000 }, () => {
+  const checkAllRevisions = (store: SqliteBackend) => {
     const random = new Prng(seed);
     const spans: KeySpan[] = [
       everything,
@@ -140,52 +107,105 @@ describe("a range of mostly deleted keys", () => {
         assert.equal(countAll(store, span, atRevision, 500), lines.length, JSON.stringify(span));
       }
     }
+  };
+
+  it(`is scanned correctly at every revision and limit (seed ${seed})`, { timeout: 120_000 }, () => {
+    checkAllRevisions(store);
   });
 
-  it("does not fetch tombstone rows", () => {
-    const span = { from: name(0), to: name(1000) };
-    const { at: atRevision } = states.at(-1)!;
-    for (const keysOnly of [false, true]) {
-      fetched.rows = 0;
-      const part = store.scanPart(span, { atRevision, limit: 256, visits: 2048, keysOnly });
-      assert.equal(part.rest, undefined);
-      // Allow for the first few tombstones and the per-segment queries.
-      const most = part.rows.length + 100;
-      assert.ok(fetched.rows < most, `${fetched.rows} rows fetched for ${part.rows.length} of 1000 keys`);
-    }
-  });
+  /** Returns a copy of the store to which `sql` was applied. */
+  const modifiedCopy = async (sql: string): Promise<string> => {
+    const copy = mkdtempSync(join(tempDir, "copy-"));
+    await store.close();
+    copyFileSync(join(dir, fileName), join(copy, fileName));
+    store = await openLocally(dir);
+    const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: false });
+    db.exec(sql);
+    db.close();
+    return copy;
+  };
 
   it("does not skip a row that only appears deleted because of corruption", async () => {
     const { at: atRevision, live } = states.at(-1)!;
-    // The first live key after the first run of tombstones.
     const first = [...live.keys()].sort().find((key) => key > name(450))!;
     assert.ok(first < name(keyCount - 1), first);
     const dead = name(460);
     const corruptions = [
-      { key: first, sql: "version = 0", at: atRevision },
+      { table: "cur", key: first, sql: "version = 0", at: atRevision },
       // This key was live at the first revision.
-      { key: dead, sql: "main = 1", at: states[0]!.at },
-      { key: dead, sql: "seq = 1", at: states[0]!.at },
+      { table: "tombstone", key: dead, sql: "main = 1", at: states[0]!.at },
+      { table: "tombstone", key: dead, sql: "seq = 1", at: states[0]!.at },
     ];
-    await store.sync();
-    await store.close();
-    for (const [i, { key, sql, at }] of corruptions.entries()) {
-      const copy = join(tempDir, `corrupt-${i}`);
-      mkdirSync(copy);
-      copyFileSync(join(dir, fileName), join(copy, fileName));
-      const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: false });
-      db.exec(`UPDATE cur SET ${sql} WHERE key = CAST('${key}' AS BLOB)`);
-      db.close();
-      const corrupted = await openLocally(copy);
+    for (const { table, key, sql, at } of corruptions) {
+      const corrupted = await openLocally(
+        await modifiedCopy(`UPDATE ${table} SET ${sql} WHERE key = CAST('${key}' AS BLOB)`),
+      );
+      const scan = (keysOnly: boolean) =>
+        scanAll(corrupted, everything, { atRevision: at, limit: 256, visits: 2048, keysOnly });
+      assert.throws(() => scan(false), BackendCorruptError, sql);
       assert.throws(
-        () => scanAll(corrupted, everything, { atRevision: at, limit: 256, visits: 2048 }),
+        () => scan(true),
         (error) => error instanceof BackendCorruptError && error.message.includes(key),
         sql,
       );
       await corrupted.close();
     }
-    store = await openLocally(dir);
   });
+
+  // After a restart no deletion is in memory, so this also covers the search of the tombstone table.
+  it("is the same after an upgrade from format 1", { timeout: 120_000 }, async () => {
+    const copy = await modifiedCopy(`INSERT INTO cur SELECT * FROM tombstone; DROP TABLE tombstone;
+      CREATE INDEX cur_tombstone ON cur (key) WHERE version = 0; PRAGMA user_version = 1`);
+    assert.deepEqual((await checkStore(copy)).problems, []);
+    const failing = (driver: SqliteDriver): SqliteDriver => ({
+      name: driver.name,
+      open: (file, options) => {
+        const db = driver.open(file, options);
+        const exec = (sql: string) =>
+          sql.startsWith("DROP INDEX") ? assert.fail("interrupted") : db.exec(sql);
+        return { exec, prepare: (sql) => db.prepare(sql), close: () => db.close() };
+      },
+    });
+    await assert.rejects(openLocally(copy, {}, failing), /interrupted/);
+    assert.deepEqual((await checkStore(copy)).problems, []);
+    const upgraded = await openLocally(copy);
+    checkAllRevisions(upgraded);
+    await upgraded.close();
+    assert.deepEqual((await checkStore(copy)).problems, []);
+    const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: true });
+    assert.equal(pragmaValue(db, "user_version"), 3);
+    db.close();
+  });
+});
+
+it("visits no old tombstones at the latest revision or shortly before it", async () => {
+  const builder = new HistoryBuilder();
+  const store = await openLocally(mkdtempSync(join(tempDir, "interleaved-")));
+  // Long keys, so that there are more deletions than the backend keeps in memory.
+  const long = (i: number) => name(i).padEnd(900, "-");
+  for (let i = 0; i < keyCount; i++) builder.put(long(i));
+  await store.write(builder.generation());
+  const allLive = rev(builder.revision);
+  for (let i = 0; i < keyCount; i++) if (i % 400 !== 399) builder.delete(long(i));
+  await store.write(builder.generation());
+  const earlier = rev(builder.revision);
+  await store.write(builder.delete(long(399)).put(long(5)).put(long(6)).delete(long(6)).generation());
+  const liveAt = [
+    { atRevision: earlier, keys: [399, 799, 1199, 1599].map(long) },
+    { atRevision: rev(builder.revision), keys: [5, 799, 1199, 1599].map(long) },
+  ];
+  for (const { atRevision, keys } of liveAt) {
+    for (const descending of [false, true]) {
+      const { rows, rest } = store.scanPart(everything, { atRevision, limit: 10, visits: 10, descending });
+      assert.deepEqual(
+        [rows.map(({ key }) => key), rest],
+        [descending ? keys.toReversed() : keys, undefined],
+      );
+    }
+    assert.deepEqual(store.count(everything, atRevision, 10), { count: 4, next: undefined });
+  }
+  assert.equal(countAll(store, everything, allLive, 8192), keyCount);
+  await store.close();
 });
 
 const same = (actual: readonly string[], expected: readonly string[], what: string) =>
