@@ -109,6 +109,8 @@ it("opens a consistent copy that has a corrupt row, and detects it when it is re
 }, async () => {
   const { dir, backend } = await changed("corrupt row", (history, backend) => {
     history.put("large", `${" ".repeat(1000)}intact${" ".repeat(1000)}`);
+    // Fill the row's page, so that the next transaction does not put an intact copy of it into the -wal file.
+    for (let n = 0; n < 4; n++) history.put("filler", " ".repeat(2000));
     return backend.write(history.generation());
   });
   const copy = `${dir} copy`;
