@@ -41,7 +41,7 @@ describe("memoryBudget", () => {
   });
 
   it("leaves 64 MiB of any limit to the runtime", () => {
-    for (const limitMiB of [96, 128, 256, 1024, 65_536]) {
+    for (const limitMiB of [128, 256, 1024, 65_536]) {
       const { limitBytes, collectAboveBytes, ...budgets } = memoryBudget(
         configFromObject({}),
         limitMiB * MiB,

@@ -4,7 +4,9 @@ import type { Settings } from "./config.ts";
 const MiB = 1024 * 1024;
 
 /** Memory that no budget controls: the runtime, compiled code, the backend's thread and short-lived garbage. */
-const runtimeBytes = 64 * MiB;
+const runtimeBytes = 96 * MiB;
+/** The same under light load. */
+const runtimeBytesMin = 64 * MiB;
 /** The budgets are never derived from less than this. */
 const sharedBytesMin = 32 * MiB;
 /** A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush. */
@@ -58,16 +60,16 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     raftLogBytes: share(32, 32 * MiB),
     proposalBytes: share(16, 32 * MiB),
     waitingWriteBytes: share(16, 256 * MiB),
-    requestBytes: share(4, 256 * MiB),
+    requestBytes: share(2, 256 * MiB),
     responseBytes: share(8, 256 * MiB),
     connectionResponseBytes: share(16, 16 * MiB),
-    collectAboveBytes: Math.floor(((runtimeBytes + sharedBytes) * 5) / 8),
+    collectAboveBytes: Math.floor((Math.max(limitBytes, runtimeBytesMin + sharedBytesMin) * 5) / 8),
   };
 }
 
 /** Returns the smallest limit at which a member can process requests of `maxRequestBytes`. */
 export function memoryLimitBytesMin(maxRequestBytes: number): number {
-  return runtimeBytes + Math.max(sharedBytesMin, copiesPerWrite * maxRequestBytes);
+  return runtimeBytesMin + Math.max(sharedBytesMin, copiesPerWrite * maxRequestBytes);
 }
 
 /** Formats a size in the syntax of `--memory-limit`, rounded up. */

@@ -36,8 +36,8 @@ describe("collectUnderPressure", () => {
     assert.deepEqual(await collectionsAt(120, 0), { concurrent: 0, blocking: 1 });
   });
 
-  it("blocks near the limit, for at most a quarter of the time", async () => {
+  it("blocks near the limit, for at most half of the time", async () => {
     const { blocking } = await collectionsAt(120);
-    assert.ok(blocking >= 10 && blocking <= 26, `${blocking} collections`);
+    assert.ok(blocking >= 20 && blocking <= 51, `${blocking} collections`);
   });
 });

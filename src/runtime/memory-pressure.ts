@@ -13,7 +13,7 @@ const pollIntervalMsMax = 10_000;
 /** Memory must grow by this fraction of the limit between collections, so that live data alone causes none. */
 const growthFraction = 1 / 64;
 /** Blocking collections take at most this fraction of the time, even if they free nothing. */
-const blockingFractionMax = 1 / 4;
+const blockingFractionMax = 1 / 2;
 
 export interface PressureLimits {
   readonly limitBytes: number;
