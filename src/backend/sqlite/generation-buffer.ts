@@ -1,5 +1,5 @@
 /**
- * Encodes a generation as one buffer that is transferred to the writer thread without copying.
+ * Encodes a generation as one buffer that the writer thread reads without copying.
  *
  * header   8 numbers (float64)
  *   rows     48 bytes each: main, create, version (float64), sub, key length, value length (uint32),
@@ -17,11 +17,11 @@ const headerFloats = 8;
 const rowFloats = 6;
 const changeWords = 4;
 
-/** Overallocation factor, so that a slightly larger generation can reuse the buffer. */
-const slack = 1.25;
-
-/** Writes `generation` into `reuse` if it is large enough, else into a new buffer. */
-export function encodeGeneration(generation: Generation, reuse?: ArrayBuffer): ArrayBuffer {
+/** `allocate` returns a buffer of at least `bytes`. Both sizes are multiples of 8. */
+export function encodeGeneration(
+  generation: Generation,
+  allocate: (bytes: number) => ArrayBufferLike = (bytes) => new ArrayBuffer(bytes),
+): ArrayBufferLike {
   const { versions, meta } = generation;
   const rowsAt = headerFloats * 8;
   const changesAt = rowsAt + versions.length * rowFloats * 8;
@@ -30,8 +30,7 @@ export function encodeGeneration(generation: Generation, reuse?: ArrayBuffer): A
   for (let i = 0; i < versions.length; i++) size += versions[i]!.key.length + versions[i]!.value.length;
   for (const change of meta) size += change.bucket.length + change.key.length + (change.value?.length ?? 0);
 
-  const buffer =
-    reuse && reuse.byteLength >= size ? reuse : new ArrayBuffer(Math.ceil((size * slack) / 64) * 64);
+  const buffer = allocate(Math.ceil(size / 8) * 8);
   const floats = new Float64Array(buffer);
   const words = new Uint32Array(buffer);
   const bytes = new Uint8Array(buffer);
@@ -110,7 +109,7 @@ export class GenerationReader {
   readonly #keyAt: Uint32Array;
   #changesAt: number;
 
-  constructor(buffer: ArrayBuffer) {
+  constructor(buffer: ArrayBufferLike) {
     this.#floats = new Float64Array(buffer);
     this.#words = new Uint32Array(buffer);
     this.#bytes = Buffer.from(buffer);

@@ -13,7 +13,7 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
   switch (request.kind) {
     case "write":
       writer.write(request.buffer);
-      return { ok: true, status: statusOf(writer), removed, scanned, done, buffer: request.buffer };
+      break;
     case "compact":
       ({ removed, done } = writer.compact(request));
       break;

@@ -15,8 +15,7 @@ export interface WorkerStart {
 }
 
 export type Request =
-  /** The buffer is transferred to the worker and returned with the reply. */
-  | { readonly kind: "write"; readonly buffer: ArrayBuffer }
+  | { readonly kind: "write"; readonly buffer: ArrayBufferLike }
   | ({ readonly kind: "compact" } & CompactRequest)
   /** Passing `memory` starts a new scan. */
   | { readonly kind: "keys"; readonly memory: SharedArrayBuffer | undefined; readonly budgetMs: number }
@@ -26,6 +25,13 @@ export type Request =
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }
   | { readonly kind: "close" };
+
+/** Writes the generation in a shared buffer. `buffer` is sent only if it replaces the one in `slot`. */
+export interface SharedWrite {
+  readonly kind: "shared write";
+  readonly slot: number;
+  readonly buffer: SharedArrayBuffer | undefined;
+}
 
 /** The writer's status, sent with every successful reply. */
 export interface WriterStatus {
@@ -38,7 +44,6 @@ export type Reply =
   | {
       readonly ok: true;
       readonly status: WriterStatus;
-      readonly buffer?: ArrayBuffer;
       readonly removed: number;
       /** Number of keys scanned. */
       readonly scanned: number;

@@ -1,6 +1,7 @@
 /**
- * The main thread's client for the writer thread. Replies arrive in request order. Generation buffers are
- * returned with the replies and reused, so that write bursts create no garbage.
+ * The main thread's client for the writer thread. Replies arrive in request order. Generations are passed
+ * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so passing
+ * one back and forth caused a garbage collection for almost every generation.
  */
 import type { Worker } from "node:worker_threads";
 import { startWorker } from "../../runtime/start-worker.ts";
@@ -8,13 +9,18 @@ import type { Generation } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
 import { fromFailure } from "./failures.ts";
 import { encodeGeneration } from "./generation-buffer.ts";
-import type { Reply, Request, WorkerStart, WriterStatus } from "./protocol.ts";
+import type { Reply, Request, SharedWrite, WorkerStart, WriterStatus } from "./protocol.ts";
 
 const workerPath = "backend/sqlite/worker.ts";
-/** Buffers kept for reuse: one can be filled while the other is being written. */
-const spareBuffersMax = 2;
-/** A buffer larger than this is not kept. */
-const spareBytesMax = 16 * 1024 * 1024;
+/** Size limits of a shared buffer. A larger generation gets its own buffer, which is transferred. */
+const sharedBytesMin = 64 * 1024;
+const sharedBytesMax = 16 * 1024 * 1024;
+
+/** A generation buffer that both threads keep. It is busy from encoding until the reply. */
+interface Slot {
+  buffer?: SharedArrayBuffer;
+  isBusy: boolean;
+}
 
 export type SuccessReply = Extract<Reply, { ok: true }>;
 
@@ -35,7 +41,8 @@ interface Waiter {
 export class WorkerClient implements WriterClient {
   readonly #worker: Worker;
   readonly #waiters: Waiter[] = [];
-  readonly #spares: ArrayBuffer[] = [];
+  /** One can be filled while the other is being written. */
+  readonly #slots: readonly Slot[] = [{ isBusy: false }, { isBusy: false }];
   /** The status from the last reply. */
   status: WriterStatus;
   #exitError: Error | undefined;
@@ -68,18 +75,35 @@ export class WorkerClient implements WriterClient {
     return client;
   }
 
-  write(generation: Generation): Promise<SuccessReply> {
-    // Take either spare: always choosing the larger would waste it on small generations.
-    const buffer = encodeGeneration(generation, this.#spares.pop());
-    return this.request({ kind: "write", buffer });
+  async write(generation: Generation): Promise<SuccessReply> {
+    const slot = this.#slots.find(({ isBusy }) => !isBusy);
+    const known = slot?.buffer;
+    const buffer = encodeGeneration(generation, (bytes) => {
+      if (slot === undefined || bytes > sharedBytesMax) return new ArrayBuffer(bytes);
+      if (known !== undefined && known.byteLength >= bytes) return known;
+      return new SharedArrayBuffer(2 ** Math.ceil(Math.log2(Math.max(bytes, sharedBytesMin))));
+    });
+    if (slot === undefined || buffer instanceof ArrayBuffer)
+      return await this.#post({ kind: "write", buffer }, [buffer as ArrayBuffer]);
+    slot.buffer = buffer;
+    slot.isBusy = true;
+    try {
+      const replacement = buffer === known ? undefined : buffer;
+      return await this.#post({ kind: "shared write", slot: this.#slots.indexOf(slot), buffer: replacement });
+    } finally {
+      slot.isBusy = false;
+    }
   }
 
   request(request: Request): Promise<SuccessReply> {
+    return this.#post(request);
+  }
+
+  #post(message: Request | SharedWrite, transfer: ArrayBuffer[] = []): Promise<SuccessReply> {
     if (this.#exitError) return Promise.reject(this.#exitError);
     const { promise, resolve, reject } = Promise.withResolvers<SuccessReply>();
     this.#waiters.push({ resolve, reject });
-    if (request.kind === "write") this.#worker.postMessage(request, [request.buffer]);
-    else this.#worker.postMessage(request);
+    this.#worker.postMessage(message, transfer);
     return promise;
   }
 
@@ -98,10 +122,6 @@ export class WorkerClient implements WriterClient {
       return;
     }
     this.status = reply.status;
-    const { buffer } = reply;
-    if (buffer && buffer.byteLength <= spareBytesMax && this.#spares.length < spareBuffersMax) {
-      this.#spares.push(buffer);
-    }
     waiter.resolve(reply);
   }
 

@@ -5,7 +5,7 @@ import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { verifyIfCopied } from "./check.ts";
 import { toBackendError, toFailure } from "./failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";
-import type { Reply, Request, WorkerStart } from "./protocol.ts";
+import type { Reply, Request, SharedWrite, WorkerStart } from "./protocol.ts";
 import { SqliteWriter } from "./writer.ts";
 
 /**
@@ -26,13 +26,13 @@ const start = workerData as WorkerStart;
 
 /** Requests received before the database was open. */
 const pending: Request[] = [];
+/** The generation buffers that are shared with the main thread, by slot. */
+const sharedBuffers: SharedArrayBuffer[] = [];
 let writer: SqliteWriter | undefined;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
 function send(reply: Reply): void {
-  const buffer = reply.ok ? reply.buffer : undefined;
-  if (buffer) port.postMessage(reply, [buffer]);
-  else port.postMessage(reply);
+  port.postMessage(reply);
 }
 
 function handle(request: Request): void {
@@ -85,7 +85,11 @@ function runMaintenance(action: () => void): void {
   }
 }
 
-port.on("message", handle);
+port.on("message", (message: Request | SharedWrite) => {
+  if (message.kind !== "shared write") return handle(message);
+  if (message.buffer) sharedBuffers[message.slot] = message.buffer;
+  handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
+});
 
 sqliteDriver(start.driver).then(
   async (driver) => {

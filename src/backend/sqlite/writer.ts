@@ -134,7 +134,7 @@ export class SqliteWriter {
     return this.#bytesWritten;
   }
 
-  write(buffer: ArrayBuffer): void {
+  write(buffer: ArrayBufferLike): void {
     const generation = new GenerationReader(buffer);
     const { appliedIndex } = generation;
     if (this.#failedWrite !== undefined && this.#failedWrite.appliedIndex !== appliedIndex)
