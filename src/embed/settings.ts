@@ -22,6 +22,7 @@ export function settingsOf(config: Config): RaftServerSettings {
     quotaBackendBytes: config.quotaBackendBytes,
     storeLimits: {
       generationBytes: MiB,
+      busyGenerationBytes: Math.min(4 * MiB, memory.overlayBytes / 8),
       // Pending writes are already durable in the WAL. At one put per second, this delay costs 4 KB of
       // backend writes per put, against 18 KB with 50 ms.
       generationDelayMs: 5000,

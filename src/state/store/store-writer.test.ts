@@ -7,7 +7,7 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { MvccStore } from "../../mvcc/store.ts";
-import { StoreWriter } from "./store-writer.ts";
+import { StoreWriter, type StoreWriterLimits } from "./store-writer.ts";
 
 /** A backend whose writes complete or fail when the test calls `complete`. */
 class HeldBackend extends MemoryBackend {
@@ -30,7 +30,7 @@ class HeldBackend extends MemoryBackend {
 
 const defaultLimits = { generationBytes: 1000, generationDelayMs: 50, overlayBytesMax: 10_000 };
 
-function setUp(limits = defaultLimits) {
+function setUp(limits: StoreWriterLimits = defaultLimits) {
   const backend = new HeldBackend({});
   const store = new MvccStore({ backend, leases: { has: () => false } });
   const clock = new FakeClock();
@@ -70,6 +70,27 @@ const entry: Entry = {
 const full = new Error("no space left");
 
 describe("StoreWriter", () => {
+  it("writes larger generations while writes follow each other closely", async () => {
+    // Each put adds 201 bytes.
+    const limits = {
+      ...defaultLimits,
+      generationBytes: 400,
+      busyGenerationBytes: 800,
+      generationDelayMs: 5000,
+    };
+    const { backend, clock, writer, put } = setUp(limits);
+    const putsUntilWrite = async () => {
+      const before = backend.lastIndex;
+      for (let i = 0; i < 10 && backend.lastIndex === before; i++) put();
+      await backend.complete();
+      await writer.flush();
+      return backend.lastIndex - before;
+    };
+    assert.deepEqual([await putsUntilWrite(), await putsUntilWrite()], [2, 4]);
+    clock.advance(500);
+    assert.equal(await putsUntilWrite(), 2);
+  });
+
   it("releases waiters when a generation cannot be written", async () => {
     const { backend, writer, fatal, put } = setUp();
     put();

@@ -14,6 +14,11 @@ import { WritePace } from "./write-pace.ts";
 export interface StoreWriterLimits {
   /** A generation is written as soon as it reaches this size. */
   readonly generationBytes: number;
+  /**
+   * Replaces `generationBytes` while the previous write started less than `busyMs` ago. Under heavy load, a larger
+   * generation shares each page write and sync among more changes. Default: `generationBytes`.
+   */
+  readonly busyGenerationBytes?: number;
   /** How long a smaller generation waits for more changes. Even a tiny generation writes several pages. */
   readonly generationDelayMs: number;
   /** Overlay size at which proposals wait for the backend. */
@@ -54,6 +59,8 @@ export interface StoreWriterOptions {
   readonly onCommitTime: (seconds: number) => void;
 }
 
+const busyMs = 500;
+
 interface HoldWaiter {
   readonly index: RaftIndex;
   readonly resolve: (release: () => void) => void;
@@ -69,6 +76,7 @@ export class StoreWriter {
   readonly #pace = new WritePace();
   #timer: Timer | undefined;
   #writing = false;
+  #writeStartMs = Number.NEGATIVE_INFINITY;
   #full = false;
   /**
    * Overlay bytes added by a single large entry, such as a deletion of all keys. They do not count against
@@ -120,9 +128,17 @@ export class StoreWriter {
       this.#options.onFull();
     }
     if (this.#writing || this.#stopped) return;
-    const isDue = overlayBytes >= Math.min(limits.generationBytes, limits.overlayBytesMax);
-    if (isDue || this.#isAwaited()) this.#write();
+    if (this.#isDue(overlayBytes) || this.#isAwaited()) this.#write();
     else this.#timer ??= clock.after(limits.generationDelayMs, () => this.#write());
+  }
+
+  #isDue(overlayBytes: number): boolean {
+    const { limits, clock } = this.#options;
+    if (overlayBytes >= limits.overlayBytesMax) return true;
+    if (overlayBytes < limits.generationBytes) return false;
+    return (
+      overlayBytes >= (limits.busyGenerationBytes ?? 0) || clock.monotonicMs() - this.#writeStartMs >= busyMs
+    );
   }
 
   /** Whether a hold, a compaction or log trimming is waiting for the next generation. */
@@ -205,7 +221,8 @@ export class StoreWriter {
     const generation = store.seal();
     if (!generation) return;
     this.#writing = true;
-    this.#pace.start(store.overlayBytes, this.#options.clock.monotonicMs());
+    this.#writeStartMs = this.#options.clock.monotonicMs();
+    this.#pace.start(store.overlayBytes, this.#writeStartMs);
     this.#writeWithRetry(generation).then(
       () => this.#written(generation.appliedIndex),
       (error: unknown) => this.#failed(error instanceof Error ? error : new Error(String(error))),
