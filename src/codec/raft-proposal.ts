@@ -4,6 +4,7 @@
  * integers.
  */
 
+import { claimMargins } from "../lib/margins.ts";
 import {
   bytesFieldSize,
   checkFilled,
@@ -32,7 +33,10 @@ export interface ProposalCaller {
   readonly authRevision: number;
 }
 
-/** Encodes an InternalRaftRequest with the encoded message `body` as field number `field`. */
+/**
+ * Encodes an InternalRaftRequest with the encoded message `body` as field number `field`. The result shares
+ * the memory of `body` if its margins were offered (lib/margins.ts).
+ */
 export function encodeRaftProposal(
   id: SplitId,
   field: number,
@@ -45,11 +49,14 @@ export function encodeRaftProposal(
   const idSize = high === 0 ? varintSize(low) : 4 + varintSize(high);
   const headerSize = 1 + idSize + (caller === undefined ? 0 : callerSize(caller));
   const bodyTag = field * 8 + 2;
-  const size =
-    2 + varintSize(headerSize) + headerSize + varintSize(bodyTag) + varintSize(body.length) + body.length;
-  const buffer = new Uint8Array(size);
+  const bodyPrefixSize = varintSize(bodyTag) + varintSize(body.length);
+  const headerFieldSize = 2 + varintSize(headerSize) + headerSize;
   const bodyFirst = field < headerField;
-  let at = bodyFirst ? writeBody(buffer, 0, bodyTag, body) : 0;
+  const inPlace = bodyFirst ? claimMargins(body, bodyPrefixSize, headerFieldSize) : undefined;
+  const buffer = inPlace ?? new Uint8Array(bodyPrefixSize + body.length + headerFieldSize);
+  let at = 0;
+  if (inPlace) at = writeVarint(buffer, writeVarint(buffer, 0, bodyTag), body.length) + body.length;
+  else if (bodyFirst) at = writeBody(buffer, 0, bodyTag, body);
   at = writeVarint(buffer, at, headerTag);
   at = writeVarint(buffer, at, headerSize);
   buffer[at++] = 0x08;
