@@ -1,25 +1,27 @@
 /**
- * Durable writes that bypass the page cache.
+ * Durable writes of a few sectors without write amplification.
  *
  * Through the page cache, a 200-byte write sends a full 4096-byte page to the drive. With O_DIRECT, only the
  * affected sectors are sent. Measured on ext4 with 2,000 individually synced 160-byte records: 878 bytes per
  * record reached the device instead of 4448, at the same speed. This reduces flash wear per put.
- * Large writes save the allocation of cache pages: appending 100 kB took 33 us of CPU time instead of 91.
  *
  * Linux requires sector alignment for it, in the file and in memory. Where that is not supported (tmpfs,
  * btrfs, drives with 4096-byte sectors), the kernel rejects the entire call, and the caller falls back to the
  * page cache.
  */
 import { close, constants, open, write } from "node:fs";
-import { alignedMemory, pageBytes } from "./aligned-memory.ts";
+import { alignedMemory } from "./aligned-memory.ts";
 
 const sectorBytes = 512;
-/** The largest write that is copied to aligned memory, which stays allocated until the file is closed. */
-const bytesMax = 4 * 1024 * 1024;
+/**
+ * The largest write worth copying to aligned memory. For larger writes, the overhead of a partial page is
+ * negligible.
+ */
+const bytesMax = 64 * 1024;
 
 export class SectorWriter {
   readonly #fd: number;
-  #memory: Uint8Array;
+  readonly #memory: Uint8Array;
 
   private constructor(fd: number, memory: Uint8Array) {
     this.#fd = fd;
@@ -47,11 +49,6 @@ export class SectorWriter {
    * must not overlap.
    */
   write(bytes: Uint8Array, position: number): Promise<boolean> {
-    if (bytes.length > this.#memory.length) {
-      const larger = alignedMemory(2 ** Math.ceil(Math.log2(bytes.length / pageBytes)));
-      if (larger === undefined) return Promise.resolve(false);
-      this.#memory = larger;
-    }
     this.#memory.set(bytes);
     return new Promise((resolve, reject) => {
       write(this.#fd, this.#memory, 0, bytes.length, position, (error, count) => {
