@@ -21,7 +21,7 @@ function run(command: string, ...args: string[]): void {
 rmSync(out, { recursive: true, force: true });
 run(join(root, "node_modules", ".bin", "tsc"), "-p", "src/library/tsconfig.package.json");
 const types = join(out, "types");
-keepReachable(types, ["src/library/index.d.ts", "src/library/methods.d.ts"]);
+keepReachable(types, ["src/library/index.d.ts", "src/library/client.d.ts", "src/library/methods.d.ts"]);
 const metafile = join(out, "meta.json");
 const sha = spawnSync("git", ["rev-parse", "--short=9", "HEAD"], { cwd: root, encoding: "utf8" });
 run(
@@ -40,9 +40,13 @@ run(
   ...(sha.status === 0 ? ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha.stdout.trim())}`] : []),
   "src/cmd/main.ts",
   "src/library/index.ts",
+  "src/library/client.ts",
   "src/library/methods.ts",
   "src/backend/sqlite/worker.ts",
   "src/runtime/password-worker.ts",
 );
-writeFileSync(join(out, "THIRD-PARTY-LICENSES.txt"), licences(bundledPackages(metafile)));
-rmSync(metafile);
+const browserClient = join(out, "library", "client-browser.js");
+run(process.execPath, "scripts/browser-client.ts", browserClient);
+const metafiles = [metafile, `${browserClient}.meta.json`];
+writeFileSync(join(out, "THIRD-PARTY-LICENSES.txt"), licences(bundledPackages(...metafiles)));
+for (const path of metafiles) rmSync(path);

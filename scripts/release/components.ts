@@ -19,11 +19,13 @@ interface LockFile {
   readonly packages: Readonly<Record<string, { readonly integrity?: string }>>;
 }
 
-/** Lists the npm packages in the executable, according to the bundler's metafile. */
-export function bundledPackages(metafile: string): Component[] {
-  const { inputs } = JSON.parse(readFileSync(metafile, "utf8")) as { inputs: Record<string, unknown> };
+/** Lists the npm packages in a build, according to the bundler's metafiles. */
+export function bundledPackages(...metafiles: readonly string[]): Component[] {
+  const inputs = metafiles.flatMap((path) =>
+    Object.keys((JSON.parse(readFileSync(path, "utf8")) as { inputs: object }).inputs),
+  );
   const lock = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as LockFile;
-  const dirs = Object.keys(inputs).map((path) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0]);
+  const dirs = inputs.map((path) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0]);
   const distinct = [...new Set(dirs)].filter((dir) => dir !== undefined);
   return distinct.map((dir) => packageIn(dir.slice(dir.indexOf("node_modules/")), lock)).sort(byName);
 }

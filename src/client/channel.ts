@@ -9,13 +9,12 @@ import type { ConnectionOptions } from "node:tls";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
-import type { Field } from "../transport/hpack/encoder.ts";
+import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-channel.ts";
 import { ConnectionClosingError } from "./client-error.ts";
 import { type Endpoint, parseEndpoint } from "./endpoint.ts";
 import { ClientConnection, type KeepAlive } from "./http2/connection.ts";
 import { dial } from "./http2/dial.ts";
 import { HeaderBlockCache } from "./http2/header-block-cache.ts";
-import type { StreamListener } from "./http2/stream.ts";
 
 export interface ChannelOptions {
   /** TLS options. If undefined, only endpoints with a TLS scheme such as `https` use TLS. */
@@ -27,31 +26,13 @@ export interface ChannelOptions {
   readonly maxReceiveBytes?: number;
   /** Delay before reconnecting after the first failure. Default: 1 s, as in grpc-go. */
   readonly firstRetryMs?: number | undefined;
+  /** The longest delay before reconnecting. Default: 120 s, as in grpc-go. */
+  readonly maxRetryMs?: number | undefined;
   /**
    * Called after each connection attempt, with its error if it failed. Return true to stop retrying that
    * endpoint. Once all endpoints are abandoned, calls fail immediately.
    */
   readonly onConnect?: ((endpoint: Endpoint, error: Error | undefined) => unknown) | undefined;
-}
-
-export interface CallOptions {
-  readonly metadata?: readonly Field[];
-  /** The call's deadline on the `performance.now()` clock. */
-  readonly deadlineMs?: number | undefined;
-  readonly signal?: AbortSignal | undefined;
-}
-
-/** The channel interface that a client depends on. */
-export type CallChannel = Pick<Channel, keyof Channel>;
-
-/** A call in progress. */
-export interface OpenCall {
-  send(message: Uint8Array): void;
-  halfClose(): void;
-  /** Cancels the call. Its listener receives no further callbacks. */
-  cancel(): void;
-  /** Resumes delivery after the listener's `onMessage` returned false. */
-  resume(): void;
 }
 
 const connectTimeoutMs = 20_000;
@@ -110,29 +91,22 @@ class Subchannel {
 
   /** Connects, and reconnects whenever the connection is lost, until `close` is called. */
   async #run(): Promise<void> {
-    const { firstRetryMs = backoff.firstMs } = this.#options;
+    const { firstRetryMs = backoff.firstMs, maxRetryMs = backoff.maxMs } = this.#options;
     let waitMs = firstRetryMs;
     while (!this.#closed.signal.aborted) {
       const startedMs = performance.now();
       try {
-        const socket = await dial(this.endpoint, { tls: this.#options.tls, timeoutMs: connectTimeoutMs });
-        if (this.#closed.signal.aborted) {
-          socket.destroy();
-          return;
-        }
-        const ended = Promise.withResolvers<void>();
-        const { keepAlive = noKeepAlive } = this.#options;
-        const connection = new ClientConnection(socket, keepAlive, ended.resolve);
-        await waitUntilReady(connection);
+        const connection = await this.#connect();
         this.connection = connection;
         this.#options.onConnect?.(this.endpoint, undefined);
         this.lastError = undefined;
         waitMs = firstRetryMs;
         this.#onChange(this);
-        await ended.promise;
+        await connection.retired;
         this.connection = undefined;
         continue;
       } catch (error) {
+        if (this.#closed.signal.aborted) return;
         this.lastError = (error as Error).message;
         this.#onChange(this);
         this.isAbandoned = (await this.#options.onConnect?.(this.endpoint, error as Error)) === true;
@@ -144,17 +118,31 @@ class Subchannel {
       const jittered = waitMs * (1 + backoff.jitter * (2 * Math.random() - 1));
       const remainingMs = Math.max(0, jittered - (performance.now() - startedMs));
       await delay(remainingMs, undefined, { signal: this.#closed.signal, ref: false }).catch(() => {});
-      waitMs = Math.min(backoff.maxMs, waitMs * backoff.factor);
+      waitMs = Math.min(maxRetryMs, waitMs * backoff.factor);
     }
+  }
+
+  /** Opens a connection. `close` aborts it in every state: dialing, awaiting the preface, ready or draining. */
+  async #connect(): Promise<ClientConnection> {
+    const { tls, keepAlive = noKeepAlive } = this.#options;
+    const { signal } = this.#closed;
+    const socket = await dial(this.endpoint, { tls, timeoutMs: connectTimeoutMs, signal });
+    const close = (): void => connection.close();
+    const connection = new ClientConnection(socket, keepAlive, () =>
+      signal.removeEventListener("abort", close),
+    );
+    signal.addEventListener("abort", close);
+    if (signal.aborted) close();
+    await waitUntilReady(connection);
+    return connection;
   }
 
   close(): void {
     this.#closed.abort();
-    this.connection?.close();
   }
 }
 
-export class Channel {
+export class Channel implements CallChannel {
   readonly #options: ChannelOptions;
   #subchannels: Subchannel[] = [];
   #nextIndex = 0;
@@ -247,7 +235,7 @@ export class Channel {
       signal?.removeEventListener("abort", onAbort);
     };
     const stream = picked.connection.open(
-      this.#headerBlock(path, picked.headerBlocks, remainingMs, options),
+      picked.headerBlocks.blockOf(path, options.metadata, timeoutText(remainingMs)),
       {
         onMessage: (message) => listener.onMessage(message),
         onEnd: (error, isUnprocessed) => {
@@ -264,12 +252,11 @@ export class Channel {
     };
     const onAbort = (): void => abort(errors.contextCanceled());
     if (remainingMs !== undefined && remainingMs < 0x7fffffff) {
-      const deadlineError = errors.contextDeadlineExceeded();
-      deadline.timer = new IoAwareTimer(remainingMs, () => abort(deadlineError));
+      deadline.timer = new IoAwareTimer(remainingMs, () => abort(errors.contextDeadlineExceeded()));
     }
     signal?.addEventListener("abort", onAbort, { once: true });
     return {
-      send: (message) => {
+      send: (message, isLast) => {
         const limit = this.#options.maxSendBytes ?? 2 * 1024 * 1024;
         if (message.length > limit) {
           abort(
@@ -278,7 +265,7 @@ export class Channel {
               `trying to send message larger than max (${message.length} vs. ${limit})`,
             ),
           );
-        } else stream.send(message);
+        } else stream.send(message, isLast);
       },
       halfClose: () => stream.halfClose(),
       cancel: () => {
@@ -289,22 +276,16 @@ export class Channel {
     };
   }
 
-  #headerBlock(
-    path: string,
-    headerBlocks: HeaderBlockCache,
-    remainingMs: number | undefined,
-    { metadata }: CallOptions,
-  ): Uint8Array {
-    if (remainingMs === undefined) return headerBlocks.blockOf(path, metadata ?? []);
-    return headerBlocks.blockOf(path, [["grpc-timeout", timeoutText(remainingMs)], ...(metadata ?? [])]);
-  }
-
+  /** Returns the next ready connection. One that has stopped responding is chosen only if there is no other. */
   #pick(): Picked | undefined {
+    let suspect: Picked | undefined;
     for (let tried = 0; tried < this.#subchannels.length; tried++) {
       const { connection, headerBlocks } = this.#subchannels[this.#nextIndex++ % this.#subchannels.length]!;
-      if (connection?.isUsable) return { connection, headerBlocks };
+      if (!connection?.isUsable) continue;
+      if (!connection.isSuspect) return { connection, headerBlocks };
+      suspect = { connection, headerBlocks };
     }
-    return undefined;
+    return suspect;
   }
 
   async #waitForConnection(options: CallOptions): Promise<Picked> {
@@ -369,8 +350,8 @@ async function waitUntilReady(connection: ClientConnection): Promise<void> {
 }
 
 /** Formats a `grpc-timeout` value: at most eight digits and a unit. */
-function timeoutText(ms: number): string {
-  const micros = Math.ceil(ms * 1000);
-  if (micros < 1e8) return `${micros}u`;
+function timeoutText(ms: number | undefined): string | undefined {
+  if (ms === undefined) return undefined;
+  if (ms < 1000) return `${Math.ceil(ms * 1000)}u`;
   return ms < 1e8 ? `${Math.ceil(ms)}m` : `${Math.min(99_999_999, Math.ceil(ms / 1000))}S`;
 }

@@ -1,14 +1,17 @@
-/** The error type of client calls. */
+/** The error types of client calls. */
 
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import type { ErrorReason } from "../errors/reasons.ts";
 import { errors, goStatusText } from "../errors/table.ts";
 
 /**
+ * A failed call. Unless it is an `OutcomeUnknownError`, the request was not applied.
+ *
  * `message` is what Go's clientv3 prints: the bare text for an etcd error, otherwise gRPC's `rpc error: ...`
  * form.
  */
 export class ClientError extends Error {
+  /** The gRPC status code. */
   readonly code: GrpcCode;
   /** The gRPC status message. */
   readonly text: string;
@@ -25,6 +28,56 @@ export class ClientError extends Error {
   }
 }
 
+/**
+ * A write was sent, but its result is unknown: it may have been applied, may still be applied, or may never be.
+ * The client does not retry it. Read the key to find out, or repeat the write if that is harmless.
+ */
+export class OutcomeUnknownError extends ClientError {
+  override name = "OutcomeUnknownError";
+}
+
+/** A read or watch needs a revision that has been compacted. Read the current keys and continue from there. */
+export class CompactedError extends ClientError {
+  override name = "CompactedError";
+  /** The oldest revision that is still available. The server reports it only to watches. */
+  readonly compactRevision: bigint | undefined;
+
+  constructor(compactRevision?: bigint) {
+    super(errors.compacted());
+    this.compactRevision = compactRevision;
+  }
+}
+
+/** The timeout passed, and the request was not applied. */
+export class TimeoutError extends ClientError {
+  override name = "TimeoutError";
+
+  constructor(message: string, cause?: unknown) {
+    super(new EtcdError(GrpcCode.deadlineExceeded, message, { cause }), message);
+  }
+}
+
+/** `connect` could not reach any endpoint. */
+export class ConnectionError extends ClientError {
+  override name = "ConnectionError";
+
+  constructor(message: string, cause: unknown) {
+    super(new EtcdError(GrpcCode.unavailable, message, { cause }), message);
+  }
+}
+
+/** A lease, lock or leadership is no longer held, or the client can no longer be sure that it is. */
+export class LeaseLostError extends ClientError {
+  override name = "LeaseLostError";
+
+  constructor(message: string, cause?: unknown) {
+    super(new EtcdError(GrpcCode.aborted, message, { cause }), message);
+  }
+}
+
+/** The server reset the stream. Unlike a gRPC status, its code does not show whether the handler ran. */
+export class StreamResetError extends EtcdError {}
+
 /** The call failed because its own client closed the connection. */
 export class ConnectionClosingError extends EtcdError {
   constructor() {
@@ -34,13 +87,34 @@ export class ConnectionClosingError extends EtcdError {
 
 /**
  * Converts `error` to the form that callers see. `isContextDone` means that the caller's deadline has passed
- * or its signal has aborted.
+ * or its signal has aborted. `isSentWrite` means that the server may have received a request that changes state.
  */
-export function clientError(error: unknown, isContextDone: boolean): Error {
+export function clientError(error: unknown, isContextDone: boolean, isSentWrite = false): Error {
   if (!(error instanceof EtcdError)) return error instanceof Error ? error : new Error(String(error));
+  if (error.reason === "compacted") return new CompactedError();
+  const Type = isSentWrite && !isRejection(error) ? OutcomeUnknownError : ClientError;
   if (isContextDone && error.code === GrpcCode.deadlineExceeded)
-    return new ClientError(error, errors.contextDeadlineExceeded.text);
-  if (isContextDone && error.code === GrpcCode.canceled)
-    return new ClientError(error, errors.contextCanceled.text);
-  return new ClientError(error);
+    return new Type(error, errors.contextDeadlineExceeded.text);
+  if (isContextDone && error.code === GrpcCode.canceled) return new Type(error, errors.contextCanceled.text);
+  return new Type(error);
+}
+
+const rejectionCodes: readonly GrpcCode[] = [
+  GrpcCode.invalidArgument,
+  GrpcCode.notFound,
+  GrpcCode.alreadyExists,
+  GrpcCode.permissionDenied,
+  GrpcCode.resourceExhausted,
+  GrpcCode.failedPrecondition,
+  GrpcCode.outOfRange,
+  GrpcCode.unimplemented,
+  GrpcCode.unauthenticated,
+];
+
+/** Whether `error` proves that the server did not apply the request. */
+function isRejection(error: EtcdError): boolean {
+  const { code, reason } = error;
+  // The write that exceeds the quota is applied and still fails: etcd's quotaApplierV3.
+  if (reason === "noSpace" || error instanceof StreamResetError) return false;
+  return reason === "noLeader" || reason === "tooManyRequests" || rejectionCodes.includes(code);
 }

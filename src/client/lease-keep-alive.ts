@@ -1,27 +1,62 @@
-/** Keeps a lease alive by renewing it every third of its TTL. The stream is reopened when it breaks. */
-import { setTimeout as delay } from "node:timers/promises";
+/** Keeps a lease alive by renewing it every third of its TTL, and detects when it may have expired. */
+import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { LeaseKeepAliveResponse } from "../gen/tables/etcdserverpb/rpc.ts";
-import type { Client } from "./client.ts";
-import { ClientError } from "./client-error.ts";
+import { ClientError, LeaseLostError } from "./client-error.ts";
 import { leaseKeepAlive } from "./methods/lease.ts";
+import { type RequestOptions, type RpcClient, throwIfContextDone } from "./rpc-client.ts";
+import { childController, pause, remainingMs, timerMsMax } from "./waiting.ts";
 
-const retryMs = 500;
+/** A renewal without a response is sent again after a tenth of the TTL, or after this long if that is sooner. */
+const retryMsMax = 500;
+/** Limits the number of concurrent attempts of one renewal. */
+const attemptTimeoutMs = 5_000;
+const failoverDelayMs = 50;
 /** Timeout for the first response if the TTL is not known yet. clientv3 uses the same value. */
 const firstResponseSeconds = 5;
-/** The longest delay that `setTimeout` supports. */
-const timerMsMax = 2 ** 31 - 1;
+/** The share of the TTL after which a lease counts as lost. The rest allows for late timers and clock drift. */
+const trustedShare = 0.95;
 
 /**
  * Renews a lease once.
  * @throws ClientError `leaseNotFound` if the lease does not exist.
  */
-export async function keepAliveOnce(client: Client, id: bigint): Promise<LeaseKeepAliveResponse> {
-  const stream = await client.duplex(leaseKeepAlive);
+export async function keepAliveOnce(
+  client: RpcClient,
+  id: bigint,
+  options: RequestOptions = {},
+): Promise<LeaseKeepAliveResponse> {
+  for (let hasNewToken = false; ; ) {
+    try {
+      return await renew(client, id, options);
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+      if (!hasNewToken && (client.needsNewToken(error.reason) || error.reason === "permissionDenied")) {
+        hasNewToken = true;
+        client.discardToken();
+      } else if (options.failsOver && client.isTransient(error)) {
+        await pause(failoverDelayMs, options.signal);
+        throwIfContextDone(options);
+      } else throw error;
+    }
+  }
+}
+
+/** Each renewal has a stream of its own, so renewals rotate over the endpoints and work in browsers. */
+async function renew(
+  client: RpcClient,
+  id: bigint,
+  options: RequestOptions,
+): Promise<LeaseKeepAliveResponse> {
+  const stream = await client.duplex(leaseKeepAlive, { ...options, keepsToken: true });
   try {
     stream.send({ ID: id });
     const response = await stream.next();
-    if (response === undefined) throw new Error("keepalive stream closed without a response");
+    if (response === undefined) {
+      throw new ClientError(
+        new EtcdError(GrpcCode.unavailable, "keepalive stream closed without a response"),
+      );
+    }
     if (response.TTL <= 0n) throw new ClientError(errors.leaseNotFound());
     return response;
   } finally {
@@ -30,82 +65,124 @@ export async function keepAliveOnce(client: Client, id: bigint): Promise<LeaseKe
 }
 
 /**
- * Renews a lease and yields each response, until the lease expires, the client closes or `signal` aborts.
- *
- * The first response must arrive within `ttlSeconds`, and each later one before the lease would expire;
- * otherwise the generator ends, because the lease may be gone. Until then, errors are retried. Most are
- * transient, such as an expired token, which the next stream replaces.
+ * Renews a lease and yields each response, until the lease is lost, the client closes or `signal` aborts. The
+ * first response must arrive within `ttlSeconds`.
  */
-export async function* keepAlive(
-  client: Client,
+export function keepAlive(
+  client: RpcClient,
   id: bigint,
   signal: AbortSignal,
   ttlSeconds = firstResponseSeconds,
 ): AsyncGenerator<LeaseKeepAliveResponse, void, undefined> {
-  const deadline = new LeaseDeadline([signal, client.closed], ttlSeconds);
-  try {
-    while (!deadline.isDone) {
-      try {
-        for await (const response of renewals(client, id, deadline.signal)) {
-          if (response.TTL <= 0n) return;
-          deadline.renew(Number(response.TTL));
-          yield response;
-        }
-      } catch (error) {
-        if (deadline.isDone) return;
-        if (!(error instanceof ClientError)) throw error;
-      }
-      await delay(retryMs, undefined, { signal: deadline.signal }).catch(() => {});
-    }
-  } finally {
-    deadline.clear();
-  }
+  return new LeaseRenewer(client, id, { ttlSeconds, sentMs: performance.now(), signal }).renewals(0);
+}
+
+export interface RenewerOptions {
+  readonly ttlSeconds: number;
+  /** When the grant request was sent, on the `performance.now()` clock. */
+  readonly sentMs: number;
+  /** Stops the renewals. */
+  readonly signal?: AbortSignal;
 }
 
 /**
- * Tracks when a lease expires unless it is renewed. `signal` aborts at that time, which cancels any wait for
- * a response.
+ * The renewals of one lease. The server starts a TTL when it receives a request, so a TTL that is counted
+ * from when the request was sent runs out first, however late the response arrives.
  */
-class LeaseDeadline {
-  readonly #expired = new AbortController();
-  readonly signal: AbortSignal;
+export class LeaseRenewer {
+  readonly #client: RpcClient;
+  readonly #id: bigint;
+  readonly #ended: AbortController;
+  #ttlMs = 0;
+  #sentMs = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
+  #lastError: unknown;
 
-  constructor(signals: readonly AbortSignal[], ttlSeconds: number) {
-    this.signal = AbortSignal.any([...signals, this.#expired.signal]);
-    this.renew(ttlSeconds);
+  constructor(client: RpcClient, id: bigint, { ttlSeconds, sentMs, signal }: RenewerOptions) {
+    this.#client = client;
+    this.#id = id;
+    this.#ended = childController(signal);
+    const onClosed = (): void => this.#lose("is no longer renewed because the client was closed");
+    client.closed.addEventListener("abort", onClosed);
+    this.#ended.signal.addEventListener("abort", () => {
+      clearTimeout(this.#timer);
+      client.closed.removeEventListener("abort", onClosed);
+    });
+    if (client.closed.aborted) onClosed();
+    this.#extend(ttlSeconds, sentMs);
   }
 
-  get isDone(): boolean {
-    return this.signal.aborted;
+  /**
+   * Aborts when renewal stops, with a `LeaseLostError` unless `stop` gave another reason. Reading it checks
+   * the clock, because the timer is late if the process was paused.
+   */
+  get signal(): AbortSignal {
+    if (this.#trustedMs <= 0) this.#expire();
+    return this.#ended.signal;
   }
 
-  renew(ttlSeconds: number): void {
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#expired.abort(), Math.min(ttlSeconds * 1000, timerMsMax));
+  stop(reason?: unknown): void {
+    this.#ended.abort(reason);
   }
 
-  clear(): void {
-    clearTimeout(this.#timer);
-  }
-}
-
-async function* renewals(
-  client: Client,
-  id: bigint,
-  signal: AbortSignal,
-): AsyncGenerator<LeaseKeepAliveResponse, void, undefined> {
-  const stream = await client.duplex(leaseKeepAlive, { signal });
-  try {
-    while (!signal.aborted) {
-      stream.send({ ID: id });
-      const response = await stream.next();
-      if (response === undefined) return;
-      yield response;
-      if (response.TTL <= 0n) return;
-      await delay((Number(response.TTL) * 1000) / 3, undefined, { signal }).catch(() => {});
+  /** Renews after `firstDelayMs` and then periodically, and yields each response. Ends when `signal` aborts. */
+  async *renewals(firstDelayMs: number): AsyncGenerator<LeaseKeepAliveResponse, void, undefined> {
+    try {
+      if (firstDelayMs > 0) await pause(firstDelayMs, this.signal);
+      for (let response = await this.#renew(); response !== undefined; response = await this.#renew()) {
+        yield response;
+        await pause(remainingMs(this.#sentMs + this.#ttlMs / 3), this.signal);
+      }
+    } finally {
+      this.stop();
     }
-  } finally {
-    stream.cancel();
+  }
+
+  /** Sends attempts until one succeeds. Earlier attempts stay open, because a slow member may still respond. */
+  async #renew(): Promise<LeaseKeepAliveResponse | undefined> {
+    const round = childController(this.signal);
+    const options = { signal: round.signal, timeoutMs: attemptTimeoutMs, requireLeader: true };
+    let renewed: LeaseKeepAliveResponse | undefined;
+    while (!round.signal.aborted) {
+      const sentMs = performance.now();
+      keepAliveOnce(this.#client, this.#id, options).then(
+        (response) => {
+          if (round.signal.aborted) return;
+          renewed = response;
+          this.#extend(Number(response.TTL), sentMs);
+          round.abort();
+        },
+        (error: unknown) => {
+          if (hasReason(error, "leaseNotFound")) this.#lose("has expired or was revoked", error);
+          else if (!round.signal.aborted) this.#lastError = error;
+        },
+      );
+      await pause(Math.min(retryMsMax, this.#ttlMs / 10), round.signal);
+    }
+    return renewed;
+  }
+
+  get #trustedMs(): number {
+    return remainingMs(this.#sentMs + this.#ttlMs * trustedShare);
+  }
+
+  #extend(ttlSeconds: number, sentMs: number): void {
+    if (this.#ended.signal.aborted) return;
+    this.#ttlMs = ttlSeconds * 1000;
+    this.#sentMs = sentMs;
+    this.#lastError = undefined;
+    clearTimeout(this.#timer);
+    // A TTL beyond the timer's range is renewed, and the timer set again, long before it runs out.
+    const delayMs = Math.max(0, this.#trustedMs);
+    if (delayMs <= timerMsMax) this.#timer = setTimeout(() => this.#expire(), delayMs);
+  }
+
+  #expire(): void {
+    this.#lose(`could not be renewed within its TTL of ${this.#ttlMs / 1000} s`, this.#lastError);
+  }
+
+  #lose(problem: string, cause?: unknown): void {
+    if (!this.#ended.signal.aborted)
+      this.stop(new LeaseLostError(`lease ${this.#id.toString(16)} ${problem}`, cause));
   }
 }

@@ -2,24 +2,25 @@
 import type { MethodKind, PlainInit } from "../codec/message-table.ts";
 import { decode, encode } from "../codec/messages.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
-import type { OpenCall } from "./channel.ts";
+import type { OpenCall, StreamListener } from "./call-channel.ts";
 import { clientError } from "./client-error.ts";
-import type { StreamListener } from "./http2/stream.ts";
 import type { Method } from "./methods/method.ts";
 
-/** The number of unread messages at which the stream applies backpressure to the server. */
+/** The stream applies backpressure to the server at this many unread messages or bytes. */
 const queueMax = 16;
+const queueBytesMax = 1024 * 1024;
 
 export class MessageStream<Request, Response> implements AsyncIterable<Response>, StreamListener {
   readonly #method: Method<MethodKind, Request, Response>;
   readonly #isContextDone: () => boolean;
   readonly #queue: Uint8Array[] = [];
+  #queuedBytes = 0;
   #call: OpenCall | undefined;
   #isPaused = false;
   #ended: { readonly error: EtcdError | undefined } | undefined;
   #wake: (() => void) | undefined;
 
-  /** For use by `Client`. */
+  /** For use by `RpcClient`. */
   constructor(method: Method<MethodKind, Request, Response>, isContextDone: () => boolean) {
     this.#method = method;
     this.#isContextDone = isContextDone;
@@ -48,8 +49,9 @@ export class MessageStream<Request, Response> implements AsyncIterable<Response>
 
   onMessage(message: Uint8Array): boolean {
     this.#queue.push(message);
+    this.#queuedBytes += message.length;
     this.#wake?.();
-    this.#isPaused = this.#queue.length >= queueMax;
+    this.#isPaused = this.#queue.length >= queueMax || this.#queuedBytes >= queueBytesMax;
     return !this.#isPaused;
   }
 
@@ -66,6 +68,7 @@ export class MessageStream<Request, Response> implements AsyncIterable<Response>
     for (;;) {
       const message = this.#queue.shift();
       if (message !== undefined) {
+        this.#queuedBytes -= message.length;
         if (this.#isPaused && this.#queue.length === 0) {
           this.#isPaused = false;
           this.#call?.resume();

@@ -3,12 +3,8 @@
  * if there is no such bound.
  */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
-  const end = Buffer.from(prefix);
-  for (let at = end.length - 1; at >= 0; at--) {
-    if (end[at]! < 0xff) {
-      end[at]!++;
-      return end.subarray(0, at + 1);
-    }
-  }
-  return Uint8Array.of(0);
+  const end = new Uint8Array(prefix.subarray(0, prefix.findLastIndex((byte) => byte < 0xff) + 1));
+  if (end.length === 0) return Uint8Array.of(0);
+  end[end.length - 1]!++;
+  return end;
 }

@@ -1,11 +1,11 @@
 /**
  * Multiplexes watches over one stream. If the stream breaks, it is reopened and each watch resumes after the
- * last revision that it received. A watch that the server cancels is not resumed.
+ * last revision that it received. A response always holds all events of its revisions, so none is lost or
+ * repeated. A watch that the server cancels is not resumed. A watch that is not read pauses the stream.
  */
 
-import { setTimeout as delay } from "node:timers/promises";
 import type { PlainInit } from "../codec/message-table.ts";
-import { GrpcCode } from "../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { parseReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
 import type {
@@ -15,10 +15,11 @@ import type {
   WatchResponse,
 } from "../gen/tables/etcdserverpb/rpc.ts";
 import type { Event } from "../gen/tables/mvccpb/kv.ts";
-import type { Client } from "./client.ts";
-import { ClientError } from "./client-error.ts";
+import { ClientError, CompactedError } from "./client-error.ts";
 import type { MessageStream } from "./message-stream.ts";
 import { watch as watchMethod } from "./methods/watch.ts";
+import type { RpcClient } from "./rpc-client.ts";
+import { childController, pause } from "./waiting.ts";
 
 export interface WatchEvent {
   readonly header: ResponseHeader | undefined;
@@ -33,6 +34,8 @@ export interface WatchEvent {
   readonly cancelReason: string;
   /** Why the watch ended, in clientv3's wording. */
   readonly error: string | undefined;
+  /** Why the watch ended, as a typed error. */
+  readonly failure?: Error | undefined;
 }
 
 /** Whether the event is a progress notification. */
@@ -50,9 +53,24 @@ export interface WatchRange {
   readonly progressNotify?: boolean;
 }
 
-const resumeMs = 25;
+export interface WatcherOptions {
+  /** Whether to leave a member that has no leader, and so may not receive new events. Default: true. */
+  readonly requireLeader?: boolean | undefined;
+  /** Closes the watcher. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Requests progress at this interval, which keeps the resume revision of an idle watch ahead of
+   * compaction. Default: never.
+   */
+  readonly progressIntervalMs?: number;
+}
+
+/** The delay before reopening a stream. It doubles while streams fail without a response. */
+const resumeMs = { first: 25, max: 400 } as const;
+/** The number of unread responses of one watch at which the stream is paused. */
+const unreadMax = 2;
 /** A watch fails after this many consecutive token rejections. */
-const tokenRetriesMax = 100;
+const tokenRetriesMax = 10;
 const noRevision: ResponseHeader = { cluster_id: 0n, member_id: 0n, revision: 0n, raft_term: 0n };
 
 /** One watch, consumed by iterating. Leaving the loop cancels it. */
@@ -63,7 +81,13 @@ export class Watch implements AsyncIterable<WatchEvent> {
    */
   nextRevision: bigint;
   id: bigint | undefined;
+  /** Whether the server has created the watch at least once. */
+  isCreated = false;
+  readonly #created = Promise.withResolvers<void>();
+  /** Resolves when the server has created the watch, or when the watch has ended without that. */
+  readonly created: Promise<void> = this.#created.promise;
   readonly #queue: WatchEvent[] = [];
+  #onRead: (() => void) | undefined;
   #isEnded = false;
   #wake: (() => void) | undefined;
   readonly #cancel: (watch: Watch) => void;
@@ -87,18 +111,39 @@ export class Watch implements AsyncIterable<WatchEvent> {
   push(event: WatchEvent): void {
     if (this.#isEnded) return;
     this.#queue.push(event);
-    if (event.isCanceled) this.#isEnded = true;
+    if (event.isCanceled) this.end();
     this.#wake?.();
+  }
+
+  onCreated(id: bigint, revision: bigint): void {
+    this.id = id;
+    this.isCreated = true;
+    if (this.nextRevision === 0n) this.nextRevision = revision + 1n;
+    this.#created.resolve();
+  }
+
+  get isFull(): boolean {
+    return this.#queue.length >= unreadMax && !this.#isEnded;
+  }
+
+  /** Resolves when the consumer has read a response or the watch has ended. */
+  nextRead(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onRead = resolve;
+    });
   }
 
   end(): void {
     this.#isEnded = true;
+    this.#created.resolve();
+    this.#onRead?.();
     this.#wake?.();
   }
 
   async next(): Promise<WatchEvent | undefined> {
     for (;;) {
       const event = this.#queue.shift();
+      this.#onRead?.();
       if (event !== undefined || this.#isEnded) return event;
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -123,23 +168,29 @@ export class Watch implements AsyncIterable<WatchEvent> {
 type Stream = MessageStream<WatchRequest, WatchResponse>;
 
 export class Watcher {
-  readonly #client: Client;
-  readonly #requireLeader: boolean;
+  readonly #client: RpcClient;
+  readonly #options: WatcherOptions;
+  readonly #closed: AbortController;
   readonly #watches = new Set<Watch>();
   /** Watches that await their create response on this stream, in request order. */
   #pendingCreates: Watch[] = [];
   #stream: Stream | undefined;
   #isRunning = false;
-  #isClosed = false;
   #isProgressPending = false;
 
-  constructor(client: Client, { requireLeader = true }: { readonly requireLeader?: boolean } = {}) {
+  constructor(client: RpcClient, options: WatcherOptions = {}) {
     this.#client = client;
-    this.#requireLeader = requireLeader;
+    this.#options = options;
+    this.#closed = childController(options.signal);
+    this.#closed.signal.addEventListener("abort", () => this.#onClosed());
   }
 
   watch(range: WatchRange): Watch {
     const watch = new Watch(range, (ended) => this.#remove(ended));
+    if (this.#closed.signal.aborted) {
+      watch.end();
+      return watch;
+    }
     this.#watches.add(watch);
     if (this.#stream !== undefined) this.#create(this.#stream, watch);
     this.#start();
@@ -154,14 +205,17 @@ export class Watcher {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#closed.abort();
+  }
+
+  #onClosed(): void {
     this.#stream?.cancel();
     for (const watch of this.#watches) watch.end();
     this.#watches.clear();
   }
 
   #start(): void {
-    if (this.#isRunning || this.#isClosed) return;
+    if (this.#isRunning || this.#closed.signal.aborted) return;
     this.#isRunning = true;
     void this.#run().finally(() => {
       this.#isRunning = false;
@@ -169,37 +223,46 @@ export class Watcher {
   }
 
   async #run(): Promise<void> {
+    const { signal } = this.#closed;
+    const { requireLeader = true } = this.#options;
     let tokenRetries = 0;
-    while (!this.#isClosed) {
-      let receivedNothing = true;
+    let waitMs = 0;
+    while (!signal.aborted) {
+      let progressTimer: ReturnType<typeof setInterval> | undefined;
       try {
-        const stream = await this.#client.duplex(watchMethod, { requireLeader: this.#requireLeader });
+        const stream = await this.#client.duplex(watchMethod, { requireLeader, signal, keepsToken: true });
         this.#attach(stream);
+        progressTimer = this.#startProgressTimer();
         for await (const response of stream) {
-          if (this.#needsNewToken(response) && ++tokenRetries < tokenRetriesMax) break;
+          // All watches move to a new stream if a new one is rejected because the stream's token has expired.
+          if (response.canceled && tokenRetries < tokenRetriesMax) {
+            const failure = failureOf(response);
+            if (this.#client.needsNewToken(failure.reason)) throw failure;
+          }
           tokenRetries = 0;
-          receivedNothing = false;
+          waitMs = 0;
           this.#onResponse(stream, response);
+          for (const watch of this.#watches) while (watch.isFull) await watch.nextRead();
         }
       } catch (error) {
-        if (!isResumable(error)) {
-          this.#endAll((error as Error).message);
-          return;
-        }
+        const isToken = error instanceof ClientError && this.#client.needsNewToken(error.reason);
+        if (isToken && ++tokenRetries <= tokenRetriesMax) this.#client.discardToken();
+        else if (!this.#client.isTransient(error)) return this.#endAll(error as Error);
       } finally {
+        clearInterval(progressTimer);
         this.#stream = undefined;
       }
-      if (receivedNothing) await delay(resumeMs);
+      await pause(waitMs, signal);
+      waitMs = Math.min(resumeMs.max, 2 * waitMs || resumeMs.first);
     }
   }
 
-  /**
-   * Whether the server rejected a new watch because the stream's token is no longer valid. All watches then
-   * move to a new stream.
-   */
-  #needsNewToken({ created, canceled, cancel_reason }: WatchResponse): boolean {
-    const text = cancel_reason.replace(/^rpc error: code = \w+ desc = /, "");
-    return created && canceled && this.#client.needsNewToken(parseReason(text));
+  #startProgressTimer(): ReturnType<typeof setInterval> | undefined {
+    const { progressIntervalMs } = this.#options;
+    if (progressIntervalMs === undefined) return undefined;
+    return setInterval(() => {
+      if (![...this.#watches].some(({ isFull }) => isFull)) this.requestProgress();
+    }, progressIntervalMs);
   }
 
   #attach(stream: Stream): void {
@@ -230,6 +293,7 @@ export class Watcher {
     const progressForAll = response.watch_id === -1n;
     for (const watch of [...this.#watches]) {
       if (watch.id === undefined || !(progressForAll || watch.id === response.watch_id)) continue;
+      // The header has the store's revision, which is ahead of the events while history is replayed.
       const last = response.events.at(-1)?.kv?.mod_revision ?? response.header?.revision ?? 0n;
       if (!response.canceled && last >= watch.nextRevision) watch.nextRevision = last + 1n;
       if (response.canceled) this.#watches.delete(watch);
@@ -242,29 +306,21 @@ export class Watcher {
     if (watch === undefined) return;
     if (response.canceled && response.cancel_reason !== "") {
       this.#watches.delete(watch);
-      watch.push(canceledEvent(response.cancel_reason));
+      watch.push(canceledEvent(response.cancel_reason, failureOf(response)));
     } else if (!this.#watches.has(watch)) {
       stream.send({ cancel_request: { watch_id: response.watch_id } });
     } else {
-      watch.id = response.watch_id;
-      if (watch.nextRevision === 0n) watch.nextRevision = (response.header?.revision ?? 0n) + 1n;
+      watch.onCreated(response.watch_id, response.header?.revision ?? 0n);
     }
   }
 
-  #endAll(reason: string): void {
-    for (const watch of this.#watches) watch.push(canceledEvent(reason));
+  #endAll(error: Error): void {
+    for (const watch of this.#watches) watch.push(canceledEvent(error.message, error));
     this.#watches.clear();
   }
 }
 
-/** Whether the error indicates a broken connection or a lost leader. Other errors are permanent. */
-function isResumable(error: unknown): boolean {
-  return (
-    error instanceof ClientError && (error.code === GrpcCode.unavailable || error.code === GrpcCode.internal)
-  );
-}
-
-function canceledEvent(error: string): WatchEvent {
+function canceledEvent(error: string, failure: Error): WatchEvent {
   return {
     header: noRevision,
     events: [],
@@ -274,6 +330,7 @@ function canceledEvent(error: string): WatchEvent {
     isCreated: false,
     cancelReason: "",
     error,
+    failure,
   };
 }
 
@@ -288,7 +345,15 @@ function eventFrom(response: WatchResponse): WatchEvent {
     isCreated: false,
     cancelReason: response.cancel_reason,
     error: reasonOf(response),
+    failure: response.canceled ? failureOf(response) : undefined,
   };
+}
+
+function failureOf({ compact_revision, cancel_reason }: WatchResponse): ClientError {
+  if (compact_revision !== 0n) return new CompactedError(compact_revision);
+  const text = cancel_reason.replace(/^rpc error: code = \w+ desc = /, "") || errors.watchCanceled.text;
+  const reason = parseReason(text);
+  return new ClientError(reason ? errors[reason]() : new EtcdError(GrpcCode.failedPrecondition, text));
 }
 
 function reasonOf({ canceled, compact_revision, cancel_reason }: WatchResponse): string | undefined {

@@ -101,7 +101,7 @@ describe("the library", () => {
       message: "etcdserver: key is not provided",
     });
     await assert.rejects(kv.get("a", { revision: 99n }), /required revision is a future revision/);
-    await assert.rejects(kv.get("a", { signal: AbortSignal.abort() }), /context canceled/);
+    await assert.rejects(kv.get("a", { signal: AbortSignal.abort() }), { name: "AbortError" });
     await assert.rejects(Etcd.start({}), /either \{ memory: true \}/);
     await assert.rejects(Etcd.start({ memory: true, nmae: "a" } as object), /did you mean "name"/);
   });

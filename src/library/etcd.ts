@@ -6,13 +6,15 @@
  *     etcd.endpoint;   // "http://127.0.0.1:41234", for any other client
  */
 
+import type { EtcdClient } from "../client/api/etcd-client.ts";
+import type { User } from "../client/rpc-client.ts";
 import type { Config } from "../config/config.ts";
 import { configFromObject, type SettingsInput } from "../config/from-object.ts";
 import { type RunningMember, startMember } from "../embed/member.ts";
 import { createLogger, type Logger, type LogLevel, silentLogger } from "../lib/logger.ts";
 import { checkNodeVersion } from "../runtime/node-version.ts";
 import { preciseWallMs } from "../runtime/wall-clock.ts";
-import { EtcdClient, type User } from "./etcd-client.ts";
+import { inProcessClient } from "./local-channel.ts";
 
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
   /** Keeps all data in memory, so it is lost on close. If not set, `dataDir` is required. */
@@ -49,7 +51,7 @@ export class Etcd implements AsyncDisposable {
   private constructor(server: RunningMember) {
     this.#server = server;
     this.endpoint = server.endpoint;
-    this.client = EtcdClient.inProcess(this.#server, undefined);
+    this.client = inProcessClient(this.#server, undefined);
   }
 
   /**
@@ -76,7 +78,7 @@ export class Etcd implements AsyncDisposable {
    * closes it first.
    */
   clientAs(user: User): EtcdClient {
-    const client = EtcdClient.inProcess(this.#server, user);
+    const client = inProcessClient(this.#server, user);
     this.#userClients.add(client);
     client.raw.closed.addEventListener("abort", () => this.#userClients.delete(client), { once: true });
     return client;

@@ -3,9 +3,10 @@
  * socket.
  */
 
-import type { CallChannel, CallOptions, OpenCall } from "../client/channel.ts";
+import { EtcdClient } from "../client/api/etcd-client.ts";
+import type { CallChannel, CallOptions, OpenCall, StreamListener } from "../client/call-channel.ts";
 import { ConnectionClosingError } from "../client/client-error.ts";
-import type { StreamListener } from "../client/http2/stream.ts";
+import { RpcClient, type User } from "../client/rpc-client.ts";
 import { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { systemClock } from "../runtime/system-clock.ts";
@@ -20,7 +21,12 @@ export interface LocalServer {
   failure(): Error | undefined;
 }
 
-export class LocalChannel implements CallChannel {
+/** Creates a client for a server in this process. */
+export function inProcessClient(server: LocalServer, user: User | undefined): EtcdClient {
+  return new EtcdClient(new RpcClient(new LocalChannel(server), { user }));
+}
+
+class LocalChannel implements CallChannel {
   readonly endpoints = ["in-process"];
   readonly connectError = undefined;
   latest: CallChannel["latest"];
@@ -92,8 +98,9 @@ class ListenedCall implements OpenCall {
     void this.#deliver();
   }
 
-  send(message: Uint8Array): void {
+  send(message: Uint8Array, isLast = false): void {
     this.#sent = this.#forward(message, this.#sent);
+    if (isLast) this.halfClose();
   }
 
   /**
@@ -133,7 +140,8 @@ class ListenedCall implements OpenCall {
     try {
       for (let parts = await this.#call.next(); parts !== undefined; parts = await this.#call.next()) {
         if (this.#isFinished) return;
-        if (this.#listener.onMessage(joinParts(parts))) continue;
+        // A copy, because the application may modify its bytes and the server may have cached them.
+        if (this.#listener.onMessage(new Uint8Array(joinParts(parts)))) continue;
         await new Promise<void>((resolve) => {
           this.#onTake = resolve;
         });

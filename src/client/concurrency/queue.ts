@@ -1,95 +1,205 @@
-/** A queue made of the keys under a prefix, ordered by create revision. */
-import type { TxnResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
-import type { Client, RequestOptions } from "../client.ts";
-import { deleteRange, range, txn } from "../methods/kv.ts";
-import { Watcher } from "../watcher.ts";
+/**
+ * Locks and elections: a queue made of the keys under a name, ordered by create revision. The first key holds
+ * the lock or is the leader.
+ */
+import type { PlainInit } from "../../codec/message-table.ts";
+import { errors } from "../../errors/table.ts";
+import type { RangeRequest, RangeResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { Event, KeyValue } from "../../gen/tables/mvccpb/kv.ts";
+import { ClientError, LeaseLostError } from "../client-error.ts";
+import { range, txn } from "../methods/kv.ts";
+import { withRepeatable } from "../methods/method.ts";
+import { prefixEnd } from "../prefix-end.ts";
+import { type RequestOptions, type RpcClient, throwIfContextDone } from "../rpc-client.ts";
+import { Watcher, type WatchRange } from "../watcher.ts";
 import type { Session } from "./session.ts";
 import { before, createdAt, keyOf, oldest, prefixOf } from "./waiter-keys.ts";
 
-const utf8 = (text: string): Uint8Array => Buffer.from(text);
+/** For transactions that only read, or whose comparison fails once they have been applied. */
+const idempotentTxn = withRepeatable(txn, true);
+/** The DELETE value of `mvccpb.Event.type`. */
+const deleted = 1;
+const slash = 0x2f;
 
-export class QueueEntry {
-  readonly key: string;
-  readonly #prefix: Uint8Array;
-  readonly #session: Session;
-  /** The key's create revision; 0 while it is not in the queue. */
-  createRevision = 0n;
+export class Queue {
+  readonly client: RpcClient;
+  readonly prefix: Uint8Array;
+  readonly #includesNested: boolean;
 
-  constructor(session: Session, name: string) {
-    this.#session = session;
-    this.#prefix = prefixOf(utf8(name));
-    this.key = Buffer.from(keyOf(this.#prefix, session.lease)).toString();
+  /** With `includesNested`, the keys of "a/b" also count as keys of "a", as they do in clientv3 and etcdctl. */
+  constructor(client: RpcClient, name: Uint8Array, { includesNested }: { readonly includesNested: boolean }) {
+    this.client = client;
+    this.prefix = prefixOf(name);
+    this.#includesNested = includesNested;
   }
 
-  /** Creates the key unless it exists, and reads the head of the queue. */
-  async enter(
-    value: string,
-    options: RequestOptions,
-  ): Promise<{ response: TxnResponse; head: KeyValue | undefined }> {
-    const key = utf8(this.key);
-    const head = { request_range: oldest(this.#prefix) };
-    const response = await this.#session.client.unary(
-      txn,
-      {
-        compare: [createdAt(key, 0n)],
-        success: [{ request_put: { key, value: utf8(value), lease: this.#session.lease } }, head],
-        failure: [{ request_range: { key } }, head],
-      },
-      options,
-    );
-    this.createRevision = response.succeeded
-      ? (response.header?.revision ?? 0n)
-      : (response.responses[0]?.response_range?.kvs[0]?.create_revision ?? 0n);
-    return { response, head: response.responses[1]?.response_range?.kvs[0] };
+  has({ key }: KeyValue): boolean {
+    return this.#includesNested || !key.includes(slash, this.prefix.length);
   }
 
-  /** Waits until all earlier keys are deleted, watching only the immediate predecessor. */
-  async waitForTurn(options: RequestOptions): Promise<void> {
-    const { client } = this.#session;
+  /** Reads the first key. `kvs` is empty if there is none. */
+  async head(options: RequestOptions): Promise<RangeResponse> {
+    let request: PlainInit<RangeRequest> = oldest(this.prefix);
     for (;;) {
-      const earlier = before(this.#prefix, this.createRevision);
-      const { kvs, header } = await client.unary(range, earlier, options);
-      const [last] = kvs;
-      if (last === undefined) return;
-      await waitForDeletion(client, last.key, header?.revision ?? 0n, options.signal);
+      const response = await this.client.unary(range, request, options);
+      const [first] = response.kvs;
+      if (first === undefined || this.has(first)) return response;
+      request = { ...request, min_create_revision: first.create_revision + 1n };
     }
   }
 
-  /** Deletes the key. */
-  async leave(): Promise<void> {
-    if (this.createRevision === 0n) return;
-    await this.#session.client.unary(deleteRange, { key: utf8(this.key) });
-    this.createRevision = 0n;
+  /** Yields the first key, and again whenever it or its value changes. Ends only by throwing. */
+  async *observe(options: RequestOptions): AsyncGenerator<RangeResponse, never, undefined> {
+    let reported: bigint | undefined;
+    for (let head = await this.head(options); ; ) {
+      const [first] = head.kvs;
+      const modRevision = first?.mod_revision ?? 0n;
+      if (modRevision !== reported) yield head;
+      reported = modRevision;
+      const keys = first ? { key: first.key } : { key: this.prefix, rangeEnd: prefixEnd(this.prefix) };
+      const startRevision = head.header!.revision + 1n;
+      const event = await this.nextEvent({ ...keys, startRevision }, options, ({ kv }) => this.has(kv!));
+      if (event === undefined || event.type === deleted) head = await this.head(options);
+      else {
+        const header = { ...head.header!, revision: event.kv!.mod_revision };
+        head = { header, kvs: [event.kv!], more: false, count: 0n };
+      }
+    }
   }
 
-  /** Like `leave`, but only if the key still has the same create revision. */
-  async leaveIfOwned(): Promise<void> {
-    if (this.createRevision === 0n) return;
-    const key = utf8(this.key);
+  /**
+   * Waits for the first event that `matches`. Returns undefined if the history has been compacted, in which
+   * case the caller must read the current state.
+   */
+  async nextEvent(
+    keys: WatchRange,
+    { signal, requireLeader = false }: RequestOptions,
+    matches: (event: Event) => boolean,
+  ): Promise<Event | undefined> {
+    const watcher = new Watcher(this.client, { requireLeader, signal });
+    try {
+      for await (const { events, failure, compactRevision } of watcher.watch(keys)) {
+        if (compactRevision !== 0n) return undefined;
+        if (failure !== undefined) throw failure;
+        const event = events.find(matches);
+        if (event !== undefined) return event;
+      }
+      throw new ClientError(errors.contextCanceled());
+    } finally {
+      watcher.close();
+    }
+  }
+}
+
+const isDeletion = ({ type }: Event): boolean => type === deleted;
+
+/** One session's key in a queue. */
+export class QueueEntry {
+  readonly key: Uint8Array;
+  readonly #queue: Queue;
+  readonly #session: Session;
+  /** The key's create revision; 0 until it is known to be in the queue. */
+  createRevision = 0n;
+  /** The store revision at which the key was found to be the first; 0 before that. */
+  revision = 0n;
+
+  constructor(queue: Queue, session: Session) {
+    this.#queue = queue;
+    this.#session = session;
+    this.key = keyOf(queue.prefix, session.lease);
+  }
+
+  /**
+   * Enters the queue with `value` and waits until all earlier keys are deleted. With `waits: false`, returns
+   * false instead of waiting. The key may remain after a failure: call `leave` or revoke the lease.
+   * @throws LeaseLostError if the key is deleted while it waits.
+   */
+  async acquire(value: Uint8Array, options: RequestOptions, { waits = true } = {}): Promise<boolean> {
+    if (await this.#enter(value, options)) return true;
+    for (;;) {
+      const { predecessor, revision } = await this.#findPredecessor(options);
+      if (predecessor === undefined) {
+        this.revision = revision;
+        return true;
+      }
+      if (!waits) return false;
+      // Watching only the immediate predecessor wakes one waiter per release.
+      await this.#queue.nextEvent(
+        { key: predecessor.key, startRevision: revision + 1n },
+        options,
+        isDeletion,
+      );
+    }
+  }
+
+  /** Creates the key, or updates its value if it exists. Returns whether it is the first key. */
+  async #enter(value: Uint8Array, options: RequestOptions): Promise<boolean> {
+    const { key } = this;
+    const head = { request_range: oldest(this.#queue.prefix) };
+    const request = {
+      compare: [createdAt(key, 0n)],
+      success: [{ request_put: { key, value, lease: this.#session.lease } }, head],
+      failure: [{ request_range: { key } }, head],
+    };
+    const { header, responses } = await this.#queue.client.unary(idempotentTxn, request, options);
+    const [existing, first] = responses.map(({ response_range }) => response_range?.kvs[0]);
+    this.createRevision = existing?.create_revision ?? header!.revision;
+    if (existing !== undefined && !isEqual(existing.value, value)) await this.proclaim(value, options);
+    if (first?.create_revision !== this.createRevision) return false;
+    this.revision = header!.revision;
+    return true;
+  }
+
+  /** Reads the previous key in the queue, at a revision at which this entry's key still exists. */
+  async #findPredecessor(
+    options: RequestOptions,
+  ): Promise<{ predecessor: KeyValue | undefined; revision: bigint }> {
+    const compare = [createdAt(this.key, this.createRevision)];
+    for (let bound = this.createRevision; ; ) {
+      const success = [{ request_range: before(this.#queue.prefix, bound) }];
+      const response = await this.#queue.client.unary(idempotentTxn, { compare, success }, options);
+      if (!response.succeeded) throw new LeaseLostError("mutex: session is expired");
+      const predecessor = response.responses[0]?.response_range?.kvs[0];
+      if (predecessor === undefined || this.#queue.has(predecessor)) {
+        return { predecessor, revision: response.header!.revision };
+      }
+      bound = predecessor.create_revision;
+    }
+  }
+
+  /**
+   * Replaces the key's value.
+   * @throws LeaseLostError if the key has been deleted.
+   */
+  async proclaim(value: Uint8Array, options: RequestOptions): Promise<void> {
+    const { key } = this;
+    const success = [{ request_put: { key, value, lease: this.#session.lease } }];
     const compare = [createdAt(key, this.createRevision)];
-    await this.#session.client.unary(txn, { compare, success: [{ request_delete_range: { key } }] });
+    const { succeeded } = await this.#queue.client.unary(txn, { compare, success }, options);
+    if (!succeeded) throw new LeaseLostError("election: not leader");
+  }
+
+  /** Resolves when the acquired key has been deleted. */
+  async waitForDeletion(options: RequestOptions): Promise<void> {
+    const { key } = this;
+    for (let { revision } = this; ; ) {
+      if (await this.#queue.nextEvent({ key, startRevision: revision + 1n }, options, isDeletion)) return;
+      throwIfContextDone(options);
+      const { kvs, header } = await this.#queue.client.unary(range, { key }, options);
+      if (kvs[0]?.create_revision !== this.createRevision) return;
+      revision = header!.revision;
+    }
+  }
+
+  /** Deletes the key, also if the outcome of creating it is unknown. */
+  async leave(options: RequestOptions = {}): Promise<void> {
+    const { key, createRevision } = this;
+    const compare = createRevision === 0n ? [] : [createdAt(key, createRevision)];
+    const success = [{ request_delete_range: { key } }];
+    await this.#queue.client.unary(idempotentTxn, { compare, success }, options);
     this.createRevision = 0n;
   }
 }
 
-async function waitForDeletion(
-  client: Client,
-  key: Uint8Array,
-  startRevision: bigint,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const watcher = new Watcher(client, { requireLeader: false });
-  const stop = (): void => watcher.close();
-  signal?.addEventListener("abort", stop, { once: true });
-  try {
-    for await (const { events, error } of watcher.watch({ key, startRevision })) {
-      if (error !== undefined) throw new Error(error);
-      if (events.some(({ type }) => type === 1)) return;
-    }
-    throw new Error(signal?.aborted ? "context canceled" : "lost watcher waiting for delete");
-  } finally {
-    signal?.removeEventListener("abort", stop);
-    watcher.close();
-  }
-}
+const isEqual = (a: Uint8Array, b: Uint8Array): boolean =>
+  a.length === b.length && a.every((byte, at) => byte === b[at]);

@@ -1,40 +1,50 @@
 /** A lease that is kept alive for as long as its owner runs. Locks and elections attach their keys to it. */
-import type { Client } from "../client.ts";
-import { keepAlive } from "../lease-keep-alive.ts";
+import { LeaseRenewer } from "../lease-keep-alive.ts";
 import { leaseGrant } from "../methods/lease.ts";
+import type { RequestOptions, RpcClient } from "../rpc-client.ts";
+import { remainingMs } from "../waiting.ts";
 
 export class Session {
-  readonly client: Client;
+  readonly client: RpcClient;
   readonly lease: bigint;
-  /** Resolves when the lease has expired or is no longer renewed. */
+  /** The TTL that the server granted, which may be longer than the requested one. */
+  readonly ttlSeconds: number;
+  /** Resolves when the lease is lost or no longer renewed. */
   readonly ended: Promise<void>;
-  readonly #stop = new AbortController();
+  readonly #renewer: LeaseRenewer;
 
-  private constructor(client: Client, lease: bigint, ttlSeconds: number) {
+  private constructor(client: RpcClient, lease: bigint, ttlSeconds: number, sentMs: number) {
     this.client = client;
     this.lease = lease;
-    this.ended = this.#keepAlive(ttlSeconds);
+    this.ttlSeconds = ttlSeconds;
+    this.#renewer = new LeaseRenewer(client, lease, { ttlSeconds, sentMs });
+    this.ended = this.#keepAlive(remainingMs(sentMs + (ttlSeconds * 1000) / 3));
   }
 
   /**
-   * Grants a lease and starts renewing it.
+   * Grants a lease and starts renewing it. If the response is lost, or so late that half of the TTL may have
+   * passed, grants another lease. The first one has no keys and expires.
    * @throws ClientError if the grant fails.
    */
-  static async open(client: Client, ttlSeconds: number): Promise<Session> {
-    const { ID, TTL } = await client.unary(leaseGrant, { TTL: BigInt(ttlSeconds) });
-    return new Session(client, ID, Number(TTL));
-  }
-
-  async #keepAlive(ttlSeconds: number): Promise<void> {
-    try {
-      for await (const _ of keepAlive(this.client, this.lease, this.#stop.signal, ttlSeconds));
-    } catch {
-      // Callers only need to know that renewal has stopped.
+  static async open(client: RpcClient, ttlSeconds: number, options: RequestOptions = {}): Promise<Session> {
+    for (;;) {
+      const sentMs = performance.now();
+      const { ID, TTL } = await client.unary(leaseGrant, { TTL: BigInt(ttlSeconds) }, options);
+      if (remainingMs(sentMs + Number(TTL) * 500) > 0) return new Session(client, ID, Number(TTL), sentMs);
     }
   }
 
-  /** Stops renewing the lease and lets it expire. */
-  orphan(): void {
-    this.#stop.abort();
+  /** Aborts when the lease is lost, with a `LeaseLostError`, or when it is orphaned. */
+  get signal(): AbortSignal {
+    return this.#renewer.signal;
+  }
+
+  async #keepAlive(firstDelayMs: number): Promise<void> {
+    for await (const _ of this.#renewer.renewals(firstDelayMs));
+  }
+
+  /** Stops renewing the lease and lets it expire. `signal` aborts with `reason`. */
+  orphan(reason?: unknown): void {
+    this.#renewer.stop(reason);
   }
 }

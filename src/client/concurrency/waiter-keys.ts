@@ -12,11 +12,12 @@ import {
   RangeRequest_SortTarget,
 } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { prefixEnd } from "../prefix-end.ts";
+import { joinBytes, toBytes } from "../text.ts";
 
 /** The common prefix of all waiter keys under `name`. */
-export const prefixOf = (name: Uint8Array): Uint8Array => Buffer.concat([name, Buffer.from("/")]);
+export const prefixOf = (name: Uint8Array): Uint8Array => joinBytes(name, toBytes("/"));
 export const keyOf = (prefix: Uint8Array, lease: bigint): Uint8Array =>
-  Buffer.concat([prefix, Buffer.from(lease.toString(16))]);
+  joinBytes(prefix, toBytes(lease.toString(16)));
 
 /** A range request for the oldest waiter key. */
 export const oldest = (prefix: Uint8Array): PlainInit<RangeRequest> =>

@@ -36,8 +36,9 @@ import {
   settingInitialWindowSize,
   settingMaxConcurrentStreams,
 } from "../../transport/http2/protocol.ts";
+import type { StreamListener } from "../call-channel.ts";
 import { ConnectionClosingError } from "../client-error.ts";
-import { ClientStream, type StreamListener } from "./stream.ts";
+import { ClientStream } from "./stream.ts";
 
 /** The receive window of a stream: the number of bytes that a server may send ahead of the reader. */
 export const streamWindowBytes = 1024 * 1024;
@@ -58,6 +59,8 @@ const socketHighWaterBytes = 256 * 1024;
  * The connection accepts no new calls once its stream IDs reach this value, just below the protocol's limit.
  */
 const lastUsableStreamId = 0x7ffffff0;
+/** grpc-go closes a connection after three early pings, unless it has sent a response in between. */
+const probesMax = 2;
 
 export interface KeepAlive {
   /** Idle time after which the client pings the server; 0 disables pings. */
@@ -66,6 +69,8 @@ export interface KeepAlive {
   readonly timeoutMs: number;
   /** Send pings even when no call is open. */
   readonly withoutCalls?: boolean;
+  /** Also ping when the server has sent nothing for this long after the start of a call. Default: never. */
+  readonly probeAfterMs?: number;
 }
 
 /** Shared by all connections of the process. */
@@ -97,6 +102,13 @@ export class ClientConnection {
   #lastReadAt = performance.now();
   #timer: ReturnType<typeof setInterval> | undefined;
   #pingedAt: number | undefined;
+  /** When the first call since the last read was started. */
+  #unansweredSince: number | undefined;
+  /** Early pings since the last response frame. */
+  #probes = 0;
+  readonly #retired = Promise.withResolvers<void>();
+  /** Resolves when the connection accepts no more calls: it is closed or draining. */
+  readonly retired: Promise<void> = this.#retired.promise;
   #onClosed: (() => void) | undefined;
   readonly #prefaceReceived = Promise.withResolvers<void>();
   /**
@@ -141,14 +153,20 @@ export class ClientConnection {
     ]);
     this.frames.windowUpdate(0, connectionWindowBytes - defaultInitialWindow);
     if (keepAlive.timeMs > 0) {
-      this.#timer = setInterval(() => this.#checkKeepAlive(), Math.max(100, keepAlive.timeMs / 2));
+      const { timeMs, probeAfterMs = timeMs } = keepAlive;
+      this.#timer = setInterval(() => this.#checkKeepAlive(), Math.max(100, probeAfterMs / 2));
       this.#timer.unref?.();
     }
   }
 
   /** Whether new calls may start on this connection. */
   get isUsable(): boolean {
-    return this.#ended === undefined && !this.#isDraining && this.#nextId < lastUsableStreamId;
+    return this.#ended === undefined && !this.#isDraining;
+  }
+
+  /** Whether the server has left a call, and the ping that followed it, without a response so far. */
+  get isSuspect(): boolean {
+    return this.#probes > 0 && this.#pingedAt !== undefined;
   }
 
   /** The `ip:port` of both ends; empty if the socket does not know it. */
@@ -177,6 +195,8 @@ export class ClientConnection {
   #start(stream: ClientStream): void {
     const id = this.#nextId;
     this.#nextId += 2;
+    if (this.#nextId >= lastUsableStreamId) this.#drain();
+    this.#unansweredSince ??= performance.now();
     this.#streams.set(id, stream);
     this.frames.headers(id, stream.headerBlock, false);
     stream.start(id, this.initialSendWindow);
@@ -215,7 +235,16 @@ export class ClientConnection {
       this.close();
       return;
     }
-    while (this.#waiting.length > 0 && this.#streams.size < this.#maxStreams) {
+    this.#startWaiting();
+  }
+
+  #drain(): void {
+    this.#isDraining = true;
+    this.#retired.resolve();
+  }
+
+  #startWaiting(): void {
+    while (!this.#isDraining && this.#waiting.length > 0 && this.#streams.size < this.#maxStreams) {
       this.#start(this.#waiting.shift()!);
     }
   }
@@ -228,6 +257,7 @@ export class ClientConnection {
   #end(error: EtcdError): void {
     if (this.#ended !== undefined) return;
     this.#ended = error;
+    this.#retired.resolve();
     this.#prefaceReceived.reject(new Error(error.message.replace("from server", "server preface")));
     clearInterval(this.#timer);
     // Make a best effort to send the remaining frames, such as a cancellation.
@@ -245,6 +275,7 @@ export class ClientConnection {
   #read(chunk: Buffer): void {
     this.#lastReadAt = performance.now();
     this.#pingedAt = undefined;
+    this.#unansweredSince = undefined;
     try {
       this.#reader.read(chunk, 0);
     } catch (error) {
@@ -265,16 +296,17 @@ export class ClientConnection {
       new IoAwareTimer(0, () => {
         if (this.#pingedAt === pingedAt) this.#end(timeoutError);
       });
-    } else if (
-      (this.#streams.size > 0 || this.#keepAlive.withoutCalls === true) &&
-      now - this.#lastReadAt >= this.#keepAlive.timeMs
-    ) {
-      this.#pingedAt = now;
-      this.frames.ping(Buffer.alloc(8), 0, false);
+      return;
     }
+    const { timeMs, withoutCalls = false, probeAfterMs = Number.POSITIVE_INFINITY } = this.#keepAlive;
+    if (this.#probes < probesMax && now - (this.#unansweredSince ?? now) >= probeAfterMs) this.#probes++;
+    else if ((this.#streams.size === 0 && !withoutCalls) || now - this.#lastReadAt < timeMs) return;
+    this.#pingedAt = now;
+    this.frames.ping(Buffer.alloc(8), 0, false);
   }
 
   #onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): void {
+    if (type === frameData || type === frameHeaders) this.#probes = 0;
     if (type === frameData) this.#onData(flags, id, bytes, start, end);
     else if (type === frameHeaders || type === frameContinuation) {
       this.#onHeaders(type, flags, id, bytes, start, end);
@@ -339,6 +371,7 @@ export class ClientConnection {
     this.frames.settingsAck();
     this.#prefaceReceived.resolve();
     for (const stream of this.#streams.values()) stream.flush();
+    this.#startWaiting();
   }
 
   #onWindowUpdate(id: number, increment: number): void {
@@ -364,7 +397,7 @@ export class ClientConnection {
   }
 
   #onGoaway(lastId: number, bytes: Buffer, start: number, end: number): void {
-    this.#isDraining = true;
+    this.#drain();
     const code = bytes.readUInt32BE(start + 4);
     const text = bytes.toString("latin1", start + 8, end);
     const error = new EtcdError(

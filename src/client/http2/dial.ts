@@ -9,13 +9,15 @@ export interface DialOptions {
   /** TLS options; undefined if the client has none. */
   readonly tls: ConnectionOptions | undefined;
   readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
 }
 
 /**
  * Connects to `endpoint` and performs the TLS handshake if required.
  * @throws Error with grpc-go's text.
  */
-export async function dial(endpoint: Endpoint, { tls, timeoutMs }: DialOptions): Promise<Socket> {
+export async function dial(endpoint: Endpoint, options: DialOptions): Promise<Socket> {
+  const { tls } = options;
   const isSecure = endpoint.tls === "always" || (endpoint.tls === "if-configured" && tls !== undefined);
   if ("port" in endpoint.address && endpoint.address.port > 65_535) {
     const { port } = endpoint.address;
@@ -23,7 +25,7 @@ export async function dial(endpoint: Endpoint, { tls, timeoutMs }: DialOptions):
   }
   const lookup = await lookupFor(endpoint);
   const connecting = connect({ ...endpoint.address, ...(lookup && { lookup }) });
-  const socket = await waitForSocket(connecting, "connect", timeoutMs, (error) => dialText(endpoint, error));
+  const socket = await waitForSocket(connecting, "connect", options, (error) => dialText(endpoint, error));
   socket.setNoDelay(true);
   if (!isSecure) return socket;
   const { connectVerified, verified } = await import("../../transport/tls/connect-verified.ts");
@@ -38,7 +40,7 @@ export async function dial(endpoint: Endpoint, { tls, timeoutMs }: DialOptions):
   await waitForSocket(
     secure,
     verified,
-    timeoutMs,
+    options,
     (error) => `transport: authentication handshake failed: ${handshakeText(error)}`,
   );
   return secure;
@@ -53,13 +55,14 @@ async function lookupFor({ address }: Endpoint): Promise<LookupFunction | undefi
 function waitForSocket<S extends Socket>(
   socket: S,
   event: string,
-  timeoutMs: number,
+  { timeoutMs, signal }: DialOptions,
   formatError: (error: Error) => string,
 ): Promise<S> {
   return new Promise((resolve, reject) => {
     const timer = new IoAwareTimer(timeoutMs, () => fail(new Error("i/o timeout")));
     const cleanUp = (): void => {
       timer.cancel();
+      signal?.removeEventListener("abort", onAbort);
       socket.removeListener("error", fail);
       socket.removeListener("close", onClose);
       socket.removeListener(event, onReady);
@@ -71,6 +74,7 @@ function waitForSocket<S extends Socket>(
       reject(new Error(formatError(error), { cause: error }));
     };
     const onClose = (): void => fail(new Error("EOF"));
+    const onAbort = (): void => fail(new Error("operation was canceled"));
     const onReady = (): void => {
       cleanUp();
       resolve(socket);
@@ -78,6 +82,8 @@ function waitForSocket<S extends Socket>(
     socket.once("error", fail);
     socket.once("close", onClose);
     socket.once(event, onReady);
+    signal?.addEventListener("abort", onAbort);
+    if (signal?.aborted) onAbort();
   });
 }
 

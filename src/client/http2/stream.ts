@@ -5,20 +5,12 @@ import { parseReason } from "../../errors/reasons.ts";
 import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
 import type { FrameWriter } from "../../transport/http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../../transport/http2/protocol.ts";
+import type { StreamListener } from "../call-channel.ts";
+import { StreamResetError } from "../client-error.ts";
 
 /** A stream sends a WINDOW_UPDATE after this many bytes, a quarter of its window. */
 const streamWindowUpdateBytes = 256 * 1024;
 const emptyPayload = new Uint8Array(0);
-
-export interface StreamListener {
-  /** Receives one message. Return false to pause delivery until `resume` is called. */
-  onMessage(message: Uint8Array): boolean;
-  /**
-   * Called when the call ends; `error` is undefined for status OK. `isUnprocessed` means that the server
-   * certainly did not process the call, so it is safe to retry.
-   */
-  onEnd(error: EtcdError | undefined, isUnprocessed: boolean): void;
-}
 
 /** What a stream needs from its connection. */
 export interface StreamConnection {
@@ -62,12 +54,15 @@ export class ClientStream {
     this.flush();
   }
 
-  /** Queues one message. */
-  send(message: Uint8Array): void {
+  /** Queues one message. `isLast` also half-closes the stream, in the same frame. */
+  send(message: Uint8Array, isLast = false): void {
     if (this.#isDone || this.#isHalfClosed) return;
-    const prefix = Buffer.alloc(messagePrefixBytes);
-    prefix.writeUInt32BE(message.length, 1);
-    this.#output.push(Buffer.concat([prefix, message]));
+    const framed = Buffer.allocUnsafe(messagePrefixBytes + message.length);
+    framed[0] = 0;
+    framed.writeUInt32BE(message.length, 1);
+    framed.set(message, messagePrefixBytes);
+    this.#output.push(framed);
+    this.#isHalfClosed = isLast;
     this.flush();
   }
 
@@ -189,7 +184,9 @@ export class ClientStream {
         );
         return;
       }
-      this.#isPaused = !this.#listener.onMessage(deframer.take());
+      // Applications receive views of the message, which must be plain arrays whatever its size.
+      const { buffer, byteOffset, length } = deframer.take();
+      this.#isPaused = !this.#listener.onMessage(new Uint8Array(buffer, byteOffset, length));
     }
     if (this.#status !== undefined && !this.#isPaused && !deframer.hasMessage) this.#notifyEnd(this.#status);
   }
@@ -208,7 +205,7 @@ export class ClientStream {
           : isUnprocessed
             ? GrpcCode.unavailable
             : GrpcCode.internal;
-    this.fail(new EtcdError(grpc, `stream terminated by RST_STREAM with error code: ${codeName}`), {
+    this.fail(new StreamResetError(grpc, `stream terminated by RST_STREAM with error code: ${codeName}`), {
       isUnprocessed,
     });
   }

@@ -20,4 +20,4 @@ export const {
   roleDelete,
   roleGrantPermission,
   roleRevokePermission,
-} = clientMethods(Auth, ["userGet", "userList", "roleGet", "roleList"]);
+} = clientMethods(Auth, ["authenticate", "userGet", "userList", "roleGet", "roleList"]);

@@ -29,3 +29,11 @@ export function clientMethods<Service>(
   });
   return Object.fromEntries(methods) as Methods<Service>;
 }
+
+/** Overrides `isRepeatable`, for a request that is safer or less safe to retry than its method in general. */
+export function withRepeatable<M extends { readonly isRepeatable: boolean }>(
+  method: M,
+  isRepeatable: boolean,
+): M {
+  return { ...method, isRepeatable };
+}

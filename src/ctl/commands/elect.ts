@@ -1,11 +1,12 @@
 /** `elect`: campaigns with a proposal or, with -l, observes the leader. */
-import { Election, observe } from "../../client/concurrency/election.ts";
+import { Queue } from "../../client/concurrency/queue.ts";
 import { Session } from "../../client/concurrency/session.ts";
 import { range } from "../../client/methods/kv.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { aborted, untilSignal } from "../signals.ts";
 import { textOf } from "../words.ts";
+import { acquire } from "./lock.ts";
 
 const ttlSeconds = 60;
 
@@ -31,7 +32,10 @@ type ConnectedClient = Awaited<ReturnType<CtlCall["client"]>>;
 async function watchLeaders(call: CtlCall, client: ConnectedClient, name: string): Promise<void> {
   const signal = untilSignal();
   try {
-    for await (const leader of observe(client, name, signal)) await call.display("get", leader);
+    const queue = new Queue(client, Buffer.from(name), { includesNested: true });
+    for await (const { header, kvs } of queue.observe({ signal })) {
+      if (kvs.length > 0) await call.display("get", { header, kvs, more: false, count: 0n });
+    }
   } catch (error) {
     if (error instanceof Exit) throw error;
     // The failure is reported below as "observer lost".
@@ -46,17 +50,13 @@ async function campaign(
   proposal: string,
 ): Promise<void> {
   const session = await orExit(Session.open(client, ttlSeconds));
-  const election = new Election(session, name);
   const signal = untilSignal();
-  await orExit(election.campaign(proposal, signal));
-  await call.display(
-    "get",
-    await orExit(client.unary(range, { key: Buffer.from(election.key) }, { signal })),
-  );
+  const candidate = await orExit(acquire(session, name, proposal, signal));
+  await call.display("get", await orExit(client.unary(range, { key: candidate.key }, { signal })));
   const isOver = await Promise.race([
     aborted(signal).then(() => false),
     session.ended.then(() => !signal.aborted),
   ]);
   if (isOver) throw new Exit(ExitCode.error, "elect: session expired");
-  await orExit(election.resign());
+  await orExit(candidate.leave());
 }

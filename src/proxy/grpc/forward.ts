@@ -1,6 +1,5 @@
 /** Forwards unary and server-streaming calls to an upstream server. */
-import type { OpenCall } from "../../client/channel.ts";
-import type { StreamListener } from "../../client/http2/stream.ts";
+import type { OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { finish, type Steps } from "../../lib/steps.ts";

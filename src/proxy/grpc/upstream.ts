@@ -1,8 +1,7 @@
 /** Calls to the upstream servers. A client's request is forwarded with its metadata and deadline. */
 
-import type { CallChannel, OpenCall } from "../../client/channel.ts";
+import type { CallChannel, OpenCall, StreamListener } from "../../client/call-channel.ts";
 import { ConnectionClosingError } from "../../client/client-error.ts";
-import type { StreamListener } from "../../client/http2/stream.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";

@@ -3,7 +3,7 @@
  * renewal, and all clients with the same token share one upstream stream. A client only gets the response to
  * a renewal that was sent after its own request.
  */
-import type { OpenCall } from "../../../client/channel.ts";
+import type { OpenCall } from "../../../client/call-channel.ts";
 import { encodeLeaseId } from "../../../codec/lease.ts";
 import { Reader } from "../../../codec/protowire-read.ts";
 import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";

@@ -2,7 +2,7 @@
  * One upstream watch stream, shared by all clients with the same token. If it breaks, it is reopened and each
  * watch resumes after the last revision received. Clients that require a leader get the error instead.
  */
-import type { OpenCall } from "../../../client/channel.ts";
+import type { OpenCall } from "../../../client/call-channel.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
 import type { PlainInit } from "../../../codec/message-table.ts";
 import { encode } from "../../../codec/messages.ts";

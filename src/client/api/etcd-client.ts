@@ -1,0 +1,87 @@
+/** The public client. The same class serves embedded servers, remote clusters and browsers. */
+import type { RpcClient } from "../rpc-client.ts";
+import type { Bytes } from "../text.ts";
+import { Keyspace } from "./keyspace.ts";
+import { KeyValues } from "./kv.ts";
+import { Leases } from "./leases.ts";
+import { acquire, Election, HeldLock, type LockOptions, queueOf } from "./lock.ts";
+import { Watcher, type WatchOptions } from "./watcher.ts";
+
+/** The keys under one prefix, with every operation on them. A client is the namespace with the empty prefix. */
+export class Namespace {
+  /** Reads, writes and transactions. */
+  readonly kv: KeyValues;
+  /** Leases. They belong to the cluster, so one lease can have keys in several namespaces. */
+  readonly lease: Leases;
+  readonly #space: Keyspace;
+
+  /** Use `client.namespace()`. */
+  constructor(space: Keyspace) {
+    this.#space = space;
+    this.kv = new KeyValues(space);
+    this.lease = new Leases(space);
+  }
+
+  /**
+   * Returns a view that adds `prefix` to every key, lock name and election name, and removes it from results.
+   * No range reaches outside the prefix. The view shares the client's connections and needs no cleanup.
+   */
+  namespace(prefix: Bytes): Namespace {
+    return new Namespace(this.#space.nested(prefix));
+  }
+
+  /**
+   * Watches a key or range. Resolves once the server has created the watch; all later changes are reported.
+   * @throws ClientError if the server rejects the watch, for example with `permissionDenied`.
+   */
+  watch(key: Bytes, options?: WatchOptions): Promise<Watcher> {
+    return Watcher.open(this.#space, key, options);
+  }
+
+  /**
+   * Acquires a cluster-wide lock. Waiters acquire it in the order of their arrival. It is not reentrant.
+   * @throws LeaseLostError if the waiter's lease is lost while it waits.
+   */
+  async lock(name: Bytes, options: LockOptions = {}): Promise<HeldLock> {
+    const space = this.#space;
+    return new HeldLock((await acquire(space, queueOf(space, name), { value: "", waits: true }, options))!);
+  }
+
+  /** Like `lock`, but returns undefined instead of waiting if the lock is held. */
+  async tryLock(name: Bytes, options: LockOptions = {}): Promise<HeldLock | undefined> {
+    const space = this.#space;
+    const acquired = await acquire(space, queueOf(space, name), { value: "", waits: false }, options);
+    return acquired && new HeldLock(acquired);
+  }
+
+  /** Returns the election with this name. Nothing is sent until one of its methods is called. */
+  election(name: Bytes): Election {
+    return new Election(this.#space, name);
+  }
+}
+
+export class EtcdClient extends Namespace implements AsyncDisposable {
+  /**
+   * Calls any etcd RPC, using the descriptors from "etclite/methods": `raw.unary(cluster.memberList, {})`. These
+   * calls have no default timeout.
+   */
+  readonly raw: RpcClient;
+
+  /** Use `connect()`, or the `client` of an embedded server. */
+  constructor(raw: RpcClient, timeoutMs?: number) {
+    super(new Keyspace(raw, timeoutMs));
+    this.raw = raw;
+  }
+
+  /**
+   * Cancels all calls, ends all watches and closes the connections, so that the process can exit. Leases and
+   * locks that are still held are reported as lost, and expire after their TTL. Idempotent.
+   */
+  close(): void {
+    this.raw.close();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+  }
+}

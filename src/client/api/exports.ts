@@ -1,0 +1,32 @@
+/** The exports that "etclite" and both builds of "etclite/client" share. */
+/// <reference lib="esnext.disposable" preserve="true" />
+export { GrpcCode } from "../../errors/etcd-error.ts";
+export type { ErrorReason } from "../../errors/reasons.ts";
+export {
+  ClientError,
+  CompactedError,
+  ConnectionError,
+  LeaseLostError,
+  OutcomeUnknownError,
+  TimeoutError,
+} from "../client-error.ts";
+export type { User } from "../rpc-client.ts";
+export type { Bytes } from "../text.ts";
+export type { ConnectOptions, TlsOptions } from "./connect.ts";
+export { EtcdClient, Namespace } from "./etcd-client.ts";
+export { KeyValue } from "./key-value.ts";
+export type { CallOptions, KeyRange } from "./keyspace.ts";
+export {
+  type DeleteOptions,
+  type GetOptions,
+  KeyValues,
+  type ListOptions,
+  type PutOptions,
+  type ScanOptions,
+  type UpdateOptions,
+} from "./kv.ts";
+export { HeldLease, Leases } from "./leases.ts";
+export { Election, HeldLock, Leadership, type LockOptions } from "./lock.ts";
+export { type Operation, op } from "./operations.ts";
+export { type Comparison, compare, type Operator, Txn, type TxnResult } from "./txn.ts";
+export { type WatchEvent, Watcher, type WatchOptions } from "./watcher.ts";

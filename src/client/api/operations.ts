@@ -1,0 +1,116 @@
+/** The reads and writes of the key-value API. `KeyValues` sends one at a time, and `Txn` several atomically. */
+import type { PlainInit } from "../../codec/message-table.ts";
+import type * as wire from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { Bytes } from "../text.ts";
+import { bytesOf, checkOptions, jsonOf, oneOf, type Rules, rule } from "./arguments.ts";
+import type { KeyValue } from "./key-value.ts";
+import { type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
+
+export interface LeaseOption {
+  /** Attaches the key to this lease, so that it is deleted with it. A put without a lease detaches the key. */
+  readonly lease?: bigint | undefined;
+}
+
+export interface RevisionOption {
+  /** Reads at this past revision instead of the latest one. */
+  readonly revision?: bigint | undefined;
+}
+
+export interface Selection extends RevisionOption, KeyRange {
+  /** Maximum number of keys to return. Default: no limit. */
+  readonly limit?: number | bigint | undefined;
+  /** Returns empty values. */
+  readonly keysOnly?: boolean | undefined;
+  /** Default: "key". */
+  readonly sortBy?: "key" | "version" | "createRevision" | "modRevision" | "value" | undefined;
+  /** Default: "ascending". */
+  readonly order?: "ascending" | "descending" | undefined;
+}
+
+/** In the order of `RangeRequest.SortTarget`. */
+const sortTargets = ["key", "version", "createRevision", "modRevision", "value"];
+
+export const leaseRules: Rules = { lease: rule.id };
+export const revisionRules: Rules = { revision: rule.natural };
+export const selectionRules: Rules = {
+  ...rangeRules,
+  ...revisionRules,
+  limit: rule.natural,
+  keysOnly: rule.boolean,
+  sortBy: oneOf(sortTargets),
+  order: oneOf(["ascending", "descending"]),
+};
+
+export function rangeRequest(space: Keyspace, from: Bytes, options: Selection, serializable = false) {
+  const { revision = 0n, limit = 0n, keysOnly, sortBy = "key", order } = options;
+  const { key, range_end } = space.range(from, options);
+  return {
+    key,
+    range_end,
+    limit: BigInt(limit),
+    revision: BigInt(revision),
+    sort_order: order === "descending" ? 2 : sortBy === "key" ? 0 : 1,
+    sort_target: sortTargets.indexOf(sortBy),
+    serializable,
+    keys_only: keysOnly,
+  } satisfies PlainInit<wire.RangeRequest>;
+}
+
+const valueRule = ["a string or Uint8Array (use putJson for other values)", rule.bytes[1]] as const;
+
+export function putRequest(space: Keyspace, key: Bytes, value: Bytes, { lease = 0n }: LeaseOption) {
+  return { key: space.key(key), value: bytesOf("value", value, valueRule), lease: BigInt(lease) };
+}
+
+/** One step of a transaction, with a result of type `Result`. Create it with `op`. */
+export interface Operation<Result> {
+  /** For use by `Txn`. */
+  readonly request: (space: Keyspace) => PlainInit<wire.RequestOp>;
+  /** For use by `Txn`. */
+  readonly result: (space: Keyspace, response: wire.ResponseOp, revision: bigint) => Result;
+}
+
+/** The operations of a transaction. Each has the arguments and the result of the `kv` method with its name. */
+export const op = {
+  get(key: Bytes, options: RevisionOption = {}): Operation<KeyValue | undefined> {
+    checkOptions(options, revisionRules);
+    const { request, result } = op.list(key, options);
+    return { request, result: (...response) => result(...response)[0] };
+  },
+
+  list(key: Bytes, options: Selection = {}): Operation<KeyValue[]> {
+    checkOptions(options, selectionRules);
+    return {
+      request: (space) => ({ request_range: rangeRequest(space, key, options) }),
+      result: (space, { response_range }) => response_range!.kvs.map((kv) => space.keyValue(kv)),
+    };
+  },
+
+  count(key: Bytes, options: KeyRange & RevisionOption = {}): Operation<bigint> {
+    checkOptions(options, { ...rangeRules, ...revisionRules });
+    return {
+      request: (space) => ({ request_range: { ...rangeRequest(space, key, options), count_only: true } }),
+      result: (_, { response_range }) => response_range!.count,
+    };
+  },
+
+  put(key: Bytes, value: Bytes, options: LeaseOption = {}): Operation<bigint> {
+    checkOptions(options, leaseRules);
+    return {
+      request: (space) => ({ request_put: putRequest(space, key, value, options) }),
+      result: (_space, _response, revision) => revision,
+    };
+  },
+
+  putJson(key: Bytes, value: unknown, options: LeaseOption = {}): Operation<bigint> {
+    return op.put(key, jsonOf(value), options);
+  },
+
+  delete(key: Bytes, options: KeyRange = {}): Operation<bigint> {
+    checkOptions(options, rangeRules);
+    return {
+      request: (space) => ({ request_delete_range: space.range(key, options) }),
+      result: (_, { response_delete_range }) => response_delete_range!.deleted,
+    };
+  },
+};

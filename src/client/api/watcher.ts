@@ -1,0 +1,123 @@
+/** The watch API. Each watch has a stream of its own, so a slow consumer delays no other watch. */
+import { errors } from "../../errors/table.ts";
+import { ClientError, ConnectionClosingError } from "../client-error.ts";
+import { range } from "../methods/kv.ts";
+import type { Bytes } from "../text.ts";
+import { childController, pause, remainingMs } from "../waiting.ts";
+import { type Watch, Watcher as WatchStream } from "../watcher.ts";
+import { checkOptions, rule } from "./arguments.ts";
+import type { KeyValue } from "./key-value.ts";
+import { callRules, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
+
+export interface WatchOptions extends KeyRange {
+  /** The first revision to report, which may be in the past. By default, only future changes are reported. */
+  readonly startRevision?: bigint | undefined;
+  /** Includes the previous key-value pair in each event. */
+  readonly previous?: boolean | undefined;
+  /** The time limit for creating the watch. Default: the client's, 15 s. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the watch. The loop throws the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface WatchEvent {
+  readonly type: "put" | "delete";
+  /** The key after the change. `modRevision` is the event's revision. A deleted key has an empty value. */
+  readonly kv: KeyValue;
+  /** The key before the change, if `previous` was requested and that version has not been compacted. */
+  readonly previous: KeyValue | undefined;
+}
+
+const watchRules = { ...callRules, ...rangeRules, startRevision: rule.natural, previous: rule.boolean };
+/** The DELETE value of `mvccpb.Event.type`. */
+const deleted = 1;
+const progressIntervalMs = 30_000;
+
+/**
+ * An async iterable of changes, in revision order. After a disconnect, the watch resumes on any member that
+ * has a leader, without losing or repeating an event. It ends when the loop exits, or when the watcher or its
+ * client is closed.
+ */
+export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
+  /** The watch reports every change after this revision. Read at it to get the matching initial state. */
+  readonly revision: bigint;
+  readonly #space: Keyspace;
+  readonly #signal: AbortSignal | undefined;
+  readonly #closed: AbortController;
+  readonly #watch: Watch;
+
+  private constructor(
+    space: Keyspace,
+    keys: ReturnType<Keyspace["range"]>,
+    revision: bigint,
+    options: WatchOptions,
+  ) {
+    this.revision = revision;
+    this.#space = space;
+    this.#signal = options.signal;
+    this.#closed = childController(options.signal, space.rpc.closed);
+    this.#watch = new WatchStream(space.rpc, { signal: this.#closed.signal, progressIntervalMs }).watch({
+      key: keys.key,
+      rangeEnd: keys.range_end,
+      startRevision: revision + 1n,
+      prevKv: options.previous ?? false,
+      progressNotify: true,
+    });
+  }
+
+  /** Use `client.watch()`. */
+  static async open(space: Keyspace, key: Bytes, options: WatchOptions = {}): Promise<Watcher> {
+    checkOptions(options, watchRules);
+    const keys = space.range(key, options);
+    const call = space.start(options);
+    // A member that lags would start "now" in the past, so a linearizable read determines the revision.
+    const revision = options.startRevision
+      ? BigInt(options.startRevision) - 1n
+      : (await space.call(range, { key: keys.key, count_only: true }, call)).header!.revision;
+    const watcher = new Watcher(space, keys, revision, options);
+    const watch = watcher.#watch;
+    await pause(remainingMs(call.deadlineMs), undefined, watch.created);
+    if (watch.isCreated) return watcher;
+    watcher.close();
+    const { failure } = (await watch.next()) ?? {};
+    const isClosed = space.rpc.closed.aborted;
+    const interruption = options.signal?.aborted
+      ? errors.contextCanceled()
+      : errors.contextDeadlineExceeded();
+    throw (
+      failure ?? space.failure(new ClientError(isClosed ? new ConnectionClosingError() : interruption), call)
+    );
+  }
+
+  /** Ends the watch. A loop over it exits without an error. Idempotent. */
+  close(): void {
+    this.#closed.abort();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+  }
+
+  /**
+   * Yields each event in order.
+   * @throws CompactedError if the next events have been compacted.
+   * @throws ClientError if the server cancels the watch for another reason, such as a revoked permission.
+   */
+  async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void, undefined> {
+    const { signal: closed } = this.#closed;
+    const space = this.#space;
+    try {
+      for await (const { events, failure } of this.#watch) {
+        if (failure !== undefined && !closed.aborted) throw failure;
+        for (const { type, kv, prev_kv } of events) {
+          if (closed.aborted) break;
+          const previous = prev_kv && space.keyValue(prev_kv);
+          yield { type: type === deleted ? "delete" : "put", kv: space.keyValue(kv!), previous };
+        }
+      }
+      this.#signal?.throwIfAborted();
+    } finally {
+      this.close();
+    }
+  }
+}

@@ -1,0 +1,361 @@
+/** Calls etcd's gRPC services over any `CallChannel`, with retries, deadlines and renewal of auth tokens. */
+import type { MethodKind, PlainInit } from "../codec/message-table.ts";
+import { decode, encode } from "../codec/messages.ts";
+import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
+import type { ErrorReason } from "../errors/reasons.ts";
+import { errors } from "../errors/table.ts";
+import { quorumOf } from "../lib/quorum.ts";
+import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-channel.ts";
+import { ClientError, clientError } from "./client-error.ts";
+import { MessageStream } from "./message-stream.ts";
+import type { Method } from "./methods/method.ts";
+import { pause, remainingMs } from "./waiting.ts";
+
+export interface User {
+  readonly name: string;
+  readonly password: string;
+}
+
+export interface RpcOptions {
+  readonly user?: User | undefined;
+  /**
+   * An auth token to use instead of `user`. A string is never renewed. A function is called for the first
+   * token and whenever the server rejects one.
+   */
+  readonly token?: string | (() => string | Promise<string>) | undefined;
+  /**
+   * Called for every failed attempt of a unary call, including the last. A returned promise is awaited before
+   * the call is retried or fails.
+   */
+  readonly onFailedAttempt?: ((attempt: FailedAttempt) => unknown) | undefined;
+}
+
+export interface FailedAttempt {
+  readonly path: string;
+  readonly number: number;
+  readonly error: EtcdError;
+  /** The connection that the attempt used; undefined if there was none. */
+  readonly peer: { readonly remote: string; readonly local: string; readonly isSecure: boolean } | undefined;
+}
+
+export interface RequestOptions {
+  readonly timeoutMs?: number | undefined;
+  /** A deadline on the `performance.now()` clock, which several calls can share. Overrides `timeoutMs`. */
+  readonly deadlineMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Makes a member without a leader reject the call. */
+  readonly requireLeader?: boolean | undefined;
+  /**
+   * Retries until the deadline instead of at most 100 times, and also retries a write that a member rejected
+   * because it had no leader.
+   */
+  readonly failsOver?: boolean | undefined;
+  /**
+   * Opens a stream with the current token. The caller must call `discardToken` if the server rejects it. By
+   * default, every stream fetches a new token, as in clientv3.
+   */
+  readonly keepsToken?: boolean;
+}
+
+/** A failed attempt. `isSent` is false if the server certainly did not receive the request. */
+interface Failure {
+  readonly error: EtcdError;
+  readonly isSent: boolean;
+}
+
+type Metadata = NonNullable<CallOptions["metadata"]>;
+
+const maxAttempts = 100;
+/** A call fails after this many rejected tokens. */
+const tokenRetriesMax = 10;
+const backoff = { firstMs: 25, failoverMaxMs: 250, jitter: 0.1 } as const;
+const apiVersion = "3.7";
+const authenticatePath = "/etcdserverpb.Auth/Authenticate";
+const anonymous = metadataFor(undefined);
+
+export class RpcClient {
+  readonly channel: CallChannel;
+  readonly #options: RpcOptions;
+  readonly #closed = new AbortController();
+  /** The request headers with the current token. Replaced whenever a token has been fetched. */
+  #metadata = anonymous;
+  #isTokenStale: boolean;
+  /** The token request in flight, which all calls share. */
+  #tokenRequest: Promise<void> | undefined;
+
+  /** Does not authenticate a `user` until the server demands it. */
+  constructor(channel: CallChannel, options: RpcOptions = {}) {
+    this.channel = channel;
+    this.#options = options;
+    if (typeof options.token === "string") this.#metadata = metadataFor(options.token);
+    this.#isTokenStale = typeof options.token === "function";
+  }
+
+  get endpoints(): readonly string[] {
+    return this.channel.endpoints;
+  }
+
+  /** Aborted by `close`. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
+  }
+
+  /** Closes the channel and fails all calls. */
+  close(): void {
+    this.#closed.abort();
+    this.channel.close();
+  }
+
+  /**
+   * Makes a unary call, retrying when that is safe.
+   * @throws OutcomeUnknownError if the method is not repeatable and may have been applied, otherwise ClientError.
+   */
+  async unary<Request, Response>(
+    method: Method<"unary", Request, Response>,
+    request: PlainInit<Request>,
+    requestOptions: RequestOptions = {},
+  ): Promise<Response> {
+    const options = withDeadline(requestOptions);
+    const message = encode(method.request, request);
+    const hasToken = method.path !== authenticatePath;
+    let previous: EtcdError | undefined;
+    let tokenRetries = 0;
+    for (let number = 0; ; number++) {
+      if (hasToken && this.#isTokenStale) await this.#renewToken(options);
+      const metadata = hasToken ? this.#metadata : anonymous;
+      const result = await this.#attempt(method.path, message, callOptionsOf(options, metadata));
+      if (!("isSent" in result)) return decode(method.response, result);
+      const { error, isSent } = result;
+      await this.#report(method.path, number, error);
+      const isLast = this.closed.aborted || (number + 1 >= maxAttempts && !options.failsOver);
+      if (!isLast && hasToken && this.needsNewToken(error.reason) && ++tokenRetries <= tokenRetriesMax) {
+        if (metadata === this.#metadata) this.discardToken();
+      } else if (isLast || !this.#isRetryable(method, error, options)) {
+        throw clientError(causedBy(error, previous), isContextDone(options), isSent && !method.isRepeatable);
+      }
+      previous = error;
+      await this.#backOff(number + 1, options, error);
+    }
+  }
+
+  async #backOff(attempt: number, options: RequestOptions, previous: EtcdError): Promise<void> {
+    if (attempt % quorumOf(this.endpoints.length) !== 0) return;
+    const { signal, deadlineMs, failsOver } = options;
+    const baseMs = failsOver ? Math.min(backoff.failoverMaxMs, backoff.firstMs * attempt) : backoff.firstMs;
+    const waitMs = baseMs * (1 + backoff.jitter * (2 * Math.random() - 1));
+    const leftMs = remainingMs(deadlineMs);
+    await pause(Math.min(waitMs, leftMs), signal);
+    if (signal?.aborted) throw clientError(errors.contextCanceled(), true);
+    if (leftMs < waitMs) throw clientError(causedBy(errors.contextDeadlineExceeded(), previous), true);
+  }
+
+  /** Makes one attempt. A request that the server certainly did not process is resent transparently. */
+  #attempt(path: string, request: Uint8Array, options: CallOptions): Promise<Uint8Array | Failure> {
+    return new Promise((resolve) => {
+      let response: Uint8Array | undefined;
+      const listener: StreamListener = {
+        onMessage: (message) => {
+          response = message;
+          return true;
+        },
+        onEnd: (error, isUnprocessed) => {
+          if (error === undefined && response !== undefined) resolve(response);
+          else if (isUnprocessed)
+            resolve(Promise.resolve().then(() => this.#attempt(path, request, options)));
+          else resolve({ error: error ?? noResponse(), isSent: true });
+        },
+      };
+      const send = (call: OpenCall): void => call.send(request, true);
+      const fail = (cause: unknown): void => resolve({ error: EtcdError.from(cause), isSent: false });
+      this.channel.latest = undefined;
+      let call: OpenCall | undefined;
+      try {
+        call = this.channel.openNow(path, listener, options);
+      } catch (cause) {
+        fail(cause);
+        return;
+      }
+      if (call !== undefined) send(call);
+      else this.channel.open(path, listener, options).then(send, fail);
+    });
+  }
+
+  async #report(path: string, number: number, error: EtcdError): Promise<void> {
+    const { onFailedAttempt } = this.#options;
+    if (onFailedAttempt === undefined) return;
+    const { latest } = this.channel;
+    const peer = latest && { ...latest.addresses, isSecure: latest.isSecure };
+    await onFailedAttempt({ path, number, error, peer });
+  }
+
+  #isRetryable(
+    method: Method<MethodKind, unknown, unknown>,
+    error: EtcdError,
+    options: RequestOptions,
+  ): boolean {
+    if (error.reason === "notSupportedForLearner") return this.endpoints.length > 1;
+    if (error.reason === "noLeader" && options.failsOver) return true;
+    if (!method.isRepeatable) return false;
+    if (error.code === GrpcCode.deadlineExceeded || error.code === GrpcCode.canceled)
+      return !isContextDone(options);
+    return error.code === GrpcCode.unavailable && !isFatal(error);
+  }
+
+  /** Whether a stream that failed with `error` may work when it is reopened, possibly on another member. */
+  isTransient(error: unknown): boolean {
+    if (!(error instanceof ClientError) || this.closed.aborted || isFatal(error)) return false;
+    const { code, reason } = error;
+    if (reason === "notSupportedForLearner") return this.endpoints.length > 1;
+    if (reason === "tooManyRequests") return true;
+    return code === GrpcCode.unavailable || code === GrpcCode.internal || code === GrpcCode.canceled;
+  }
+
+  /** Whether a request that failed for `reason` may succeed with a new token. */
+  needsNewToken(reason: ErrorReason | undefined): boolean {
+    if (!this.#canFetchToken) return false;
+    return reason === "userEmpty" || reason === "invalidAuthToken" || reason === "authOldRevision";
+  }
+
+  /** Makes the next call fetch a new token first. */
+  discardToken(): void {
+    this.#isTokenStale = this.#canFetchToken;
+  }
+
+  /**
+   * Fetches a new token if there are credentials. No token is needed if the server has auth disabled.
+   * @throws ClientError `authFailed` for a wrong name or password.
+   */
+  authenticate(options: RequestOptions = {}): Promise<void> {
+    this.discardToken();
+    return this.#renewToken(withDeadline(options));
+  }
+
+  /** A user without a password authenticates by certificate. */
+  get #canFetchToken(): boolean {
+    const { user, token } = this.#options;
+    if (token !== undefined) return typeof token === "function";
+    return user !== undefined && user.name !== "" && user.password !== "";
+  }
+
+  /** Replaces a stale token. If another call is already doing so, waits for it and takes over if it fails. */
+  async #renewToken(options: RequestOptions): Promise<void> {
+    while (this.#isTokenStale && this.#tokenRequest !== undefined) {
+      await pause(remainingMs(options.deadlineMs), options.signal, this.#tokenRequest);
+      throwIfContextDone(options);
+    }
+    if (!this.#isTokenStale) return;
+    this.#tokenRequest = this.#fetchToken(options)
+      .then((token) => {
+        this.#metadata = metadataFor(token);
+        this.#isTokenStale = false;
+      })
+      .finally(() => {
+        this.#tokenRequest = undefined;
+      });
+    await this.#tokenRequest;
+  }
+
+  async #fetchToken(options: RequestOptions): Promise<string | undefined> {
+    const { user, token } = this.#options;
+    if (typeof token === "function") {
+      const provided = Promise.resolve(token());
+      await pause(remainingMs(options.deadlineMs), options.signal, provided);
+      throwIfContextDone(options);
+      const text: unknown = await provided;
+      if (typeof text === "string") return text;
+      throw new TypeError(`the token function must return a string, got ${typeof text}`);
+    }
+    const { authenticate } = await import("./methods/auth.ts");
+    try {
+      return (await this.unary(authenticate, { name: user?.name, password: user?.password }, options)).token;
+    } catch (error) {
+      if (hasReason(error, "authNotEnabled")) return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Starts a server-streaming call. Iteration throws ClientError on failure; leaving the loop cancels the
+   * call.
+   */
+  async serverStream<Request, Response>(
+    method: Method<"server_streaming", Request, Response>,
+    request: PlainInit<Request>,
+    options: RequestOptions = {},
+  ): Promise<MessageStream<Request, Response>> {
+    const stream = await this.#open(method, options);
+    stream.send(request);
+    stream.halfClose();
+    return stream;
+  }
+
+  /** Starts a bidirectional streaming call. In a browser, only the first request is certain to be sent. */
+  duplex<Request, Response>(
+    method: Method<"bidi_streaming", Request, Response>,
+    options: RequestOptions = {},
+  ): Promise<MessageStream<Request, Response>> {
+    return this.#open(method, options);
+  }
+
+  async #open<Kind extends MethodKind, Request, Response>(
+    method: Method<Kind, Request, Response>,
+    requestOptions: RequestOptions,
+  ): Promise<MessageStream<Request, Response>> {
+    const options = withDeadline(requestOptions);
+    if (!options.keepsToken || this.#metadata === anonymous) this.discardToken();
+    await this.#renewToken(options);
+    const stream = new MessageStream(method, () => isContextDone(options));
+    try {
+      stream.attach(await this.channel.open(method.path, stream, callOptionsOf(options, this.#metadata)));
+      return stream;
+    } catch (error) {
+      throw clientError(error, isContextDone(options));
+    }
+  }
+}
+
+/** The request headers for a token, without and with the header that requires a leader. */
+function metadataFor(token: string | undefined): { readonly any: Metadata; readonly leader: Metadata } {
+  const any: Metadata = [["client-api-version", apiVersion], ...(token ? [["token", token] as const] : [])];
+  return { any, leader: [...any, ["hasleader", "true"]] };
+}
+
+function callOptionsOf(options: RequestOptions, { any, leader }: typeof anonymous): CallOptions {
+  return {
+    metadata: options.requireLeader ? leader : any,
+    deadlineMs: options.deadlineMs,
+    signal: options.signal,
+  };
+}
+
+const noResponse = () => new EtcdError(GrpcCode.internal, "cardinality violation: no response message");
+
+/** Whether an embedded server has stopped for good. Only the in-process channel attaches a cause. */
+const isFatal = ({ reason, cause }: ClientError | EtcdError): boolean =>
+  reason === "stopped" && cause !== undefined;
+
+/** Attaches the previous attempt's error to a timeout, which it usually explains. */
+function causedBy(error: EtcdError, previous: EtcdError | undefined): EtcdError {
+  if (previous === undefined || error.code !== GrpcCode.deadlineExceeded) return error;
+  return new EtcdError(error.code, error.message, { reason: error.reason, cause: previous });
+}
+
+function withDeadline(options: RequestOptions): RequestOptions {
+  const { timeoutMs, deadlineMs } = options;
+  if (timeoutMs === undefined || deadlineMs !== undefined) return options;
+  return { ...options, deadlineMs: performance.now() + timeoutMs };
+}
+
+function isContextDone({ deadlineMs, signal }: RequestOptions): boolean {
+  // Timers can fire slightly early.
+  return signal?.aborted === true || remainingMs(deadlineMs) <= 2;
+}
+
+/** @throws ClientError if the signal has aborted or the deadline has passed. */
+export function throwIfContextDone(options: RequestOptions): void {
+  if (!isContextDone(options)) return;
+  throw clientError(
+    options.signal?.aborted ? errors.contextCanceled() : errors.contextDeadlineExceeded(),
+    true,
+  );
+}

@@ -1,0 +1,19 @@
+/** Conversions between strings and the bytes of keys and values. */
+
+/** A key or value. Strings are encoded as UTF-8. */
+export type Bytes = Uint8Array | string;
+
+const encoder = new TextEncoder();
+/** Keeps a leading U+FEFF, so that every string is read back as it was written. */
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+export const toBytes = (value: Bytes): Uint8Array =>
+  typeof value === "string" ? encoder.encode(value) : value;
+export const toText = (value: Uint8Array): string => decoder.decode(value);
+
+export function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
+  const joined = new Uint8Array(first.length + second.length);
+  joined.set(first);
+  joined.set(second, first.length);
+  return joined;
+}

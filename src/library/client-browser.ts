@@ -1,0 +1,27 @@
+/** Exports of "etclite/client" in browsers. The types and documentation are those of client.ts. */
+import {
+  type ConnectOptions,
+  connectOptionsOf,
+  endpointUrl,
+  openClient,
+  splitEndpoints,
+} from "../client/api/connect.ts";
+import type { EtcdClient } from "../client/api/etcd-client.ts";
+import { WebChannel } from "../client/web/web-channel.ts";
+
+export * from "../client/api/exports.ts";
+
+export async function connect(target: ConnectOptions | string | readonly string[] = {}): Promise<EtcdClient> {
+  const options = connectOptionsOf(target);
+  if (options.tls !== undefined) {
+    throw new TypeError("options.tls is not available in a browser; expected https:// endpoints instead");
+  }
+  const { location } = globalThis as { location?: { origin: string; protocol: string } };
+  const scheme = location?.protocol === "https:" ? "https:" : "http:";
+  const urls = splitEndpoints(options.endpoints ?? location?.origin ?? "").map((endpoint) => {
+    const { origin, pathname } = endpointUrl(endpoint, scheme);
+    return origin + pathname.replace(/\/$/, "");
+  });
+  const expected = "a server that offers gRPC-web, such as etclite, and allows this page's origin (--cors)";
+  return openClient(new WebChannel(urls), options, expected);
+}
