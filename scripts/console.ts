@@ -36,7 +36,13 @@ function bundler(): [command: string, ...args: string[]] {
   if (existsSync(installed)) return [installed, ...bunArgs];
   return [process.execPath, ...(process.versions.deno === undefined ? bunArgs : denoArgs)];
 }
-const bunArgs = ["build", "--target=browser", "--minify", "--splitting", "--chunk-naming=[name].[ext]"];
+const bunArgs = [
+  "build",
+  "--target=browser",
+  "--minify",
+  "--splitting",
+  "--chunk-naming=[name]-[hash].[ext]",
+];
 const denoArgs = [
   ...["bundle", "--platform=browser", "--minify", "--code-splitting"],
   ...["--quiet", "--no-lock", "--node-modules-dir=none"],

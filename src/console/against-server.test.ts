@@ -6,7 +6,8 @@ import { extensionServices, services } from "../rpc/services.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { ApiError, call } from "./api.ts";
 import { cluster } from "./cluster.ts";
-import { findExisting, type KeyAndValue, readKeys, writeKeys } from "./selection.ts";
+import type { KeyAndValue } from "./key-file.ts";
+import { findExisting, readKeys, writeKeys } from "./selection.ts";
 import { deleteIfUnchanged, getKey, historyOf, putIfUnchanged, watch } from "./store.ts";
 
 let app: TestApp;

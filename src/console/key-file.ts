@@ -1,9 +1,25 @@
 /**
  * The export and import format: editable JSON, with base64 for data that is not UTF-8. Import also accepts
- * the output of `etcdctl get -w json`.
+ * the output of `etcdctl get -w json`. The `--seed` flag of `etclite dev` and `etclite run` reads the same format.
  */
 import { fromBase64, fromText, textOf, toBase64 } from "./bytes.ts";
-import type { KeyAndValue } from "./selection.ts";
+
+/** Both are binary strings: see bytes.ts. */
+export interface KeyAndValue {
+  readonly key: string;
+  readonly value: string;
+}
+
+/** Content that is well-formed but is not in this format. */
+export class KeyFileError extends Error {
+  /** The property names and list indexes that lead to the invalid or missing value. */
+  readonly path: readonly (string | number)[];
+
+  constructor(message: string, path: readonly (string | number)[]) {
+    super(message);
+    this.path = path;
+  }
+}
 
 interface Line {
   readonly key: string;
@@ -35,36 +51,59 @@ export function parseKeyFile(text: string): KeyAndValue[] {
   } catch (error) {
     throw new Error(`invalid JSON: ${(error as Error).message}`, { cause: error });
   }
+  return keysOf(parsed);
+}
+
+/**
+ * Validates the parsed content of a file and returns its keys.
+ * @throws KeyFileError
+ */
+export function keysOf(parsed: unknown): KeyAndValue[] {
   const printed = (parsed as { kvs?: unknown } | null)?.kvs;
   const lines = printed ?? parsed;
   if (!Array.isArray(lines)) {
-    throw new Error(
-      'expected a list like [{"key": "/a", "value": "b"}] or the output of etcdctl get -w json',
-    );
+    const expected =
+      'expected a list like [{"key": "/a", "value": "b"}] or the output of etcdctl get -w json';
+    throw new KeyFileError(expected, []);
   }
+  const isPrinted = lines === printed;
   const seen = new Set<string>();
   return lines.map((line: Partial<Line> | null, i) => {
-    const found = keyIn(line, i + 1, printed !== undefined);
-    if (seen.has(found.key)) throw new Error(`entry ${i + 1} has a duplicate key`);
+    const invalid = (field: keyof Line, problem: string) =>
+      new KeyFileError(`entry ${i + 1} ${problem}`, [...(isPrinted ? ["kvs"] : []), i, field]);
+    const found = keyIn(line, isPrinted, invalid);
+    if (seen.has(found.key)) throw invalid("key", "has a duplicate key, expected each key once");
     seen.add(found.key);
     return found;
   });
 }
 
-function keyIn(line: Partial<Line> | null, number: number, isPrinted: boolean): KeyAndValue {
+function keyIn(
+  line: Partial<Line> | null,
+  isPrinted: boolean,
+  invalid: (field: keyof Line, problem: string) => Error,
+): KeyAndValue {
   const { key, value = isPrinted ? "" : undefined, encoding } = line ?? {};
-  if (typeof key !== "string" || key === "" || typeof value !== "string") {
-    throw new Error(`entry ${number} needs a "key" and a "value", both strings`);
-  }
   if (encoding !== undefined && encoding !== "base64") {
-    throw new Error(
-      `entry ${number} has the encoding ${JSON.stringify(encoding)}, expected "base64" or none`,
-    );
+    throw invalid("encoding", `has the encoding ${JSON.stringify(encoding)}, expected "base64" or none`);
   }
-  if (!isPrinted && encoding === undefined) return { key: fromText(key), value: fromText(value) };
-  try {
-    return { key: fromBase64(key), value: fromBase64(value) };
-  } catch (error) {
-    throw new Error(`entry ${number} is not valid base64`, { cause: error });
-  }
+  const decode = (field: "key" | "value", text: unknown): string => {
+    if (typeof text !== "string" || (field === "key" && text === "")) {
+      throw invalid(field, `needs a "key" and a "value", both strings, but "${field}" is ${describe(text)}`);
+    }
+    if (!isPrinted && encoding === undefined) return fromText(text);
+    try {
+      return fromBase64(text);
+    } catch {
+      throw invalid(field, `is not valid base64 in its "${field}"`);
+    }
+  };
+  return { key: decode("key", key), value: decode("value", value) };
+}
+
+function describe(value: unknown): string {
+  if (value === undefined) return "missing";
+  if (value === null || value === "") return "empty";
+  if (typeof value === "object") return Array.isArray(value) ? "a list" : "an object";
+  return `a ${typeof value} (put it in quotes)`;
 }

@@ -20,7 +20,7 @@ interface Tab {
   readonly create: ViewFactory;
 }
 
-const tabs: Readonly<Record<string, Tab>> = {
+const memberTabs: Readonly<Record<string, Tab>> = {
   cluster: { title: "Cluster", icon: "M5 4h14v6H5zM5 14h14v6H5zM8 7h.1M8 17h.1", create: clusterView },
   keys: { title: "Keys", icon: "M5 5h6v5H5zM13 14h6v5h-6zM8 10v6.5h5", create: keysView },
   watch: {
@@ -35,6 +35,22 @@ const tabs: Readonly<Record<string, Tab>> = {
     create: usersView,
   },
   metrics: { title: "Metrics", icon: "M4 19h16M5 15l4-5 4 3 6-8", create: metricsView },
+};
+
+/** The control server's origin, which only `etclite dev` provides. It is "" on the control server's own page. */
+const controlUrl = document.querySelector<HTMLMetaElement>('meta[name="etclite-control"]')?.content;
+const isControlPage = controlUrl === "";
+
+let faultsView: (controlUrl: string) => View;
+const faultsTab: Tab = {
+  title: "Faults",
+  icon: "M13 3 5 14h6l-1 7 8-11h-6z",
+  create: () => faultsView(controlUrl!),
+};
+
+const tabs: Readonly<Record<string, Tab>> = {
+  ...(!isControlPage && memberTabs),
+  ...(controlUrl !== undefined && { faults: faultsTab }),
 };
 
 let current: { name: string; view: View } | undefined;
@@ -66,7 +82,7 @@ function frame(): void {
       ),
       h("div", { class: "tools row end grow" }, themeButton, account),
     ),
-    stateBar(recreateView),
+    isControlPage ? "" : stateBar(recreateView),
     main,
     notices,
   );
@@ -79,7 +95,7 @@ function skipToMain(event: Event): void {
 
 function route(): void {
   const [, name = "", path = ""] = /^#\/(\w+)(?:\/(.*))?$/.exec(location.hash) ?? [];
-  const known = tabs[name] ? name : "cluster";
+  const known = tabs[name] ? name : Object.keys(tabs)[0]!;
   for (const [other, link] of links) {
     if (other === known) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
@@ -169,9 +185,16 @@ async function start(): Promise<void> {
   recreateView();
 }
 
+async function open(): Promise<void> {
+  // Loaded now, because this member may be down by the time the user opens the tab.
+  if (controlUrl !== undefined) ({ faultsView } = await import("./views/faults-view.ts"));
+  window.addEventListener("hashchange", route);
+  if (isControlPage) route();
+  else await start();
+}
+
 loginRequired.handle = () => void logIn();
 viewStale.handle = recreateView;
 showTheme();
 frame();
-window.addEventListener("hashchange", route);
-void start();
+void open();

@@ -1,7 +1,9 @@
 /** Bulk operations on selected keys and directories. */
+
 import { ApiError, call, type RangeResponse } from "./api.ts";
 import { fromBase64, prefixEnd, toBase64 } from "./bytes.ts";
 import { read } from "./cluster.ts";
+import type { KeyAndValue } from "./key-file.ts";
 
 /** A single key, or a directory (all keys with a prefix). */
 export interface Selected {
@@ -13,11 +15,6 @@ export interface Selected {
 export interface Existing {
   readonly modRevision: string;
   readonly isSame: boolean;
-}
-
-export interface KeyAndValue {
-  readonly key: string;
-  readonly value: string;
 }
 
 /** Batch sizes for reads and for transactions. etcd allows 128 operations per transaction. */

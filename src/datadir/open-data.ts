@@ -24,6 +24,7 @@ import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
 import { databaseIn, isBeingAdopted, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import type { MemoryVolume } from "./memory-volume.ts";
 import { rejectIncomplete } from "./staging.ts";
 import { openStoreSlots } from "./store-slots.ts";
 import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
@@ -58,12 +59,12 @@ const passwordName = "root-password";
 
 /**
  * Creates, locks and opens the data directory, converting it first if etcd wrote it. Nothing is left open on
- * failure.
+ * failure. With `--storage-backend memory`, the data is kept in `volume` if there is one.
  * @throws Error if the directory is inaccessible, in use or incomplete, or if the WAL belongs to another data
  *   directory.
  */
-export async function openData(config: Config, logger: Logger): Promise<DataDir> {
-  if (config.storageBackend === "memory") return openInMemory(logger);
+export async function openData(config: Config, logger: Logger, volume?: MemoryVolume): Promise<DataDir> {
+  if (config.storageBackend === "memory") return openInMemory(logger, volume);
   const dir = resolve(config.dataDir);
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
   // Identifies the WAL's user: names are not unique across clusters, nor paths across containers.
@@ -130,25 +131,26 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
   }
 }
 
-async function openInMemory(logger: Logger): Promise<DataDir> {
+async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): Promise<DataDir> {
   logger.warn("data is not persisted: with --storage-backend memory all data is lost when the server stops");
   const { MemoryBackend } = await import("../backend/memory/memory-backend.ts");
   const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
-  const stores = new MemorySlots(() => new MemoryBackend());
+  const stores = volume?.openStores() ?? new MemorySlots(() => new MemoryBackend());
   const nothing = { hardState: undefined, snapshot: undefined, entries: [] };
   return {
     stores,
     diskMonitor: new DiskSpaceMonitor(systemClock, logger, []),
     memberDir: undefined,
-    hasWal: false,
+    hasWal: volume?.hasWal ?? false,
     walDir: undefined,
     snapshotDir,
     fixturesDir: join(snapshotDir, "fixtures"),
     passwordFile: join(snapshotDir, passwordName),
-    openWal: async ({ metadata }) => ({
-      wal: new MemoryWal(systemClock),
-      contents: { ...nothing, metadata, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term, created: true },
-    }),
+    openWal: async ({ metadata }, from) =>
+      volume?.openWal(metadata, from) ?? {
+        wal: new MemoryWal(systemClock),
+        contents: { ...nothing, metadata, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term, created: true },
+      },
     close: () => closeStores(stores).finally(() => rmSync(snapshotDir, { recursive: true, force: true })),
   };
 }

@@ -37,17 +37,12 @@ export interface ClientHandlerOptions {
   readonly tracer?: CallTracer | undefined;
   /** For `--initial-cluster-state auto`. */
   readonly monitor?: { readonly splitBrain: string | undefined } | undefined;
+  /** For `etclite dev`. */
+  readonly faults?: { readonly controlUrl: string | undefined } | undefined;
 }
 
-export function createClientHandlers({
-  config,
-  logger,
-  server,
-  data,
-  metrics,
-  tracer,
-  monitor,
-}: ClientHandlerOptions) {
+export function createClientHandlers(options: ClientHandlerOptions) {
+  const { config, logger, server, data, metrics, tracer, monitor, faults } = options;
   metrics.observed(
     "gauge",
     "etclite_split_brain",
@@ -101,6 +96,7 @@ export function createClientHandlers({
       authenticate: (call) => authenticateCall(server, call),
       gateway: config.enableGrpcGateway,
       console: config.enableConsole,
+      controlUrl: faults?.controlUrl,
     }),
     fetchMetrics: createMetricsHandler(http),
     records,

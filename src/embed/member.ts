@@ -6,12 +6,15 @@
 import { randomInt } from "node:crypto";
 import { isatty } from "node:tty";
 import type { Config } from "../config/config.ts";
+import type { MemoryVolume } from "../datadir/memory-volume.ts";
 import { type DataDir, openData } from "../datadir/open-data.ts";
 import { minLeaseTtlSeconds } from "../lease/lessor.ts";
+import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { formatId } from "../membership/member.ts";
 import { createServerMetrics } from "../metrics/server-metrics.ts";
+import type { Redirect } from "../peers/http1/dial.ts";
 import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
@@ -57,6 +60,19 @@ export interface MemberOptions {
   readonly signal?: AbortSignal | undefined;
   /** With `--initial-cluster-state auto`: why the existing data must be replaced, if that is already known. */
   readonly lost?: Error | undefined;
+  /** Set only for a member of a local cluster with fault injection. See local/DESIGN.md. */
+  readonly faults?: FaultHooks | undefined;
+}
+
+/** The parts of a member's environment that fault injection replaces. */
+export interface FaultHooks {
+  /** Drives Raft, lease expiry and request timeouts. */
+  readonly clock: Clock;
+  readonly redirect: Redirect;
+  /** With `--storage-backend memory`: the data, which outlives the member. */
+  readonly volume: MemoryVolume;
+  /** The origin of the control server of `etclite dev`, which the console's fault panel calls. */
+  readonly controlUrl: string | undefined;
 }
 
 export interface RunningMember {
@@ -79,6 +95,8 @@ export interface RunningMember {
   activity(): number;
   /** Transfers leadership, completes in-flight requests and releases all resources. Idempotent. */
   stop(): Promise<void>;
+  /** Like `stop`, but without a leadership transfer, a lease checkpoint or a grace period. */
+  abort(): Promise<void>;
 }
 
 /**
@@ -88,7 +106,8 @@ export interface RunningMember {
  */
 export async function startMember(options: MemberOptions): Promise<RunningMember> {
   const { config, logger } = options;
-  if (config.initialClusterState !== "auto") return startOn(options, await openData(config, logger));
+  if (config.initialClusterState !== "auto")
+    return startOn(options, await openData(config, logger, options.faults?.volume));
   const { startAuto } = await import("./auto/auto-host.ts");
   return startAuto(options, (data, auto) => startOn(options, data, auto));
 }
@@ -159,7 +178,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const clientUrls = config.advertiseClientUrls.map(({ href }) => href);
   const options = serverOptions(startup, clientUrls, peerPort, backups);
   const server = await createRaftServer({ ...options, authentication, audit: audit?.log });
-  shutdown.defer(() => server.stop());
+  shutdown.defer((graceMs) => server.stop({ stepsDown: graceMs > 0 }));
   if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   const backupWriter = await backups?.start({ ...startup, server, peerPort });
   shutdown.defer(() => backupWriter?.stop());
@@ -201,12 +220,13 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     started,
     activity: () => server.raftStatus().appliedIndex + ports.clients.counters.streamsOpened,
     stop: () => shutdown.run(shutdownGraceMs),
+    abort: () => shutdown.run(0),
   };
 }
 
 /** Undefined for a server that never has peers. The peer transport is loaded only if it is needed. */
 async function createPeerPort(
-  { config, logger, data, metrics, peers }: Startup,
+  { config, logger, data, metrics, peers, faults }: Startup,
   tls: ServerTls,
 ): Promise<PeerPort | undefined> {
   const localAddress = localAddressOf(config, logger);
@@ -219,6 +239,7 @@ async function createPeerPort(
     snapshotDir: data.snapshotDir,
     tls: tls.peer,
     localAddress,
+    redirect: faults?.redirect,
   });
 }
 
@@ -251,7 +272,7 @@ function fillInPorts(urls: string[], ports: readonly number[]): void {
 }
 
 function serverOptions(
-  { config, logger, data, auto, metrics: registry, onFatal, onRemoved }: Startup,
+  { config, logger, data, auto, metrics: registry, onFatal, onRemoved, faults }: Startup,
   advertiseClientUrls: readonly string[],
   peerPort: PeerPort | undefined,
   backups: Backups | undefined,
@@ -267,7 +288,7 @@ function serverOptions(
     },
     identity: auto?.identity,
     validate: auto && peerPort && ((local) => auto.validate(local, peerPort.finder)),
-    clock: systemClock,
+    clock: faults?.clock ?? systemClock,
     logger,
     metrics,
     stores: data.stores,

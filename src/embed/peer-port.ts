@@ -5,6 +5,7 @@ import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import type { Member } from "../membership/member.ts";
+import type { Redirect } from "../peers/http1/dial.ts";
 import { defaultPeerLimits } from "../peers/limits.ts";
 import { PeerServer } from "../peers/peer-server.ts";
 import { PeerTransport } from "../peers/peer-transport.ts";
@@ -29,17 +30,19 @@ export interface PeerPortOptions {
   readonly tls: TlsIdentity | undefined;
   /** Source address of outgoing peer connections. If undefined, the OS chooses. */
   readonly localAddress: string | undefined;
+  readonly redirect?: Redirect | undefined;
 }
 
 /** Options for connecting to peers, which is also needed before this member has joined. */
-export type DialOptions = Pick<PeerPortOptions, "config" | "logger" | "tls" | "localAddress">;
+export type DialOptions = Pick<PeerPortOptions, "config" | "logger" | "tls" | "localAddress" | "redirect">;
 
-const dialSettingsOf = ({ config, logger, tls, localAddress }: DialOptions) => ({
+const dialSettingsOf = ({ config, logger, tls, localAddress, redirect }: DialOptions) => ({
   clock: systemClock,
   logger,
   dialTimeoutMs: 1_000 + config.electionTimeoutMs,
   tls,
   localAddress,
+  redirect,
 });
 
 /** Creates a client that queries the members of an existing cluster. */

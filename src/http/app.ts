@@ -50,6 +50,8 @@ export interface HttpOptions {
   readonly gateway: boolean;
   /** `--enable-console`. */
   readonly console?: boolean;
+  /** The control server of `etclite dev`. See `addConsole`. */
+  readonly controlUrl?: string | undefined;
   /** Maximum size of a request message, the same as for gRPC. */
   readonly maxReceiveBytes: number;
 }
@@ -65,7 +67,7 @@ export function createHttpHandler(options: HttpOptions): FetchHandler {
   addHealth(app, options.health, options.metrics, options.logger);
   addVariables(app, options.variables ?? {});
   if (options.profiles) addPprof(app, options.profiles);
-  if (options.console) addConsole(app, options.gateway);
+  if (options.console) addConsole(app, options.gateway, options.controlUrl);
   if (options.gateway) addServices(app, options);
   const cors = new Cors(options.cors);
   const checkAccess = createAccessCheck(options, cors);

@@ -20,7 +20,7 @@ import type { LeaseTimes, PeerHash, Peers } from "../server/peers.ts";
 import { fetchBackupCheckpoint } from "./backup-checkpoint.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import { HttpClient } from "./http1/client.ts";
-import type { TlsSource } from "./http1/dial.ts";
+import type { Redirect, TlsSource } from "./http1/dial.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
 import type { LocalMember } from "./local-member.ts";
 import { LostMessages } from "./lost-messages.ts";
@@ -54,6 +54,7 @@ export interface PeerTransportOptions {
   readonly tls?: TlsSource | undefined;
   /** Source address for outgoing connections; chosen by the OS if unset. */
   readonly localAddress?: string | undefined;
+  readonly redirect?: Redirect | undefined;
   readonly limits?: Partial<PeerLimits>;
 }
 
@@ -75,7 +76,7 @@ export class PeerTransport implements Peers {
   #hasReportedRemoval = false;
 
   constructor(options: PeerTransportOptions) {
-    const { clock, dialTimeoutMs, tls, localAddress } = options;
+    const { clock, dialTimeoutMs, tls, localAddress, redirect } = options;
     const logger = options.logger.at("peer");
     this.#logger = logger;
     this.limits = { ...defaultPeerLimits, ...options.limits };
@@ -85,7 +86,14 @@ export class PeerTransport implements Peers {
       clusterId: options.clusterId,
       urls: options.localUrls,
     };
-    const client = new HttpClient({ clock, limits: this.limits.http, dialTimeoutMs, tls, localAddress });
+    const client = new HttpClient({
+      clock,
+      limits: this.limits.http,
+      dialTimeoutMs,
+      tls,
+      localAddress,
+      redirect,
+    });
     this.#client = client;
     // Every request names this cluster, so that a foreign member at a reused address rejects it.
     const clusterHeader = { "X-Etcd-Cluster-ID": formatId(options.clusterId) };

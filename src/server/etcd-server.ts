@@ -235,12 +235,12 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
 
   /**
    * Transfers leadership, stops accepting requests, finishes work in progress, and closes the log and the
-   * store.
+   * store. With `stepsDown` false, it neither checkpoints leases nor transfers leadership.
    */
-  async stop(): Promise<void> {
+  async stop({ stepsDown = true } = {}): Promise<void> {
     this.#hashChecks.stop();
     if (this.#isStopping) return;
-    if (!this.#hasFailed && !this.#isRemoved) await this.#withinOneSecond(this.#stepDown());
+    if (stepsDown && !this.#hasFailed && !this.#isRemoved) await this.#withinOneSecond(this.#stepDown());
     this.#isStopping = true;
     this.leases.stop();
     this.auth.stop();

@@ -200,6 +200,11 @@ export class MemoryBackend implements Backend {
     await Promise.allSettled([this.#writes, this.#background]);
   }
 
+  /** Makes a closed backend usable again, with its data. */
+  reopen(): void {
+    this.#closed = false;
+  }
+
   async #write(generation: Generation): Promise<void> {
     // Always yield first, so that callers cannot depend on small writes being synchronous.
     await this.#pause();

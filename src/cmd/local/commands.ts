@@ -1,8 +1,27 @@
 /** Command definitions of `etclite run` and `etclite dev`, which start temporary local clusters. */
 import { type Command, type CommandOutput, runCommand } from "../../lib/command-line/command.ts";
-import { runDev } from "./dev.ts";
-import { runWithServer } from "./run.ts";
-import { dataDirFlag, localFlags } from "./settings.ts";
+import { controls, memberHelp } from "./controls.ts";
+import { localFlags } from "./settings.ts";
+
+const serverFlagsHelp =
+  'Server flags, such as --quota-backend-bytes, apply to every member. "etclite help flags" lists them.';
+
+const controlCommands = controls.map(
+  ({ use, short }): Command => ({
+    use,
+    short,
+    long: `${short}. Requires a running "etclite dev".${use.includes("MEMBER") ? `\n${memberHelp}` : ""}`,
+    flags: [
+      {
+        name: "port",
+        kind: "int",
+        default: 0n,
+        usage: "first client port of the cluster, if several are running",
+      },
+    ],
+    run: async (call) => (await import("./control-client.ts")).sendControl(use.split(" ", 1)[0]!, call),
+  }),
+);
 
 const commands: Command = {
   use: "etclite",
@@ -15,19 +34,30 @@ const commands: Command = {
 and exits with the command's status. If the server fails to start, the exit status is 125.
 
 The command receives the endpoints in ETCDCTL_ENDPOINTS and ETCD_ENDPOINTS, as a comma-separated list of
-http://127.0.0.1:PORT URLs.`,
-      example: "  etclite run -- npm test\n  etclite run --members 3 -- go test ./...",
+http://127.0.0.1:PORT URLs. --tls adds ETCD_CACERT, ETCD_CERT and ETCD_KEY, and --user adds ETCD_USERNAME,
+ETCD_PASSWORD and ETCD_ROOT_PASSWORD. The corresponding variables of etcdctl are set too.
+
+${serverFlagsHelp}`,
+      example:
+        "  etclite run -- npm test\n  etclite run --members 3 -- go test ./...\n  etclite run --tls --user app:secret --seed keys.yml -- pytest",
       flags: localFlags,
-      run: runWithServer,
+      run: async (call) => (await import("./run.ts")).runWithServer(call),
     },
     {
       use: "dev",
       short: "Runs a local development cluster until Ctrl+C",
       long: `Starts a cluster on this host and prints its endpoints. All members run in one process, and keep their data in
-memory unless --data-dir is set. The client ports are 2379, 22379, 32379 and so on, or free ports if those are in use.`,
-      example: "  etclite dev --members 3",
-      flags: [...localFlags, dataDirFlag],
-      run: runDev,
+memory unless --data-dir is set. The client ports are 2379, 22379, 32379 and so on, or free ports if those are in use.
+
+To inject a fault, type one of the commands below into the running process, run it as a subcommand in another
+terminal, or use the console. ${memberHelp}
+
+${serverFlagsHelp}`,
+      example:
+        "  etclite dev --members 3 --port 4000 --seed keys.yml\n  etclite dev kill leader\n  etclite dev restore",
+      flags: localFlags,
+      commands: controlCommands,
+      run: async (call) => (await import("./dev.ts")).runDev(call),
     },
   ],
 };

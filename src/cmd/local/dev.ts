@@ -1,10 +1,14 @@
 /** `etclite dev`: runs a local development cluster until Ctrl+C. */
-import { resolve } from "node:path";
-import { type LocalCluster, startLocalCluster } from "../../embed/local-cluster.ts";
+import { EtcdCluster } from "../../embed/local/cluster.ts";
+import type { EtcdClusterOptions } from "../../embed/local/options.ts";
 import type { CommandCall } from "../../lib/command-line/command.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { untilStopped } from "../until-stopped.ts";
-import { describeError, localSettings } from "./settings.ts";
+import { advertise } from "./control-client.ts";
+import { openControlServer } from "./control-server.ts";
+import { exportCommands } from "./controls.ts";
+import { clusterOptions, describeError } from "./settings.ts";
+import { readCommands } from "./terminal.ts";
 
 /**
  * Delay before a hint about slow startup is printed. Persistent members can wait indefinitely if most of
@@ -24,37 +28,51 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
     stop.fatal(error);
   };
   const { signal } = stop;
-  const dataDir = flags.isGiven("data-dir") ? resolve(flags.string("data-dir")) : undefined;
-  let cluster: LocalCluster;
+  let cluster: EtcdCluster | undefined;
+  let withdraw: (() => void) | undefined;
+  const control = await openControlServer(() => cluster);
   const hintTimer = setTimeout(() => {
     output.err(
       "The members are still waiting for each other. Use --log-level info to see which are missing.\n",
     );
   }, startupHintDelayMs);
   try {
-    const settings = localSettings(flags, output.err);
-    cluster = await startLocalCluster({ ...settings, prefersDefaultPorts: true, dataDir, onFatal, signal });
+    const command = { hasFaults: true, prefersDefaultPorts: true, controlUrl: control.url };
+    const options = clusterOptions(flags, output.err, command);
+    cluster = await EtcdCluster.start({ ...options, onFatal, signal });
+    clearTimeout(hintTimer);
+    withdraw = advertise(cluster.endpoints[0]!, control.url);
+    output.out(banner(cluster, options, control.url));
+    readCommands(cluster, output);
+    return await stop.requested;
   } catch (error) {
-    if (signal.aborted) return stop.requested;
+    if (signal.aborted) return await stop.requested;
     return fail(describeError(error));
   } finally {
     clearTimeout(hintTimer);
+    withdraw?.();
+    await control.close();
+    await cluster?.close();
   }
-  output.out(banner(cluster, dataDir));
-  const status = await stop.requested;
-  await cluster.close();
-  return status;
 }
 
-function banner({ endpoints }: LocalCluster, dataDir: string | undefined): string {
+function banner(cluster: EtcdCluster, { dataDir, seed }: EtcdClusterOptions, controlUrl: string): string {
+  const { endpoints } = cluster;
   const members = endpoints.length === 1 ? "one member" : `${endpoints.length} members`;
   const storage =
     dataDir === undefined ? "Data is kept in memory and lost on exit" : `Data is stored in ${dataDir}`;
-  return `etclite is running with ${members}. ${storage}.
+  const skipped =
+    seed !== undefined && !cluster.isSeeded
+      ? ` The cluster already has data, so ${seed} was not written.`
+      : "";
+  const shown = Object.entries(cluster.env).filter(([name]) => /^ETCDCTL_|_ROOT_/.test(name));
+  return `etclite is running with ${members}. ${storage}.${skipped}
 
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
 Console:  ${endpoints[0]}/console
-Clients:  export ETCDCTL_ENDPOINTS=${endpoints.join(",")}
+Clients:  ${exportCommands(Object.fromEntries(shown)).join("\n          ")}
+Faults:   ${controlUrl}/console
+          Type "kill m1", "restore" or "help" here, or run "etclite dev kill m1" in another terminal.
 Stop:     Ctrl+C
 `;
 }

@@ -1,8 +1,8 @@
 /** `etclite run -- COMMAND`: starts a temporary cluster, runs the command, and stops the cluster. */
 
-import { startLocalCluster } from "../../embed/local-cluster.ts";
+import { EtcdCluster } from "../../embed/local/cluster.ts";
 import type { CommandCall } from "../../lib/command-line/command.ts";
-import { describeError, localSettings } from "./settings.ts";
+import { clusterOptions, describeError } from "./settings.ts";
 import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";
 
 /**
@@ -24,16 +24,18 @@ export async function runWithServer({ flags, args, output }: CommandCall): Promi
     isBroken = true;
     fail(`the server failed: ${error.message}`, internalFailureStatus);
   };
-  let cluster: Awaited<ReturnType<typeof startLocalCluster>>;
+  let cluster: EtcdCluster;
   try {
-    cluster = await startLocalCluster({ ...localSettings(flags, output.err), onFatal });
+    cluster = await EtcdCluster.start({
+      ...clusterOptions(flags, output.err, { hasFaults: false }),
+      onFatal,
+    });
   } catch (error) {
     return fail(describeError(error), internalFailureStatus);
   }
   try {
     if (signals.early) return statusOfSignal(signals.early);
-    const endpoints = cluster.endpoints.join(",");
-    const env = { ...process.env, ETCDCTL_ENDPOINTS: endpoints, ETCD_ENDPOINTS: endpoints };
+    const env = { ...process.env, ...cluster.env };
     const status = await spawnCommand(args, env, signals);
     return isBroken && status === 0 ? internalFailureStatus : status;
   } catch (error) {

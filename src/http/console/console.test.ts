@@ -4,7 +4,7 @@ import { gunzipSync } from "node:zlib";
 import { consoleAssets } from "../../gen/console-assets.ts";
 import { startTestApp, type TestApp } from "../testing/test-app.ts";
 
-/** The size budget for all compressed assets. */
+/** The size budget for the compressed assets of the first page. */
 const compressedBytesMax = 60_000;
 
 let app: TestApp;
@@ -15,10 +15,14 @@ after(() => app.stop());
 
 describe("the console", () => {
   it("stays within its size budget", () => {
-    const bytes = Object.values(consoleAssets).reduce(
-      (sum, { gzip }) => sum + Buffer.from(gzip, "base64").length,
-      0,
-    );
+    const names = new Set(["index.html", "icon.svg", "style.css", "main.js"]);
+    let bytes = 0;
+    for (const name of names) {
+      const compressed = Buffer.from(consoleAssets[name]!.gzip, "base64");
+      bytes += compressed.length;
+      const text = gunzipSync(compressed).toString();
+      for (const [, imported] of text.matchAll(/(?:from|import)\s*"\.\/([\w.-]+)"/g)) names.add(imported!);
+    }
     assert.ok(bytes <= compressedBytesMax, `${bytes} bytes`);
   });
 
@@ -29,11 +33,12 @@ describe("the console", () => {
     const html = await page.text();
     const assets = [...html.matchAll(/(?:src|href)="([^"]+)"/g)].map(([, path]) => path!);
     assert.equal(assets.length, 3);
+    assert.doesNotMatch(html, /etclite-control/);
     const script = await (await fetch(`${app.url}/console/main.js`)).text();
     const lazyAssets = [...script.matchAll(/import\("\.\/([\w.-]+)"\)/g)].map(
       ([, name]) => `console/${name}`,
     );
-    assert.equal(lazyAssets.length, 1);
+    assert.equal(lazyAssets.length, 2);
     assets.push(...lazyAssets);
     for (const path of assets) {
       const response = await fetch(new URL(path, `${app.url}/console`));

@@ -3,7 +3,7 @@
  * client, with the permissions of the logged-in user, so it needs no endpoints of its own.
  */
 import { createHash } from "node:crypto";
-import { gunzipSync } from "node:zlib";
+import { gunzipSync, gzipSync } from "node:zlib";
 import type { Context, Hono } from "hono";
 import { consoleAssets } from "../../gen/console-assets.ts";
 import { rejectOtherMethods } from "../health.ts";
@@ -32,8 +32,12 @@ JSON, Connect, gRPC-web and WebSockets.</p>
 </html>
 `;
 
-/** Adds the console's paths to `app`. Without the gateway the console cannot call the API, and its page explains why. */
-export function addConsole(app: Hono, hasGateway: boolean): void {
+/**
+ * Adds the console's paths to `app`. Without the gateway the console cannot call the API, and its page explains why.
+ * @param controlUrl In `etclite dev`, the origin of the control server, which enables the fault panel. The control server
+ *   itself passes "", and its page has only that panel.
+ */
+export function addConsole(app: Hono, hasGateway: boolean, controlUrl?: string): void {
   // Only browsers, which accept HTML, are redirected; other clients get 404, as in etcd. The redirects are
   // relative because a reverse proxy may add a path prefix.
   app.get("/", (context, next) => (acceptsHtml(context) ? context.redirect("console", 302) : next()));
@@ -45,16 +49,24 @@ export function addConsole(app: Hono, hasGateway: boolean): void {
   }
   for (const name of Object.keys(consoleAssets)) {
     const path = name === "index.html" ? "/console" : `/console/${name}`;
-    app.get(path, createAssetHandler(name));
+    app.get(path, createAssetHandler(name, name === "index.html" ? controlUrl : undefined));
     rejectOtherMethods(app, path);
   }
 }
 
 const acceptsHtml = (context: Context): boolean => /\btext\/html\b/.test(context.req.header("accept") ?? "");
 
-function createAssetHandler(name: string): (context: Context) => Response {
+/** Adds the element through which the gzipped page finds the control server. */
+function withControlUrl(page: Buffer, controlUrl: string): Buffer<ArrayBuffer> {
+  const meta = `<meta name="etclite-control" content="${controlUrl}" />`;
+  return gzipSync(gunzipSync(page).toString().replace("</head>", `${meta}</head>`));
+}
+
+function createAssetHandler(name: string, controlUrl: string | undefined): (context: Context) => Response {
   const { type, gzip } = consoleAssets[name]!;
-  const compressed = Buffer.from(gzip, "base64");
+  const stored = Buffer.from(gzip, "base64");
+  const compressed = controlUrl === undefined ? stored : withControlUrl(stored, controlUrl);
+  const policy = controlUrl ? securityPolicy.replace("connect-src", `$& ${controlUrl}`) : securityPolicy;
   const etag = `"${createHash("sha256").update(compressed).digest("hex").slice(0, 16)}"`;
   return (context) => {
     const headers = {
@@ -63,7 +75,7 @@ function createAssetHandler(name: string): (context: Context) => Response {
       Vary: "Accept-Encoding",
       // Revalidate on every load, so that a server upgrade takes effect immediately.
       "Cache-Control": "no-cache",
-      "Content-Security-Policy": securityPolicy,
+      "Content-Security-Policy": policy,
       "X-Content-Type-Options": "nosniff",
       "X-Frame-Options": "DENY",
       "Referrer-Policy": "no-referrer",

@@ -28,8 +28,8 @@ export type Flag = FlagBase &
     | { readonly kind: "bool"; readonly default: boolean }
     | { readonly kind: "uint"; readonly default: bigint }
     | { readonly kind: "int"; readonly default: bigint }
-    /** Comma-separated; the flag may also be repeated. */
-    | { readonly kind: "strings"; readonly default: readonly string[] }
+    /** The flag may be repeated. Each value is split at commas, unless `keepsCommas` is set. */
+    | { readonly kind: "strings"; readonly default: readonly string[]; readonly keepsCommas?: boolean }
     /** In milliseconds. */
     | { readonly kind: "duration"; readonly default: number }
   );
@@ -174,6 +174,7 @@ function valueFrom(flag: Flag, text: string): FlagValue {
     case "string":
       return text;
     case "strings":
+      if (flag.keepsCommas) return [text];
       return text === "" ? [] : text.split(",");
     case "bool":
       return (

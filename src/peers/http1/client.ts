@@ -8,7 +8,7 @@ import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import type { HttpHeaders } from "../../transport/http.ts";
 import { HttpError, writeHead } from "../../transport/http1/head.ts";
 import { ClientConnection } from "./client-connection.ts";
-import { aborted, dial, hostPort, type TlsSource } from "./dial.ts";
+import { aborted, dial, hostPort, type Redirect, type TlsSource } from "./dial.ts";
 import type { Http1Limits } from "./limits.ts";
 import type { HttpRequest, HttpResponse } from "./messages.ts";
 import { openResponse, type ResponseStream } from "./response-stream.ts";
@@ -29,6 +29,7 @@ export interface HttpClientOptions {
   readonly tls?: TlsSource | undefined;
   /** Source address for outgoing connections; chosen by the OS if unset. */
   readonly localAddress?: string | undefined;
+  readonly redirect?: Redirect | undefined;
 }
 
 interface Idle {
@@ -110,8 +111,9 @@ export class HttpClient {
 
   async #connect(url: EtcdUrl, signal: AbortSignal | undefined): Promise<ClientConnection> {
     if (this.#isClosed) throw aborted();
-    const { clock, dialTimeoutMs, tls, localAddress, limits } = this.#options;
-    const socket = await dial(url, { clock, timeoutMs: dialTimeoutMs, tls, localAddress, signal });
+    const { clock, dialTimeoutMs, tls, localAddress, limits, redirect } = this.#options;
+    const address = redirect?.(url) ?? url;
+    const socket = await dial(address, { clock, timeoutMs: dialTimeoutMs, tls, localAddress, signal });
     const connection: ClientConnection = new ClientConnection(socket, limits, () => {
       this.#all.delete(connection);
       this.#dropIdle(url, connection);

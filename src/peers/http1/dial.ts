@@ -16,6 +16,9 @@ export interface TlsSource {
   serverIdentityError?(socket: TLSSocket): string | undefined;
 }
 
+/** Returns the address to dial in place of `url`. A local cluster routes connections through its relays with it. */
+export type Redirect = (url: EtcdUrl) => EtcdUrl;
+
 export interface DialOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;

@@ -6,7 +6,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { AutoClient } from "../../replication/raft/auto/protocol.ts";
 import type { ClusterFinder } from "../../replication/raft/join-cluster.ts";
 import { HttpClient } from "../http1/client.ts";
-import type { TlsSource } from "../http1/dial.ts";
+import type { Redirect, TlsSource } from "../http1/dial.ts";
 import { defaultHttp1Limits } from "../http1/limits.ts";
 import { fetchCluster, type RequestOptions } from "./cluster.ts";
 import { fetchStatus, requestJoin } from "./join.ts";
@@ -20,6 +20,7 @@ export interface ClusterFinderOptions {
   readonly tls?: TlsSource | undefined;
   /** Source address for outgoing connections; chosen by the OS if unset. */
   readonly localAddress?: string | undefined;
+  readonly redirect?: Redirect | undefined;
 }
 
 /**

@@ -5,6 +5,7 @@ import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { launchChromium } from "./chromium.ts";
 import { checkConsole } from "./console.ts";
+import { checkFaults } from "./faults.ts";
 import { checkProtocols } from "./protocols.ts";
 import { checkWithoutQuorum } from "./without-quorum.ts";
 
@@ -22,6 +23,7 @@ await checkProtocols(suite);
 const pictures = options.pictures ?? join(dir, "pictures");
 await checkConsole({ ...suite, pictures });
 await checkWithoutQuorum({ ...suite, pictures });
+await checkFaults({ ...suite, pictures });
 await browser.close();
 if (report.failures.length > 0) keepScratchDirs();
 report.finish();

@@ -109,6 +109,7 @@ export const documents: readonly Document[] = [
     workDir: "clone",
     needsNewNode: true,
     expected: {
+      "a test replaces the leader": /^m\d replaced m\d\nblue$/m,
       "an application runs an embedded server": /^hello\nput app\/a 1\nhttp:\/\/127\.0\.0\.1:\d+$/m,
     },
   },

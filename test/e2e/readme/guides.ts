@@ -140,6 +140,7 @@ cat events messages`;
 function testing(page: CodeBlocks): string {
   const install = new CodeBlocks("docs/library.md").take("npm pack").replaceAll("my-app", "my-tests");
   return `${install}${page.write("greeting.test.mjs", "node:test")}${page.take("node --test")}
+${page.write("keys.yml", "/config/port")}${page.take("--seed keys.yml", "dev kill leader")}
 mkdir go python java
 (cd go; ${page.write("greeting_test.go", "package greeting")}${page.take("go mod init")})
 (cd python; ${page.write("test_greeting.py", "import pytest")}${page.take("python3 -m venv")})
@@ -244,6 +245,9 @@ export const guides: readonly Document[] = [
     script: testing,
     notRun: { "cargo init": "needs protoc and a long Rust build" },
     expected: {
+      "the seed is written": /^\/config\/color\nblue$/m,
+      "the cluster survives the loss of its leader":
+        /^m\d is killed\nm\d\ngreeting\nhello\nall members are restored$/m,
       "the JavaScript test passes": /^\S+ pass 1$/m,
       "the Go test passes": /^ok\s+greeting\s/m,
       "the Python test passes": / 1 passed/,

@@ -1,22 +1,36 @@
 /** Tests `etclite dev`, which runs a local development cluster. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { request } from "node:http";
 import { it } from "node:test";
-import { killOnExit } from "../../support/exec.ts";
+import { exec, killOnExit } from "../../support/exec.ts";
 import { sourceCommand } from "../../support/source-server.ts";
 
-it("etclite dev prints its endpoints and exits on Ctrl+C", { timeout: 120_000 }, async () => {
+const post = (url: string, headers: Record<string, string>): Promise<number | undefined> =>
+  new Promise((resolve, reject) => {
+    request(url, { method: "POST", headers, agent: false }, (response) =>
+      resolve(response.resume().statusCode),
+    )
+      .on("error", reject)
+      .end();
+  });
+
+it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
+  timeout: 120_000,
+}, async () => {
   const { binary, leadingArgs = [] } = sourceCommand();
-  const child = spawn(binary, [...leadingArgs, "dev", "--members=3"], {
-    stdio: ["ignore", "pipe", "inherit"],
+  const child = spawn(binary, [...leadingArgs, "dev", "--members=3", "--port=0", "--max-txn-ops", "1"], {
+    stdio: ["pipe", "pipe", "inherit"],
   });
   killOnExit(child);
   const ended = new Promise((resolve) => child.once("exit", resolve));
   let output = "";
-  for await (const chunk of child.stdout) {
-    output += chunk;
-    if (output.includes("Ctrl+C")) break;
-  }
+  child.stdout.on("data", (chunk) => (output += chunk));
+  const printed = async (text: string) => {
+    while (!output.includes(text)) await once(child.stdout, "data");
+  };
+  await printed("Ctrl+C");
   const endpoints = /ETCDCTL_ENDPOINTS=(\S+)/.exec(output)?.[1]?.split(",") ?? [];
   assert.equal(endpoints.length, 3, output);
   const ids = new Set<string>();
@@ -30,6 +44,26 @@ it("etclite dev prints its endpoints and exits on Ctrl+C", { timeout: 120_000 },
     ids.add(header.member_id);
   }
   assert.equal(ids.size, 3);
+  const put = { requestPut: { key: "YQ==" } };
+  const txn = await fetch(`${endpoints[0]}/v3/kv/txn`, {
+    method: "POST",
+    body: JSON.stringify({ success: [put, put] }),
+  });
+  assert.match(await txn.text(), /too many operations/);
+
+  const control = /^Faults: +(\S+)\/console$/m.exec(output)![1]!;
+  assert.equal(await post(`${control}/kill/m2`, { Origin: "https://example.com" }), 403);
+  assert.equal(await post(`${control}/kill/m2`, { Host: "rebound.example.com" }), 403);
+  assert.equal(await post(`${control}/env`, { Origin: endpoints[0]! }), 403);
+  assert.equal(await post(`${endpoints[0]}/kill/m2`, {}), 404);
+  assert.equal(await post(`${control}/delay/m2/5`, {}), 400);
+  assert.equal(await post(`${control}/delay/m2/5ms`, { Origin: endpoints[0]! }), 200);
+
+  child.stdin.end("kill m1\n");
+  await printed("m1 is killed\n");
+  await assert.rejects(post(`${endpoints[0]}/version`, {}), { code: "ECONNREFUSED" });
+  const status = await exec(binary, [...leadingArgs, "dev", "status", "--port", new URL(endpoints[0]!).port]);
+  assert.match(status.stdout, /^m1 .* killed\nm2 .* running.*, delayed by 5ms\nm3 .* running/);
   process.kill(child.pid!, "SIGINT");
   assert.equal(await ended, 0);
 });

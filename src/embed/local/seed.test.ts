@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import { fromText } from "../../console/bytes.ts";
+import { fileLines } from "../../console/key-file.ts";
+import { readSeed } from "./seed.ts";
+
+const dir = mkdtempSync(join(tmpdir(), "etclite-seed-"));
+after(() => rmSync(dir, { recursive: true }));
+const path = join(dir, "seed");
+
+function read(content: string | Uint8Array) {
+  writeFileSync(path, content);
+  return readSeed(path);
+}
+
+describe("a seed file", () => {
+  const keys = [
+    { key: "/a", value: fromText("grüße\n") },
+    { key: "\xff", value: "\x00" },
+  ];
+
+  it("is the console's export, or the same in YAML", async () => {
+    assert.deepEqual(await read(`[\n${fileLines(keys).join(",\n")}\n]\n`), keys);
+    assert.deepEqual(
+      await read("- key: /a\n  value: |\n    grüße\n- { key: /w==, value: AA==, encoding: base64 }\n"),
+      keys,
+    );
+  });
+
+  it("is rejected with the position and what was expected", async () => {
+    for (const [content, problem] of [
+      ["", ":1:1: expected a list"],
+      ["# keys\n/a: b\n", ":2:1: expected a list"],
+      [
+        "- key: /a\n  value: 8080\n",
+        ':2:10: entry 1 needs a "key" and a "value", both strings, but "value" is a number',
+      ],
+      ['[\n{"key": "a", "value": ""},\n{"key": "b"}\n]', ':3:1: entry 2 needs a "key" and a "value"'],
+      ['[\n{"key": "a", "value": ""},\n{"key": "a", "value": ""}\n]', ":3:9: entry 2 has a duplicate key"],
+      ['[\n{"key": "a", "value": ""}\n{"key": "b", "value": ""}\n]', ":3:1: expected YAML or JSON"],
+      ['{"kvs": [\n{"key": "?"}]}', ":2:9: entry 1 is not valid base64"],
+      [Buffer.from("- key: a\n  value: \xff\n", "latin1"), ":2: expected UTF-8"],
+    ] as const) {
+      await assert.rejects(read(content), ({ message }: Error) => {
+        assert.equal(message.slice(0, path.length + problem.length), path + problem);
+        return true;
+      });
+    }
+    await assert.rejects(readSeed(join(dir, "absent")), /absent: no such file or directory/);
+  });
+});
