@@ -87,6 +87,60 @@ describe("requests beyond the budget", () => {
   );
 });
 
+describe("a client that does not shrink the windows of its open streams", () => {
+  const message = grpcMessage(Buffer.alloc(200_000));
+  const frameBytes = 16_000;
+
+  /** Opens `count` calls, and sends four frames on each, which fit the initial window. Acknowledges every SETTINGS frame. */
+  async function fillWindows(client: RawClient, count: number): Promise<number[]> {
+    const ids = [...open(client, count, message).keys()];
+    const preface = (await client.frameOf(4, 0)).payload;
+    assert.equal(preface.readUInt32BE(8), 64 * KiB, "a small budget has a small initial window");
+    let acknowledged = 0;
+    for (let at = 0; at < 4 * frameBytes; at += frameBytes) {
+      for (const [index, id] of ids.entries()) {
+        client.data(id, message.subarray(at, at + frameBytes), false);
+        if (index % 4 < 3) continue;
+        await client.sync();
+        const settings = client.frames.filter(({ type, flags }) => type === 4 && flags === 0);
+        for (; acknowledged < settings.length; acknowledged++) client.frame(4, 1, 0);
+      }
+    }
+    await client.sync();
+    assert.equal(acknowledged, 2, "the windows have shrunk");
+    return ids;
+  }
+
+  const resets = (client: RawClient) => client.frames.filter(({ type }) => type === 3);
+
+  it(
+    "keeps its calls while the budget can hold their initial windows",
+    withClient(
+      {},
+      async (client) => {
+        await fillWindows(client, 32);
+        assert.deepEqual(resets(client), []);
+      },
+      options,
+    ),
+  );
+
+  it(
+    "loses the calls that the budget cannot hold",
+    withClient(
+      {},
+      async (client, { server }) => {
+        const ids = await fillWindows(client, 80);
+        const codes = resets(client).map(({ payload }) => payload.readUInt32BE(0));
+        assert.deepEqual(new Set(codes), new Set([ErrorCode.flowControlError]));
+        assert.ok(codes.length <= ids.length - 32, `${codes.length} calls were reset`);
+        assert.ok(server.heldRequestBytes <= options.requestMemoryBytes, `${server.heldRequestBytes} bytes`);
+      },
+      options,
+    ),
+  );
+});
+
 describe("a stalled reservation", () => {
   it("is evicted only for a connection that holds nothing, and only if it makes no progress", async () => {
     const clock = new FakeClock();

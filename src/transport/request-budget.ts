@@ -28,8 +28,8 @@ const shares = { first: 1 / 2, small: 3 / 8, further: 1 / 4 };
  */
 const bufferedShare = 1 / 8;
 /**
- * Once buffered bytes exceed this fraction of the budget, a request that holds more than
- * `throttleExemptBytes` may not start waiting (see `mayWait`).
+ * Fraction of the budget for buffered bytes, including those of senders that flow control cannot stop. Beyond it,
+ * their requests fail (see `mayOverflow`).
  */
 const overflowShare = 1 / 2;
 /** A connection that buffers no more than this is never throttled because of other connections' usage. */
@@ -38,6 +38,14 @@ const throttleExemptBytes = 16 * KiB;
 const progressBytesMin = 64 * KiB;
 const progressIntervalMs = 1_000;
 const stalledChecksMax = 10;
+
+/**
+ * Returns the largest initial HTTP/2 stream window, in bytes, for a budget of `maxBytes`. The overflow share holds 512 such
+ * windows, unless the budget is below 64 MiB.
+ */
+export function streamWindowBytesMax(maxBytes: number): number {
+  return Math.max(unreservedBytesMax, 2 ** Math.floor(Math.log2((maxBytes * overflowShare) / 512)));
+}
 
 /** The error of a request whose reservation was evicted. */
 export const stalledRequestError = (): EtcdError =>
@@ -91,12 +99,17 @@ export class RequestBudget {
     return Math.max(128 * KiB, Math.floor((this.maxBytes * bufferedShare) / this.accounts.size));
   }
 
+  /** Whether there is capacity for bytes that flow control did not stop. */
+  get mayOverflow(): boolean {
+    return this.bufferedBytes <= this.maxBytes * overflowShare;
+  }
+
   /**
    * Whether a request that already holds `heldBytes` may wait for a reservation. HTTP/1.1 has no window, so each connection
    * delivers one socket read before it can be paused, and only the number of waiting requests bounds that memory.
    */
   mayWait(heldBytes: number): boolean {
-    return heldBytes <= throttleExemptBytes || this.bufferedBytes <= this.maxBytes * overflowShare;
+    return heldBytes <= throttleExemptBytes || this.mayOverflow;
   }
 
   /** Whether `account` may reserve `bytes` now. */

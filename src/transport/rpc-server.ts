@@ -24,7 +24,7 @@ import type { Admission, AdmittingServer } from "./listen/admission.ts";
 import { parseListenUrl } from "./listen/listen-url.ts";
 import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
-import { RequestAccount, RequestBudget } from "./request-budget.ts";
+import { RequestAccount, RequestBudget, streamWindowBytesMax } from "./request-budget.ts";
 import { type SendLimits, ServerSendBudget } from "./send-budget.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
@@ -122,7 +122,8 @@ export class RpcServer implements AdmittingServer {
     const { limits, observer = {} } = options;
     this.#observer = observer;
     const onInternalError = (cause: unknown): void => observer.onInternalError?.(cause);
-    const connectionLimits = createConnectionLimits(options);
+    const { requestMemoryBytes = defaultRequestMemoryBytes } = options;
+    const connectionLimits = createConnectionLimits(options, requestMemoryBytes);
     this.#grpc = new GrpcService({
       routes: options.routes,
       maxReceiveBytes: limits.maxReceiveBytes,
@@ -142,7 +143,7 @@ export class RpcServer implements AdmittingServer {
       after: (delayMs: number, callback: () => void) => timers.arm(delayMs, { onTimer: callback }),
     };
     this.sendBudget = new ServerSendBudget(clock, options.sendLimits);
-    this.#requests = new RequestBudget(options.requestMemoryBytes ?? defaultRequestMemoryBytes, clock);
+    this.#requests = new RequestBudget(requestMemoryBytes, clock);
     this.#environment = {
       limits: connectionLimits,
       keepalive: limits,
@@ -365,11 +366,12 @@ function createFetchLimits({ limits, fetchLimits }: RpcServerOptions): FetchLimi
   return { ...defaultFetchLimits, maxBodyBytes, ...fetchLimits };
 }
 
-function createConnectionLimits(options: RpcServerOptions): ConnectionLimits {
+function createConnectionLimits(options: RpcServerOptions, requestBytes: number): ConnectionLimits {
   const merged = { ...defaultConnectionLimits, ...options.connectionLimits };
   return {
     ...merged,
     // etcd's default is unlimited. etclite caps it because every open stream uses memory.
     maxConcurrentStreams: Math.min(merged.maxConcurrentStreams, options.limits.maxConcurrentStreams),
+    streamWindowBytes: Math.min(merged.streamWindowBytes, streamWindowBytesMax(requestBytes)),
   };
 }

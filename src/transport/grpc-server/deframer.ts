@@ -39,7 +39,9 @@ export class Deframer {
   #grow(count: number, reservedBytes: number): void {
     const held = this.heldBytes;
     const needed = held + count;
-    let capacity = Math.max(needed, held * 2, minCapacity, reservedBytes);
+    // Stream windows are powers of two, so a message that waits at the end of its window wastes nothing.
+    const rounded = held === 0 ? needed : 2 ** Math.ceil(Math.log2(needed));
+    let capacity = Math.max(rounded, minCapacity, reservedBytes);
     const announced = this.hasPrefix ? this.messageLength + messagePrefixBytes : 0;
     if (announced > held) capacity = Math.min(capacity, Math.max(announced, needed));
     this.#moveTo(capacity);

@@ -27,6 +27,8 @@ export class ReceiveWindow {
   #sizeBytes = defaultInitialWindow;
   #availableBytes = defaultInitialWindow;
   #isThrottled = false;
+  /** The sum of all reductions of `streamBytes`. */
+  #withdrawnBytes = 0;
   /** Starts at 1 for the SETTINGS frame of the server preface. */
   #unacknowledgedSettings = 1;
 
@@ -41,10 +43,13 @@ export class ReceiveWindow {
 
   /**
    * Bytes by which a stream may overrun its window because the client has not yet seen it shrink (RFC 9113,
-   * section 6.9.3).
+   * section 6.9.3). Bun's client acknowledges a smaller window without applying it to its open streams, so withdrawn bytes
+   * are also accepted later, as long as the request budget can hold them.
    */
   get toleranceBytes(): number {
-    return this.#isShrinking ? this.#connection.limits.streamWindowBytes : 0;
+    const { requests, limits } = this.#connection;
+    if (requests.budget.mayOverflow) return this.#withdrawnBytes;
+    return this.#isShrinking ? limits.streamWindowBytes : 0;
   }
 
   /**
@@ -91,6 +96,7 @@ export class ReceiveWindow {
     const change = (isThrottled ? throttledBytesMax : limits.streamWindowBytes) - this.streamBytes;
     this.#isThrottled = isThrottled;
     this.streamBytes += change;
+    if (change < 0) this.#withdrawnBytes -= change;
     this.#unacknowledgedSettings++;
     frames.settings([[settingInitialWindowSize, this.streamBytes]]);
     for (const stream of streams.values()) {
