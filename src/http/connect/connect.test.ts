@@ -209,7 +209,7 @@ describe("an invalid request", () => {
   };
 
   it("gets an HTTP status if it selects no protocol", async () => {
-    for (const type of ["xml", "connect+proto", "grpc-web-text"]) {
+    for (const type of ["xml", "connect+proto", "grpc-web-text+xml"]) {
       const response = await post(type, "");
       await response.arrayBuffer();
       assert.equal(response.status, 415, type);

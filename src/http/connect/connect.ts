@@ -20,6 +20,7 @@ import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
 import { bufferingHeader, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { Base64Decoder, encodeBase64, encodeBase64Chunks } from "./base64-body.ts";
 import { checkHeaders, connectError, envelopePrefix, type Protocol, protocolOf } from "./protocols.ts";
 
 export interface ConnectOptions {
@@ -75,10 +76,14 @@ export function serveConnect(
 
 function errorResponse(protocol: Protocol, cause: unknown): HttpResponse {
   const error = EtcdError.from(cause);
-  if (protocol.trailer) return new CompleteResponse(protocol.head, [protocol.trailer(error)]);
+  if (protocol.trailer) return completeResponse(protocol, [protocol.trailer(error)]);
   return textResponse(JSON.stringify(connectError(error)), httpStatusOf(error.code), {
     "Content-Type": "application/json",
   });
+}
+
+function completeResponse({ head, isBase64 }: Protocol, parts: readonly Uint8Array[]): CompleteResponse {
+  return new CompleteResponse(head, isBase64 ? [encodeBase64(Buffer.concat(parts))] : parts);
 }
 
 interface Exchange {
@@ -94,6 +99,7 @@ interface Exchange {
  */
 function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8Array | undefined {
   const { method, protocol, options } = exchange;
+  if (protocol.isBase64) return undefined;
   let message = body;
   if (body !== undefined && protocol.trailer !== undefined) {
     const length = body.length - messagePrefixBytes;
@@ -116,6 +122,7 @@ async function forwardRequests(exchange: Exchange, request: HttpRequest): Promis
   const send = async (message: Uint8Array) =>
     call.send(protocol.isJson ? await toProtobuf(exchange, message) : message);
   const envelopes = new Deframer();
+  const base64 = protocol.isBase64 ? new Base64Decoder() : undefined;
   const chunks: Uint8Array[] = [];
   let bodyBytes = 0;
   const partialBytes = () => bodyBytes + envelopes.heldBytes;
@@ -127,7 +134,8 @@ async function forwardRequests(exchange: Exchange, request: HttpRequest): Promis
       if (bodyBytes > bytesMax) throw messageTooLarge(bodyBytes, bytesMax);
       continue;
     }
-    envelopes.append(chunk, 0, chunk.length);
+    const bytes = base64?.decode(chunk) ?? chunk;
+    if (bytes.length > 0) envelopes.append(bytes, 0, bytes.length);
     for (let message = take(envelopes, bytesMax); message; message = take(envelopes, bytesMax)) {
       if (method.kind !== "bidi_streaming") {
         if (chunks.push(message) > 1) throw cardinalityError("more than one");
@@ -138,6 +146,7 @@ async function forwardRequests(exchange: Exchange, request: HttpRequest): Promis
       await yieldIfOverBudget();
     }
   }
+  base64?.end();
   if (envelopes.heldBytes > 0) throw protocolError("the request body ends inside a message");
   if (method.kind === "bidi_streaming") call.halfClose();
   else if (protocol.trailer && chunks.length === 0) throw cardinalityError("none");
@@ -174,7 +183,7 @@ function respond(exchange: Exchange, first: MessageParts | undefined): HttpRespo
     call.release();
     const parts = protocol.isJson ? [messageJson(method.output, first, jsonOptions)] : first;
     if (protocol.trailer === undefined) return new CompleteResponse(protocol.head, parts);
-    return new CompleteResponse(protocol.head, [
+    return completeResponse(protocol, [
       envelopePrefix(0, sizeOf(parts)),
       ...parts,
       protocol.trailer(undefined),
@@ -194,17 +203,18 @@ async function* responseChunks(
   first: MessageParts | undefined,
 ): AsyncGenerator<Uint8Array, undefined> {
   const { call, protocol } = exchange;
+  const onWire = (chunks: Iterable<Uint8Array>) => (protocol.isBase64 ? encodeBase64Chunks(chunks) : chunks);
   let error: EtcdError | undefined;
   try {
     for (let message = first; message; message = await call.next()) {
-      yield* coalesce(await encode(exchange, message));
+      yield* onWire(coalesce(await encode(exchange, message)));
     }
   } catch (cause) {
     // Without a trailer, only an aborted response shows that the body is incomplete.
     if (protocol.trailer === undefined) throw cause;
     error = EtcdError.from(cause);
   }
-  if (protocol.trailer) yield protocol.trailer(error);
+  if (protocol.trailer) yield* onWire([protocol.trailer(error)]);
   return undefined;
 }
 

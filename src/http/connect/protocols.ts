@@ -13,6 +13,8 @@ import { putUint32 } from "../../transport/http2/frame-writer.ts";
 export interface Protocol {
   readonly contentType: string;
   readonly isJson: boolean;
+  /** Whether both bodies are base64, envelopes included: gRPC-web's text format. */
+  readonly isBase64: boolean;
   /** The head of a response with status 200 that is sent at once. */
   readonly head: PreparedHead;
   /** The request header that names a compression algorithm. */
@@ -27,7 +29,7 @@ export interface Protocol {
   readonly trailer: ((error: EtcdError | undefined) => Uint8Array) | undefined;
 }
 
-type Family = Omit<Protocol, "contentType" | "isJson" | "head">;
+type Family = Omit<Protocol, "contentType" | "isJson" | "isBase64" | "head">;
 
 const connectUnary: Family = {
   encodingHeader: "content-encoding",
@@ -67,12 +69,15 @@ function byContentType(connect: Family, connectPrefix: string): ReadonlyMap<stri
       ...family,
       contentType,
       isJson: contentType.endsWith("json"),
+      isBase64: contentType.includes("-text"),
       head: new PreparedHead(200, { "Content-Type": contentType }),
     });
   for (const codec of ["proto", "json"]) {
     add(connect, `${connectPrefix}${codec}`);
     add(grpcWeb, `application/grpc-web+${codec}`);
   }
+  add(grpcWeb, "application/grpc-web-text");
+  add(grpcWeb, "application/grpc-web-text+proto");
   return protocols.set("application/grpc-web", protocols.get("application/grpc-web+proto")!);
 }
 
