@@ -67,7 +67,7 @@ async function start({ flags: values, args, output }: CommandCall): Promise<numb
   if (retryDelayMs <= 0) return fail("--retry-delay must be positive");
   const logger = gatewayLogger((line) => output.err(line));
   try {
-    const endpoints = await endpointsOf(values);
+    const endpoints = await endpointsOf(values, logger);
     const remotes = new Remotes(endpoints, (limit) => randomInt(limit));
     await checkNoLoop(endpoints, listen, values.string("listen-addr"));
     const proxy = await TcpProxy.listen({ ...listen, remotes, retryDelayMs, logger });
@@ -86,9 +86,15 @@ async function start({ flags: values, args, output }: CommandCall): Promise<numb
   }
 }
 
-async function endpointsOf(values: CommandCall["flags"]): Promise<Endpoint[]> {
+async function endpointsOf(values: CommandCall["flags"], logger: Logger): Promise<Endpoint[]> {
   const domain = values.string("discovery-srv");
-  if (domain !== "") return discoveredServers(values);
+  if (domain !== "") {
+    const servers = await discoveredServers(values);
+    const caFile = values.string("trusted-ca-file");
+    if (caFile === "" || values.bool("insecure-discovery")) return servers;
+    const { verifiedServers } = await import("./verify-servers.ts");
+    return verifiedServers(servers, { caFile, domain }, logger);
+  }
   const named = values.strings("endpoints").filter((endpoint) => endpoint !== "");
   if (named.length === 0) throw new Error("no endpoints found");
   return named.map((endpoint) => {

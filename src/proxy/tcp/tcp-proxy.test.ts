@@ -73,6 +73,29 @@ describe("TcpProxy", () => {
     assert.equal(await exchange(proxy.port, text), `a:${text}`);
   });
 
+  it("closes the upstream connection if the client's closes during the dial", async () => {
+    const { server, port } = await namedEcho("a");
+    const upstreamClosed = new Promise((resolve) =>
+      server.once("connection", (socket) => socket.once("close", resolve)),
+    );
+    const remotes = new Remotes([endpoint(port)], () => 0);
+    const proxy = await TcpProxy.listen({
+      host: "127.0.0.1",
+      port: 0,
+      remotes,
+      retryDelayMs: 60_000,
+      logger: silentLogger,
+    });
+    const pick = remotes.pick.bind(remotes);
+    // The dial starts right after the pick, and closing the proxy destroys the client's socket.
+    remotes.pick = (tried) => {
+      queueMicrotask(() => proxy.close());
+      return pick(tried);
+    };
+    await exchange(proxy.port, "").catch(() => {});
+    await upstreamClosed;
+  });
+
   it("balances connections round-robin", async () => {
     const [a, b] = [await namedEcho("a"), await namedEcho("b")];
     const proxy = await proxyTo([endpoint(a.port), endpoint(b.port)]);

@@ -90,7 +90,8 @@ export class TcpProxy {
         const socket = await dial(remote);
         this.#track(socket);
         this.#activate(remote);
-        return socket;
+        if (!client.destroyed) return socket;
+        socket.destroy();
       } catch (error) {
         if (!remote.isActive) continue;
         remote.isActive = false;

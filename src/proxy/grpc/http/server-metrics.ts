@@ -6,12 +6,17 @@ import type { ConnectionOptions } from "node:tls";
 const timeoutMs = 10_000;
 const bytesMax = 64 * 1024 * 1024;
 
-/** Rejects if the server is unreachable, times out, or sends more than 64 MiB. */
+/** Rejects if the server is unreachable, times out, responds with a status other than 200, or sends more than 64 MiB. */
 export function fetchServerMetrics(endpoint: string, tls: ConnectionOptions | undefined): Promise<string> {
   const scheme = tls === undefined ? "http" : "https";
   const url = new URL("/metrics", /^https?:\/\//.test(endpoint) ? endpoint : `${scheme}://${endpoint}`);
   return new Promise((resolve, reject) => {
     const onResponse = (response: IncomingMessage): void => {
+      if (response.statusCode !== 200) {
+        reject(new Error(`upstream metrics request failed with HTTP status ${response.statusCode}`));
+        response.on("error", reject).destroy();
+        return;
+      }
       const chunks: Buffer[] = [];
       let bytes = 0;
       response.on("data", (chunk: Buffer) => {
