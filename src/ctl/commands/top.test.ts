@@ -1,9 +1,10 @@
-/** Tests how `top` shows members that have not published client URLs. */
+/** Tests how `top` shows members that are slow or have not published client URLs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { encode } from "../../codec/messages.ts";
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { MemberListResponseSchema, StatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { GrpcHandler } from "../../transport/grpc.ts";
+import type { GrpcHandler, SingleRequestHandler } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { ctl } from "../testing/run-ctl.ts";
 
@@ -23,10 +24,12 @@ function routesFor(leader: bigint, errors: string[]): Map<string, GrpcHandler> {
   );
 }
 
-async function shown(leader: bigint, errors: string[]): Promise<string> {
-  const server = await TestServer.start({ routes: routesFor(leader, errors) });
+const shown = (leader: bigint, errors: string[]) => run(routesFor(leader, errors));
+
+async function run(routes: Map<string, GrpcHandler>, ...flags: string[]): Promise<string> {
+  const server = await TestServer.start({ routes });
   try {
-    const { out } = await ctl(["top", "--count=1", "--endpoints", `127.0.0.1:${server.port}`]);
+    const { out } = await ctl(["top", "--count=1", "--endpoints", `127.0.0.1:${server.port}`, ...flags]);
     return out;
   } finally {
     await server.stop();
@@ -46,5 +49,22 @@ describe("members without an address", () => {
     const text = await shown(1n, []);
     assert.match(text, /^1 of 2 members responding, leader is m1\n/);
     assert.match(text, /^m2: not started$/m);
+  });
+});
+
+describe("a slow member", () => {
+  it("is shown as responding within --command-timeout", async () => {
+    const routes = routesFor(1n, []);
+    const path = "/etcdserverpb.Maintenance/Status";
+    const prompt = routes.get(path) as SingleRequestHandler;
+    // Responds only to a client that is prepared to wait for more than 20 s.
+    routes.set(path, {
+      kind: "single",
+      onRequest: (call, message) =>
+        call.timeoutMs! > 20_000
+          ? prompt.onRequest(call, message)
+          : call.fail(new EtcdError(GrpcCode.unknown, "too slow")),
+    });
+    assert.match(await run(routes, "--command-timeout=1m"), /^1 of 2 members responding/);
   });
 });

@@ -4,7 +4,7 @@ import { Client, type ClientOptions } from "../../client/client.ts";
 import type { Endpoint } from "../../client/endpoint.ts";
 import { memberList } from "../../client/methods/cluster.ts";
 import { status } from "../../client/methods/maintenance.ts";
-import type { Member, StatusResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { Member } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { CtlCall } from "../call.ts";
 import { diagnose } from "../diagnose.ts";
 import { orExit } from "../exit.ts";
@@ -12,8 +12,8 @@ import type { Screen } from "../io.ts";
 import { untilSignal } from "../signals.ts";
 import { drawMembers, type MemberSample } from "../top-screen.ts";
 
-/** A member that does not respond within this time is shown without a status. */
-const statusTimeoutMs = 1_000;
+/** How long a refresh waits for the member list, or for a member that did not respond last time. */
+const refreshWaitMs = 1_000;
 const home = "\x1b[H";
 const clear = "\x1b[H\x1b[2J";
 const clearLine = "\x1b[K";
@@ -24,15 +24,22 @@ export async function top(call: CtlCall): Promise<undefined> {
   const { flags, io } = call;
   const options = await call.clientOptions();
   const client = await call.connect(options);
-  const watched = new Map<string, WatchedMember>();
   const { signal, release } = untilEnded(io.screen);
+  // As in `endpoint status`, authentication has --dial-timeout in addition to --command-timeout.
+  const timeoutMs =
+    flags.durationMs("command-timeout") + (options.user ? flags.durationMs("dial-timeout") : 0);
+  const watched = new Map<string, WatchedMember>();
+  const poll = (endpoint: string) => {
+    if (!watched.has(endpoint)) watched.set(endpoint, new WatchedMember(endpoint, options));
+    return watched.get(endpoint)!.poll(timeoutMs, signal);
+  };
   const count = Number(flags.int("count"));
   let { members } = await orExit(client.unary(memberList, {}, call.timeout));
   call.stopHints();
   let before: readonly MemberSample[] = [];
   try {
     for (let refreshes = 0; !signal.aborted; ) {
-      const now = await pollAll(members, watched, options, signal);
+      const now = await pollAll(members, options.endpoints, poll);
       if (signal.aborted) return;
       const text = drawMembers(now, before, io.screen?.columns);
       if (io.screen === undefined) io.out(text);
@@ -43,14 +50,25 @@ export async function top(call: CtlCall): Promise<undefined> {
       if (++refreshes === count) return;
       await delay(flags.durationMs("interval"), undefined, { signal }).catch(() => {});
       // If the member list cannot be refreshed, keep showing the known members.
-      members = await client.unary(memberList, {}, { timeoutMs: statusTimeoutMs, signal }).then(
-        (response) => response.members,
-        () => members,
+      const listed = client.unary(memberList, {}, { timeoutMs, signal }).then(
+        (response) => {
+          members = response.members;
+        },
+        () => {},
       );
+      await waitBriefly(listed);
     }
   } finally {
     release();
+    for (const member of watched.values()) member.close();
   }
+}
+
+/** Waits for `work`, but no longer than `refreshWaitMs`. */
+async function waitBriefly(work: Promise<void>): Promise<void> {
+  const timer = new AbortController();
+  await Promise.race([work, delay(refreshWaitMs, undefined, { signal: timer.signal })]);
+  timer.abort();
 }
 
 /** Returns a signal that aborts on SIGINT, SIGTERM or, on a terminal, "q". */
@@ -62,26 +80,19 @@ function untilEnded(screen: Screen | undefined): { readonly signal: AbortSignal;
   return { signal: AbortSignal.any([untilSignal(), quit.signal]), release: release ?? (() => {}) };
 }
 
-interface WatchedMember {
-  readonly client: Client;
-  failure: { readonly endpoint: Endpoint; readonly error: Error } | undefined;
-}
-
 /**
  * Polls all members. A new member publishes its client URLs only once there is a leader, so until then it is
  * looked up among --endpoints.
  */
 async function pollAll(
   members: readonly Member[],
-  watched: Map<string, WatchedMember>,
-  options: ClientOptions,
-  signal: AbortSignal,
+  endpoints: readonly string[],
+  poll: (endpoint: string) => Promise<EndpointSample>,
 ): Promise<MemberSample[]> {
-  const poll = (endpoint: string) => pollEndpoint(endpoint, watched, options, signal);
   const advertised = await Promise.all(
     members.map(({ clientURLs: [endpoint] }) => endpoint && poll(endpoint)),
   );
-  const given = advertised.every(Boolean) ? [] : await Promise.all(options.endpoints.map(poll));
+  const given = advertised.every(Boolean) ? [] : await Promise.all(endpoints.map(poll));
   const hasLeader = [...advertised, ...given].some((one) => one && (one.status?.leader ?? 0n) !== 0n);
   const problem = hasLeader ? "not started" : unknownAddress;
   const unseen = { atMs: performance.now(), endpoint: "", status: undefined, problem, tookMs: 0 };
@@ -96,50 +107,66 @@ const unknownAddress = "no response: without a leader, only members listed in --
 /** The result of polling an endpoint, before it is matched to a member. */
 type EndpointSample = Omit<MemberSample, "name">;
 
-async function pollEndpoint(
-  endpoint: string,
-  watched: Map<string, WatchedMember>,
-  options: ClientOptions,
-  signal: AbortSignal,
-): Promise<EndpointSample> {
-  const base = { atMs: performance.now(), endpoint };
-  const member = watched.get(endpoint) ?? watch(endpoint, options);
-  watched.set(endpoint, member);
-  let response: StatusResponse;
-  try {
-    response = await member.client.unary(status, {}, { timeoutMs: statusTimeoutMs, signal });
-  } catch (error) {
-    return {
-      ...base,
-      status: undefined,
-      problem: await problemOf(member, error as Error, options),
-      tookMs: 0,
-    };
-  }
-  return {
-    ...base,
-    status: response,
-    problem: response.errors.join(", "),
-    tookMs: performance.now() - base.atMs,
-  };
-}
-
 /** Bypasses `call.connect` so that connection errors appear only in the table. */
-function watch(endpoint: string, options: ClientOptions): WatchedMember {
-  const member: WatchedMember = {
-    client: new Client({
+class WatchedMember {
+  readonly #endpoint: string;
+  readonly #tls: ClientOptions["tls"];
+  readonly #client: Client;
+  #failure: { readonly endpoint: Endpoint; readonly error: Error } | undefined;
+  #latest: EndpointSample | undefined;
+  #request: { readonly done: Promise<void>; readonly cancel: AbortController } | undefined;
+
+  constructor(endpoint: string, options: ClientOptions) {
+    this.#endpoint = endpoint;
+    this.#tls = options.tls;
+    this.#client = new Client({
       ...options,
       endpoints: [endpoint],
       onConnect: (target, error) => {
-        member.failure = error && { endpoint: target, error };
+        this.#failure = error && { endpoint: target, error };
+        if (error) this.#request?.cancel.abort();
       },
-    }),
-    failure: undefined,
-  };
-  return member;
-}
+    });
+  }
 
-async function problemOf({ failure }: WatchedMember, error: Error, { tls }: ClientOptions): Promise<string> {
-  if (failure === undefined) return `not responding: ${error.message}`;
-  return (await diagnose(failure.endpoint, failure.error, tls)).text;
+  /**
+   * Requests the member's status, which fails after `timeoutMs` or as soon as a connection attempt fails. A member
+   * that is already shown as down does not hold up the screen: its request continues in the background.
+   */
+  async poll(timeoutMs: number, signal: AbortSignal): Promise<EndpointSample> {
+    if (this.#request === undefined) {
+      const cancel = new AbortController();
+      const done = this.#sample(timeoutMs, AbortSignal.any([signal, cancel.signal])).then((sample) => {
+        this.#latest = sample;
+        this.#request = undefined;
+      });
+      this.#request = { done, cancel };
+    }
+    const isDown = this.#latest !== undefined && this.#latest.status === undefined;
+    await (isDown ? waitBriefly(this.#request.done) : this.#request.done);
+    return this.#latest!;
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  async #sample(timeoutMs: number, signal: AbortSignal): Promise<EndpointSample> {
+    const base = { atMs: performance.now(), endpoint: this.#endpoint };
+    try {
+      const response = await this.#client.unary(status, {}, { timeoutMs, signal });
+      return {
+        ...base,
+        status: response,
+        problem: response.errors.join(", "),
+        tookMs: performance.now() - base.atMs,
+      };
+    } catch (error) {
+      const failure = this.#failure;
+      const problem = failure
+        ? (await diagnose(failure.endpoint, failure.error, this.#tls)).text
+        : `not responding: ${(error as Error).message}`;
+      return { ...base, status: undefined, problem, tookMs: 0 };
+    }
+  }
 }
