@@ -13,6 +13,7 @@ const commands = {
   utl: "Manage data directories, snapshots and backups offline (etcdutl)",
   gateway: "Run a TCP proxy that forwards connections to a cluster",
   "grpc-proxy": "Run a gRPC proxy that serves many clients over a few connections",
+  completion: "Print a shell completion script:  source <(etclite completion bash)",
   version: "Print version information",
   help: 'Show this help; "help COMMAND" describes a command, "help flags" lists all server flags',
 };
@@ -38,7 +39,7 @@ Invoked through a link named etcd, etcdctl or etcdutl, the binary behaves as tha
 `;
 
 /**
- * Handles help, version and unknown commands, and resolves to the exit status. `start` runs the binary with
+ * Handles help, version, completion and unknown commands, and resolves to the exit status. `start` runs the binary with
  * other arguments.
  */
 export async function handleHelpOrUnknownCommand(
@@ -47,6 +48,18 @@ export async function handleHelpOrUnknownCommand(
   start: (argList: readonly string[]) => Promise<number>,
 ): Promise<number> {
   if (first === "version" || first === "-v") return start(["--version"]);
+  if (first === "completion") return (await import("./completion.ts")).runCompletion(others, { out, err });
+  if (first === "__complete") {
+    const { completeEtclite } = await import("./completion.ts");
+    const ctl = ctlCommands(processIo(), { showsExtensions: true });
+    out(
+      completeEtclite(others, commands, [
+        { ...ctl, use: "ctl" },
+        { ...utlCommands, use: "utl" },
+      ]),
+    );
+    return 0;
+  }
   if (first !== "help" && !first.startsWith("-")) {
     const suggestion = suggestCommand(first);
     err(

@@ -23,7 +23,7 @@ const controlCommands = controls.map(
   }),
 );
 
-const commands: Command = {
+export const localCommands: Command = {
   use: "etclite",
   short: "",
   commands: [
@@ -69,7 +69,7 @@ export function runLocal(
   output: CommandOutput,
 ): Promise<number> {
   const commandArgs = subcommand === "run" ? insertCommandSeparator(args) : args;
-  return runCommand(commands, [subcommand, ...commandArgs], output, { helpFooter: "", isBrief: true });
+  return runCommand(localCommands, [subcommand, ...commandArgs], output, { helpFooter: "", isBrief: true });
 }
 
 /**
