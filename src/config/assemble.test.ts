@@ -248,7 +248,8 @@ describe("configFromObject", () => {
   it("names the invalid field", () => {
     assert.throws(() => configFromObject({ heartbeatIntervalMs: -1 }), {
       name: "ConfigError",
-      message: "heartbeatIntervalMs: expected an integer, 0 or more",
+      message:
+        'heartbeatIntervalMs: expected an integer, 0 or more, or a duration in whole milliseconds such as "2s"',
     });
     assert.throws(() => configFromObject({ listenClientUrl: "x" } as object), {
       message: 'unknown setting "listenClientUrl"; did you mean "listenClientUrls"?',

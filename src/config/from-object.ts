@@ -1,19 +1,31 @@
 /** Configuration for an embedded server: the argument of `new Etcd({ ... })`. */
 import { nearMiss } from "../lib/near-miss.ts";
+import { parseQuantity } from "../lib/units.ts";
 import { assembleConfig } from "./assemble.ts";
 import { type Config, ConfigError, entries, type FieldName, type Notice, options } from "./config.ts";
+import type { Kind } from "./option.ts";
 import { finishValue } from "./schema.ts";
 
 /**
- * Settings by field name. URLs and lists are arrays of strings or comma-separated strings. `memoryLimitBytes` also
- * accepts a size such as "128MiB".
+ * Settings by field name. URLs and lists are arrays of strings or comma-separated strings. Sizes and durations
+ * may also be strings with a unit, such as "128MiB" and "7d".
  */
 export type SettingsInput = {
   readonly [Field in FieldName]?:
     | (Config[Field] extends string | number | boolean ? Config[Field] : never)
     | (Config[Field] extends readonly unknown[] ? string | readonly string[] : never)
-    | (Field extends "featureGates" | "memoryLimitBytes" ? string : never);
+    | (Field extends "featureGates" | `${string}${UnitSuffix}` ? string : never);
 };
+
+type UnitSuffix = "Bytes" | "Megabytes" | "Ms" | "Seconds" | "Days" | "Years";
+
+/** Converts a string with a unit to the number that the setting counts. Returns any other value unchanged. */
+function withoutUnit(kind: Kind, plain: unknown): unknown {
+  if (typeof plain !== "string") return plain;
+  const unit = kind.type === "duration" ? "milliseconds" : kind.type === "integer" ? kind.unit : undefined;
+  const quantity = parseQuantity(plain, unit);
+  return quantity === undefined ? plain : Number(quantity);
+}
 
 /**
  * Builds a `Config` from an object.
@@ -31,7 +43,7 @@ export function configFromObject(input: SettingsInput, notices: Notice[] = []): 
       throw new ConfigError(`unknown setting "${name}"${near ? `; did you mean "${near}"?` : ""}`);
     }
     try {
-      values.set(field, finishValue(options[field].kind, plain));
+      values.set(field, finishValue(options[field].kind, withoutUnit(options[field].kind, plain)));
     } catch (cause) {
       throw new ConfigError(`${name}: ${(cause as Error).message}`);
     }

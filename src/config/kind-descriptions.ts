@@ -1,4 +1,5 @@
 /** Descriptions of value types for error messages, --help and the documentation. */
+import { type Unit, units } from "../lib/units.ts";
 import type { Kind } from "./option.ts";
 import { goRanges, sizeExpectation, toSafe } from "./parse-value.ts";
 
@@ -12,7 +13,8 @@ export function expectation(kind: Kind): string {
     case "integer": {
       const { min, max } = goRanges[kind.go];
       const least = min === 0n ? ", 0 or more" : "";
-      return `expected an integer${least}${toSafe(max) < Number.MAX_SAFE_INTEGER ? `, at most ${max}` : ""}`;
+      const most = toSafe(max) < Number.MAX_SAFE_INTEGER ? `, at most ${max}` : "";
+      return `expected an integer${least}${most}${kind.unit ? `, or ${quantityOf(kind.unit)}` : ""}`;
     }
     case "duration":
       return 'expected a duration, such as "5s" or "1h30m", or an integer number of nanoseconds';
@@ -36,6 +38,11 @@ export function expectation(kind: Kind): string {
   }
 }
 
+function quantityOf(unit: Unit): string {
+  const { kind, example } = units[unit];
+  return `a ${kind}${kind === "duration" ? ` in whole ${unit}` : ""} such as "${example}"`;
+}
+
 /** Returns the type name used in the documentation's tables. */
 export function typeName(kind: Kind): string {
   switch (kind.type) {
@@ -44,6 +51,7 @@ export function typeName(kind: Kind): string {
     case "bool":
       return "boolean";
     case "integer":
+      if (kind.unit) return `${kind.unit} or ${units[kind.unit].kind}`;
       return kind.go === "int" || kind.go === "int64"
         ? "integer"
         : `integer ≥ 0${kind.go === "uint32" ? ", 32 bits" : ""}`;

@@ -4,13 +4,20 @@
  * is its `Config` field, with the unit as a suffix.
  */
 import { type EtcdUrl, parseEtcdUrls } from "../lib/etcd-url.ts";
+import type { Unit } from "../lib/units.ts";
 import { type FeatureGates, parseFeatureGates } from "./feature-gates.ts";
 
 /** The type and syntax of a value. */
 export type Kind =
   | { readonly type: "text" }
   | { readonly type: "bool" }
-  | { readonly type: "integer"; readonly go: GoInteger; readonly max?: number }
+  /** With a `unit`, the value may also be written as a size or a duration. */
+  | {
+      readonly type: "integer";
+      readonly go: GoInteger;
+      readonly max?: number;
+      readonly unit?: Unit | undefined;
+    }
   /** Written in Go's duration syntax; milliseconds in `Config`. */
   | { readonly type: "duration" }
   /** A number of bytes, with an optional unit such as MiB. */
@@ -109,8 +116,8 @@ export const bool = (flag: string, spec: Spec<boolean>): Option<boolean> =>
   option(flag, { type: "bool" }, spec, String(spec.default));
 
 /** An integer option. Values above 2^53-1 are clamped. */
-export const integer = (flag: string, go: GoInteger, spec: Spec<number>): Option<number> =>
-  option(flag, { type: "integer", go }, spec, String(spec.default));
+export const integer = (flag: string, go: GoInteger, spec: Spec<number> & { unit?: Unit }): Option<number> =>
+  option(flag, { type: "integer", go, unit: spec.unit }, spec, String(spec.default));
 
 /** A duration option, stored in milliseconds. `spec.defaultText` is the default in Go's duration syntax. */
 export const duration = (flag: string, spec: Spec<number> & { defaultText: string }): Option<number> =>

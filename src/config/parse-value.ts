@@ -13,6 +13,7 @@ import {
   parseGoInteger,
 } from "../lib/go-number.ts";
 import { goQuote } from "../lib/go-quote.ts";
+import { parseBytes, type Unit } from "../lib/units.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
 import type { GoInteger, Kind } from "./option.ts";
 
@@ -38,7 +39,7 @@ export function parseValue(kind: Kind, text: string): Plain | undefined {
     case "bool":
       return required(parseGoBool(text));
     case "integer":
-      return parseInteger(kind.go, text);
+      return parseInteger(kind.go, text, kind.unit);
     case "duration":
       return parseDuration(text);
     case "size":
@@ -65,8 +66,8 @@ export function parseValue(kind: Kind, text: string): Plain | undefined {
   }
 }
 
-function parseInteger(go: GoInteger, text: string): number {
-  const value = parseGoInteger(text, goRanges[go]);
+function parseInteger(go: GoInteger, text: string, unit: Unit | undefined): number {
+  const value = parseGoInteger(text, goRanges[go], unit);
   if (typeof value === "bigint") return toSafe(value);
   if (go === "uint32") {
     // etcd uses a custom flag type here, which reports strconv's full error.
@@ -93,16 +94,10 @@ function parseDuration(text: string): number {
 
 export const sizeExpectation = 'expected a number of bytes, or a size such as "128MiB", "1.5Gi" or "500MB"';
 
-/**
- * Parses a size into bytes. KiB, MiB, GiB and TiB are powers of 1024; kB, MB, GB and TB are powers of 1000. The
- * B is optional, as in Kubernetes quantities.
- * @throws Error if `text` is not a size.
- */
+/** @throws Error if `text` is not a size. */
 export function parseSize(text: string): number {
-  const [, number, prefix, binary] = /^(\d+(?:\.\d+(?= ?[kKMGT]))?) ?(?:([kKMGT])(i)?)?B?$/.exec(text) ?? [];
-  const power = prefix === undefined ? 0 : "KMGT".indexOf(prefix.toUpperCase()) + 1;
-  const bytes = Math.floor(Number(number) * (binary ? 1024 : 1000) ** power);
-  if (!Number.isSafeInteger(bytes)) throw new Error(sizeExpectation);
+  const bytes = parseBytes(text);
+  if (bytes === undefined) throw new Error(sizeExpectation);
   return bytes;
 }
 

@@ -198,7 +198,10 @@ describe("values", () => {
   it("are rejected if out of range", async () => {
     assert.match(await error("snapshot-count: 18446744073709551616"), /expected an integer, 0 or more/);
     assert.match(await error("max-concurrent-streams: 4294967296"), /at most 4294967295$/);
-    assert.match(await error("heartbeat-interval: -1"), /expected an integer, 0 or more$/);
+    assert.match(
+      await error("heartbeat-interval: -1"),
+      /expected an integer, 0 or more, or a duration in whole milliseconds such as "2s"$/,
+    );
     assert.match(await error("heartbeat-interval: '100'"), /found the string "100"$/);
     assert.equal((await loadYaml("snapshot-count: 18446744073709551615")).config.snapshotCount, 2 ** 53 - 1);
   });

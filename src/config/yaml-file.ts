@@ -4,6 +4,7 @@
  */
 import { nanosToMs, parseGoDuration } from "../lib/go-duration.ts";
 import { nearMiss } from "../lib/near-miss.ts";
+import { parseQuantity } from "../lib/units.ts";
 import { put, standby } from "./command-line.ts";
 import {
   ConfigError,
@@ -201,9 +202,14 @@ function plainValue(kind: Kind, node: YamlNode): Plain {
     case "bool":
       if (scalar.type === "bool") return scalar.value;
       break;
-    case "integer":
-      if (scalar.type === "integer" && isExact(scalar.value)) return toSafe(scalar.value);
+    case "integer": {
+      const value =
+        scalar.type === "text"
+          ? parseQuantity(scalar.value, kind.unit)
+          : scalar.type === "integer" && scalar.value;
+      if (typeof value === "bigint" && isExact(value)) return toSafe(value);
       break;
+    }
     case "duration":
       if (scalar.type === "integer") return nanosToMs(scalar.value);
       if (scalar.type === "text") return parseGoDuration(scalar.value);

@@ -14,7 +14,13 @@ const flag = (name: string, value: boolean, usage: string): Flag => ({
   default: value,
   usage,
 });
-const bytes = (name: string, usage: string): Flag => ({ name, kind: "int", default: 0n, usage });
+const bytes = (name: string, usage: string): Flag => ({
+  name,
+  kind: "int",
+  unit: "bytes",
+  default: 0n,
+  usage,
+});
 
 export const formats = ["fields", "json", "protobuf", "simple", "table"] as const;
 

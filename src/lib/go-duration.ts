@@ -13,11 +13,12 @@ const nanosPer: Readonly<Record<string, bigint>> = {
   s: 1_000_000_000n,
   m: 60_000_000_000n,
   h: 3_600_000_000_000n,
+  d: 86_400_000_000_000n, // an etclite extension
 };
 const nanosMax = 2n ** 63n - 1n;
 
 /**
- * Like Go's `time.ParseDuration`, but returns milliseconds.
+ * Like Go's `time.ParseDuration`, but returns milliseconds, and also accepts "d" for 24 hours.
  * @throws Error with Go's message if `text` is invalid.
  */
 export function parseGoDuration(text: string): number {

@@ -3,6 +3,7 @@
  * `0o17`, `017`, `0b11` and `1_000` are all valid. As in Go, parsing fails with either a syntax error or a
  * range error.
  */
+import { parseQuantity, type Unit } from "./units.ts";
 
 export type GoNumberError = "syntax" | "range";
 
@@ -23,19 +24,25 @@ const grammars: readonly (readonly [RegExp, string, number])[] = [
   [/^(?:0|[1-9](?:_?[0-9])*)$/, "", 0],
 ];
 
-/** Parses an integer within `range`, or returns the kind of error. */
-export function parseGoInteger(text: string, range: GoIntegerRange): bigint | GoNumberError {
+/**
+ * Parses an integer within `range`, or returns the kind of error. If the integer counts `unit`, text that Go rejects may
+ * also be a quantity such as "8GiB".
+ */
+export function parseGoInteger(text: string, range: GoIntegerRange, unit?: Unit): bigint | GoNumberError {
   const signed = range.min < 0n;
   const negative = signed && text.startsWith("-");
   const digits = signed && /^[-+]/.test(text) ? text.slice(1) : text;
   for (const [pattern, prefix, skipped] of grammars) {
     if (!pattern.test(digits)) continue;
     const size = BigInt(prefix + digits.slice(skipped).replaceAll("_", ""));
-    const value = negative ? -size : size;
-    return value < range.min || value > range.max ? "range" : value;
+    return within(range, negative ? -size : size);
   }
-  return "syntax";
+  const quantity = parseQuantity(text, unit);
+  return quantity === undefined ? "syntax" : within(range, quantity);
 }
+
+const within = ({ min, max }: GoIntegerRange, value: bigint) =>
+  value < min || value > max ? "range" : value;
 
 /** Like Go's `strconv.ParseBool`. Returns undefined for invalid input. */
 export function parseGoBool(text: string): boolean | undefined {

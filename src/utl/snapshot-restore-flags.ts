@@ -52,6 +52,7 @@ export const restoreFlags: readonly Flag[] = [
   {
     name: "initial-memory-map-size",
     kind: "uint",
+    unit: "bytes",
     default: 10_737_418_240n,
     usage:
       "Initial memory map size of the database in bytes. It uses the default value if not defined or defined to 0",

@@ -13,6 +13,7 @@ export const authOptions = {
     help: "bcrypt cost factor for password hashes, from 4 to 31. Each increment doubles the hashing time.",
   }),
   authTokenTtlSeconds: integer("auth-token-ttl", "uint", {
+    unit: "seconds",
     default: 300,
     help: "Lifetime in seconds of a simple token after its last use, or of a token issued with --auth-token-persistent.",
   }),

@@ -32,6 +32,7 @@ export const backupOptions = {
     help: "Maximum number of snapshots to retain per cluster, each with the changes that follow it (0: unlimited).",
   }),
   backupBacklogBytes: integer("backup-backlog-bytes", "uint64", {
+    unit: "bytes",
     default: 268_435_456,
     isExtension: true,
     help: "Maximum bytes of WAL retained while the backup is failing. Beyond this, the backup has a gap and resumes with a new snapshot.",

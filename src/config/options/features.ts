@@ -35,6 +35,7 @@ export const featureOptions = {
     help: "Log a warning if applying a request takes longer than this.",
   }),
   bootstrapDefragThresholdMegabytes: integer("bootstrap-defrag-threshold-megabytes", "uint", {
+    unit: "mebibytes",
     default: 0,
     help: "Defragment at startup if that would free at least this many megabytes (0: disabled).",
   }),

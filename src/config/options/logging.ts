@@ -38,6 +38,7 @@ export const loggingOptions = {
     help: "Audit log file, with one JSON line per change: time, user, address and keys. Denied requests are logged to NAME.denied.EXT.",
   }),
   auditLogMaxMegabytes: integer("audit-log-maxsize", "uint32", {
+    unit: "mebibytes",
     default: 100,
     isExtension: true,
     zeroIsDefault: true,
@@ -49,6 +50,7 @@ export const loggingOptions = {
     help: "Maximum number of rotated audit log files to retain (0: unlimited).",
   }),
   auditLogMaxAgeDays: integer("audit-log-maxage", "uint32", {
+    unit: "days",
     default: 0,
     isExtension: true,
     help: "Delete rotated audit log files older than this many days (0: no age limit).",

@@ -36,10 +36,12 @@ export const memberOptions = {
     help: "Number of applied entries after which the Raft log is compacted.",
   }),
   heartbeatIntervalMs: integer("heartbeat-interval", "uint", {
+    unit: "milliseconds",
     default: 100,
     help: "Interval in milliseconds between the leader's heartbeats (one Raft tick).",
   }),
   electionTimeoutMs: integer("election-timeout", "uint", {
+    unit: "milliseconds",
     default: 1000,
     help: "Time in milliseconds without a leader before a member starts an election. At least 5 heartbeat intervals, at most 50000.",
   }),
@@ -75,6 +77,7 @@ export const memberOptions = {
   }),
   /** Negative: no limit. */
   quotaBackendBytes: integer("quota-backend-bytes", "int64", {
+    unit: "bytes",
     default: 2_147_483_648,
     defaultText: "0",
     zeroIsDefault: true,
@@ -101,6 +104,7 @@ export const memberOptions = {
     help: "Maximum number of operations in a transaction.",
   }),
   maxRequestBytes: integer("max-request-bytes", "uint", {
+    unit: "bytes",
     default: 1_572_864,
     help: "Maximum size of a client request, in bytes.",
   }),
@@ -175,11 +179,13 @@ export const storageOptions = {
     help: "Memory for which caches and queues are sized, such as 128MiB. 0 selects the cgroup's limit, or else the host's memory.",
   }),
   storageCacheBytes: integer("storage-cache-bytes", "uint", {
+    unit: "bytes",
     default: 8_388_608,
     isExtension: true,
     help: "Maximum size in bytes of SQLite's page cache, capped by --memory-limit.",
   }),
   storageOverlayBytes: integer("storage-overlay-bytes", "uint", {
+    unit: "bytes",
     default: 33_554_432,
     isExtension: true,
     help: "Maximum bytes of changes in the WAL that are buffered for the backend, capped by --memory-limit. At the limit, writes wait.",

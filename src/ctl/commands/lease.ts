@@ -1,5 +1,6 @@
 /** `lease grant`, `revoke`, `timetolive`, `list` and `keep-alive`. */
 import * as methods from "../../client/methods/lease.ts";
+import { parseQuantity } from "../../lib/units.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, ExitCode, orExit } from "../exit.ts";
 import { parseInteger, parseLeaseId } from "../words.ts";
@@ -10,7 +11,7 @@ export async function grant(call: CtlCall): Promise<undefined> {
     return badArguments("lease grant command needs TTL argument");
   let TTL: bigint;
   try {
-    TTL = parseInteger(arg, 10);
+    TTL = parseQuantity(arg, "seconds") ?? parseInteger(arg, 10);
   } catch (error) {
     return badArguments(`bad TTL (${(error as Error).message})`);
   }

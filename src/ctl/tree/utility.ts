@@ -20,7 +20,7 @@ export function concurrencyCommands(run: Runner): readonly Command[] {
       use: "lock <lockname> [exec-command arg1 arg2 ...]",
       short: "Acquires a named lock",
       group: concurrency,
-      flags: [int("ttl", "timeout for session", 10n)],
+      flags: [{ ...int("ttl", "timeout for session", 10n), unit: "seconds" }],
       run: run(async () => (await import("../commands/lock.ts")).lock),
     },
   ];

@@ -6,6 +6,7 @@
 import { formatGoDuration, parseGoDuration } from "../go-duration.ts";
 import { goInt64, goUint64, parseGoBool, parseGoInteger } from "../go-number.ts";
 import { goQuote } from "../go-quote.ts";
+import type { Unit } from "../units.ts";
 
 interface FlagBase {
   readonly name: string;
@@ -20,6 +21,8 @@ interface FlagBase {
   readonly isSecret?: boolean;
   /** Values offered by shell completion. */
   readonly choices?: readonly string[];
+  /** What an integer flag counts. Its value may then be written as a size or a duration. */
+  readonly unit?: Unit;
 }
 
 export type Flag = FlagBase &
@@ -182,7 +185,7 @@ function valueFrom(flag: Flag, text: string): FlagValue {
       );
     case "int":
     case "uint": {
-      const value = parseGoInteger(text, flag.kind === "int" ? goInt64 : goUint64);
+      const value = parseGoInteger(text, flag.kind === "int" ? goInt64 : goUint64, flag.unit);
       if (typeof value === "bigint") return value;
       const reason = value === "syntax" ? "invalid syntax" : "value out of range";
       const parser = flag.kind === "int" ? "ParseInt" : "ParseUint";

@@ -62,15 +62,21 @@ export const proxyFlags: readonly Flag[] = [
     "",
     "prefix to use for registering proxy (must be shared with other grpc-proxy members)",
   ),
-  int("resolver-ttl", 0, "specify TTL, in seconds, when registering proxy endpoints"),
+  { ...int("resolver-ttl", 0, "specify TTL, in seconds, when registering proxy endpoints"), unit: "seconds" },
   text("namespace", "", "string to prefix to all keys for namespacing requests"),
   bool(
     "enable-pprof",
     'Enable runtime profiling data via HTTP server. Address is at client URL + "/debug/pprof/"',
   ),
   text("data-dir", "default.proxy", "Data directory for persistent data"),
-  int("max-send-bytes", 1.5 * 1024 * 1024, "message send limits in bytes (default value is 1.5 MiB)"),
-  int("max-recv-bytes", maxInt32, "message receive limits in bytes (default value is math.MaxInt32)"),
+  {
+    ...int("max-send-bytes", 1.5 * 1024 * 1024, "message send limits in bytes (default value is 1.5 MiB)"),
+    unit: "bytes",
+  },
+  {
+    ...int("max-recv-bytes", maxInt32, "message receive limits in bytes (default value is math.MaxInt32)"),
+    unit: "bytes",
+  },
   duration(
     "grpc-keepalive-min-time",
     5_000,

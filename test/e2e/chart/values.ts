@@ -103,7 +103,7 @@ const rejectsUnsafeUpgrades: readonly (readonly [Values, string])[] = [
   [{ image, tls: { clients: { requireCertificate: true } } }, "client certificates require TLS"],
   [{ image, tls: { members: { enabled: false, secretName: "a" } } }, "tls.members.enabled is false"],
   [{ image, backup: { to: "bucket/prefix" } }, "at '/backup/to'"],
-  [{ image, backup: { retention: "7d" } }, "at '/backup/retention'"],
+  [{ image, backup: { retention: "7 days" } }, "at '/backup/retention'"],
   [{ image, restore: { enabled: true } }, "requires restore.from or backup.to"],
   [{ image, dataDirectory: "../data" }, "at '/dataDirectory'"],
   [{ image, serviceAccount: { create: false, annotations: { a: "b" } } }, "requires serviceAccount.create"],

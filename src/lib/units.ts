@@ -1,0 +1,47 @@
+/** Sizes and durations with a unit, for settings that etcd takes as bare integers. */
+import { parseGoDuration } from "./go-duration.ts";
+
+/**
+ * Parses a size into bytes. KiB, MiB, GiB and TiB are powers of 1024; kB, MB, GB and TB are powers of 1000. The
+ * B is optional, as in Kubernetes quantities. Returns undefined for invalid input.
+ */
+export function parseBytes(text: string): number | undefined {
+  const [, number, prefix, binary] = /^(\d+(?:\.\d+(?= ?[kKMGT]))?) ?(?:([kKMGT])(i)?)?B?$/.exec(text) ?? [];
+  const power = prefix === undefined ? 0 : "KMGT".indexOf(prefix.toUpperCase()) + 1;
+  const bytes = Math.floor(Number(number) * (binary ? 1024 : 1000) ** power);
+  return Number.isSafeInteger(bytes) ? bytes : undefined;
+}
+
+const dayMs = 24 * 3_600_000;
+
+/** What a bare integer counts. `scale` is in bytes for a size, and in milliseconds for a duration. */
+export const units = {
+  bytes: { kind: "size", scale: 1, example: "8GiB" },
+  mebibytes: { kind: "size", scale: 1024 * 1024, example: "1GiB" },
+  milliseconds: { kind: "duration", scale: 1, example: "2s" },
+  seconds: { kind: "duration", scale: 1000, example: "7d" },
+  days: { kind: "duration", scale: dayMs, example: "7d" },
+  years: { kind: "duration", scale: 365 * dayMs, example: "365d" },
+} as const;
+
+export type Unit = keyof typeof units;
+
+/**
+ * Converts text that ends with a unit, such as "8GiB" or "7d", to a number of `unit`. A size is rounded up. Returns
+ * undefined for any other text, for a duration that is negative or not a whole number of `unit`, and without a `unit`.
+ */
+export function parseQuantity(text: string, unit: Unit | undefined): bigint | undefined {
+  if (unit === undefined || /\d$/.test(text)) return undefined;
+  const { kind, scale } = units[unit];
+  const count =
+    kind === "size" ? Math.ceil((parseBytes(text) ?? Number.NaN) / scale) : durationMs(text) / scale;
+  return Number.isSafeInteger(count) && count >= 0 ? BigInt(count) : undefined;
+}
+
+function durationMs(text: string): number {
+  try {
+    return parseGoDuration(text);
+  } catch {
+    return Number.NaN;
+  }
+}
