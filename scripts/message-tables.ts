@@ -13,6 +13,7 @@ import { file_etcdserverpb_rpc } from "../src/gen/etcdserverpb/rpc_pb.ts";
 import { file_etclitepb_explore } from "../src/gen/etclitepb/explore_pb.ts";
 import { file_etclitepb_join } from "../src/gen/etclitepb/join_pb.ts";
 import { file_grpc_health_v1_health } from "../src/gen/grpc/health/v1/health_pb.ts";
+import { file_grpc_reflection_v1_reflection } from "../src/gen/grpc/reflection/v1/reflection_pb.ts";
 import { file_leasepb_lease } from "../src/gen/leasepb/lease_pb.ts";
 import { file_membershippb_membership } from "../src/gen/membershippb/membership_pb.ts";
 import { file_mvccpb_kv } from "../src/gen/mvccpb/kv_pb.ts";
@@ -26,6 +27,7 @@ const files: readonly DescFile[] = [
   file_etclitepb_explore,
   file_etclitepb_join,
   file_grpc_health_v1_health,
+  file_grpc_reflection_v1_reflection,
   file_leasepb_lease,
   file_membershippb_membership,
   file_mvccpb_kv,
@@ -37,6 +39,8 @@ const files: readonly DescFile[] = [
 const scalarNames: Readonly<Record<number, string>> = {
   3: "int64",
   4: "uint64",
+  // int32 occurs only in server reflection, for numbers that are never negative. Those are encoded like uint32.
+  5: "uint32",
   8: "bool",
   9: "string",
   12: "bytes",

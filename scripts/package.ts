@@ -4,8 +4,9 @@
  * files.
  */
 import { spawnSync } from "node:child_process";
-import { rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { protoFiles } from "../src/gen/descriptors.ts";
 import { keepReachable } from "./package-types.ts";
 import { bundledPackages } from "./release/components.ts";
 import { licences } from "./release/documents.ts";
@@ -50,3 +51,18 @@ run(process.execPath, "scripts/browser-client.ts", browserClient);
 const metafiles = [metafile, `${browserClient}.meta.json`];
 writeFileSync(join(out, "THIRD-PARTY-LICENSES.txt"), licences(bundledPackages(...metafiles)));
 for (const path of metafiles) rmSync(path);
+
+// `etclite/gen/*` imports the application's @bufbuild/protobuf, so it is generated as JavaScript and not bundled.
+const plugin = {
+  local: "node_modules/.bin/protoc-gen-es",
+  out: join(out, "gen"),
+  opt: ["target=js+dts", "import_extension=js"],
+};
+run(
+  join(root, "node_modules", ".bin", "buf"),
+  "generate",
+  "proto",
+  `--template=${JSON.stringify({ version: "v2", plugins: [plugin] })}`,
+  ...protoFiles.map(({ name }) => `--path=proto/${name}`),
+);
+copyFileSync(join(root, "src", "gen", "openapi.json"), join(out, "openapi.json"));

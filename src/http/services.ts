@@ -6,13 +6,15 @@ import type { Hono } from "hono";
 import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
 import type { FetchHandler } from "../transport/http.ts";
 import type { ConnectOptions } from "./connect/connect.ts";
+import { rejectOtherMethods } from "./health.ts";
 import { addRoute } from "./routing.ts";
+import { textResponse } from "./text-response.ts";
 
 export interface ServicesOptions extends ConnectOptions {
   readonly services: readonly ServiceTable[];
 }
 
-/** Adds the services' paths to `app`. */
+/** Adds the services' paths to `app`, and the OpenAPI document that describes the JSON gateway. */
 export function addServices(app: Hono, options: ServicesOptions): void {
   for (const method of options.services.flatMap(methodsOf)) {
     const load = async (): Promise<FetchHandler> => {
@@ -24,6 +26,14 @@ export function addServices(app: Hono, options: ServicesOptions): void {
   const gateway = lazily(async () => (await import("./json/gateway.ts")).createGateway(options));
   addRoute(app, "/v3/*", gateway);
   addRoute(app, "/v3beta/*", gateway);
+  let openApi: Promise<string> | undefined;
+  app.get("/openapi.json", async () => {
+    openApi ??= import("../gen/openapi.json", { with: { type: "json" } }).then((file) =>
+      JSON.stringify(file.default),
+    );
+    return textResponse(await openApi, 200, { "Content-Type": "application/json" });
+  });
+  rejectOtherMethods(app, "/openapi.json");
 }
 
 /** Calls `load` at the first request. Once it has resolved, requests reach its handler synchronously. */

@@ -56,6 +56,7 @@ import { moveLeaderMethod } from "./maintenance/move-leader.ts";
 import { snapshotMethod } from "./maintenance/snapshot.ts";
 import { alarmMethod, statusMethod } from "./maintenance/status.ts";
 import type { RpcMethod, RpcStreamMethod } from "./method.ts";
+import { reflectionMethods, reflectionServices } from "./reflection/reflection.ts";
 import type { LeaseSource, MaintenanceSource, MembersService, WatchService } from "./rpc-server.ts";
 import { WaiterQueue } from "./waiters/waiter-queue.ts";
 import { watchMethod } from "./watch/watch.ts";
@@ -74,7 +75,7 @@ export const services: readonly ServiceTable[] = [
 ];
 
 /** etclite's extension services. */
-export const extensionServices: readonly ServiceTable[] = [Explore];
+export const extensionServices: readonly ServiceTable[] = [Explore, ...reflectionServices];
 
 type FullServer = MaintenanceSource & LeaseSource & WatchService & MembersService & GuardedServer;
 
@@ -126,6 +127,7 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   healthCheckMethod,
   healthListMethod,
   healthWatchMethod,
+  ...reflectionMethods([...services, ...extensionServices]),
 ];
 
 /**

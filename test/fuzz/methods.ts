@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import * as pb from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Explore } from "../../src/gen/etclitepb/explore_pb.ts";
 import { Health } from "../../src/gen/grpc/health/v1/health_pb.ts";
+import { ServerReflection } from "../../src/gen/grpc/reflection/v1/reflection_pb.ts";
+import { ServerReflection as AlphaReflection } from "../../src/gen/grpc/reflection/v1alpha/reflection_pb.ts";
 import { Election } from "../../src/gen/v3electionpb/v3election_pb.ts";
 import { Lock } from "../../src/gen/v3lockpb/v3lock_pb.ts";
 import { methods as served } from "../../src/rpc/services.ts";
@@ -18,6 +20,8 @@ const services = [
   Election,
   Health,
   Explore,
+  ServerReflection,
+  AlphaReflection,
 ];
 
 export const methods = services.flatMap((service) =>

@@ -2438,7 +2438,7 @@ export type AuthenticateResponse = Message<"etcdserverpb.AuthenticateResponse"> 
   header?: ResponseHeader | undefined;
 
   /**
-   * Send this as "token" metadata with later requests.
+   * Send this with later requests, as "token" metadata or in the Authorization header.
    *
    * @generated from field: string token = 2;
    */
@@ -2838,6 +2838,8 @@ export const Watch: GenService<{
  */
 export const Lease: GenService<{
   /**
+   * Creates a lease. Unless it is renewed within its TTL, it expires and its keys are deleted.
+   *
    * @generated from rpc etcdserverpb.Lease.LeaseGrant
    */
   leaseGrant: {
@@ -2846,6 +2848,8 @@ export const Lease: GenService<{
     output: typeof LeaseGrantResponseSchema;
   },
   /**
+   * Revokes a lease and deletes its keys.
+   *
    * @generated from rpc etcdserverpb.Lease.LeaseRevoke
    */
   leaseRevoke: {
@@ -2864,7 +2868,7 @@ export const Lease: GenService<{
     output: typeof LeaseKeepAliveResponseSchema;
   },
   /**
-   * For a lease that does not exist, returns a TTL of -1 instead of an error.
+   * Returns a lease's remaining TTL. For a lease that does not exist, the TTL is -1 and there is no error.
    *
    * @generated from rpc etcdserverpb.Lease.LeaseTimeToLive
    */
@@ -2874,6 +2878,8 @@ export const Lease: GenService<{
     output: typeof LeaseTimeToLiveResponseSchema;
   },
   /**
+   * Lists the IDs of all leases.
+   *
    * @generated from rpc etcdserverpb.Lease.LeaseLeases
    */
   leaseLeases: {
@@ -2889,6 +2895,8 @@ export const Lease: GenService<{
  */
 export const Cluster: GenService<{
   /**
+   * Adds a voting member or a learner to the cluster.
+   *
    * @generated from rpc etcdserverpb.Cluster.MemberAdd
    */
   memberAdd: {
@@ -2897,6 +2905,8 @@ export const Cluster: GenService<{
     output: typeof MemberAddResponseSchema;
   },
   /**
+   * Removes a member from the cluster.
+   *
    * @generated from rpc etcdserverpb.Cluster.MemberRemove
    */
   memberRemove: {
@@ -2905,6 +2915,8 @@ export const Cluster: GenService<{
     output: typeof MemberRemoveResponseSchema;
   },
   /**
+   * Changes a member's peer URLs.
+   *
    * @generated from rpc etcdserverpb.Cluster.MemberUpdate
    */
   memberUpdate: {
@@ -2913,6 +2925,8 @@ export const Cluster: GenService<{
     output: typeof MemberUpdateResponseSchema;
   },
   /**
+   * Lists the members of the cluster.
+   *
    * @generated from rpc etcdserverpb.Cluster.MemberList
    */
   memberList: {
@@ -2938,6 +2952,8 @@ export const Cluster: GenService<{
  */
 export const Maintenance: GenService<{
   /**
+   * Lists, raises or clears alarms.
+   *
    * @generated from rpc etcdserverpb.Maintenance.Alarm
    */
   alarm: {
@@ -2946,6 +2962,8 @@ export const Maintenance: GenService<{
     output: typeof AlarmResponseSchema;
   },
   /**
+   * Returns the responding member's version, database size and Raft status.
+   *
    * @generated from rpc etcdserverpb.Maintenance.Status
    */
   status: {
@@ -2954,6 +2972,8 @@ export const Maintenance: GenService<{
     output: typeof StatusResponseSchema;
   },
   /**
+   * Returns the free space in the responding member's database to the file system.
+   *
    * @generated from rpc etcdserverpb.Maintenance.Defragment
    */
   defragment: {
@@ -2992,6 +3012,8 @@ export const Maintenance: GenService<{
     output: typeof SnapshotResponseSchema;
   },
   /**
+   * Transfers leadership to another voting member. Only the leader accepts this request.
+   *
    * @generated from rpc etcdserverpb.Maintenance.MoveLeader
    */
   moveLeader: {
@@ -3000,6 +3022,8 @@ export const Maintenance: GenService<{
     output: typeof MoveLeaderResponseSchema;
   },
   /**
+   * Validates, starts or cancels a downgrade of the cluster version.
+   *
    * @generated from rpc etcdserverpb.Maintenance.Downgrade
    */
   downgrade: {
@@ -3015,6 +3039,8 @@ export const Maintenance: GenService<{
  */
 export const Auth: GenService<{
   /**
+   * Enables authentication. The user root must exist and have the role root.
+   *
    * @generated from rpc etcdserverpb.Auth.AuthEnable
    */
   authEnable: {
@@ -3023,6 +3049,8 @@ export const Auth: GenService<{
     output: typeof AuthEnableResponseSchema;
   },
   /**
+   * Disables authentication.
+   *
    * @generated from rpc etcdserverpb.Auth.AuthDisable
    */
   authDisable: {
@@ -3031,6 +3059,8 @@ export const Auth: GenService<{
     output: typeof AuthDisableResponseSchema;
   },
   /**
+   * Reports whether authentication is enabled.
+   *
    * @generated from rpc etcdserverpb.Auth.AuthStatus
    */
   authStatus: {
@@ -3039,6 +3069,8 @@ export const Auth: GenService<{
     output: typeof AuthStatusResponseSchema;
   },
   /**
+   * Exchanges a user name and password for an auth token.
+   *
    * @generated from rpc etcdserverpb.Auth.Authenticate
    */
   authenticate: {
@@ -3047,6 +3079,8 @@ export const Auth: GenService<{
     output: typeof AuthenticateResponseSchema;
   },
   /**
+   * Creates a user without roles.
+   *
    * @generated from rpc etcdserverpb.Auth.UserAdd
    */
   userAdd: {
@@ -3055,6 +3089,8 @@ export const Auth: GenService<{
     output: typeof AuthUserAddResponseSchema;
   },
   /**
+   * Returns a user's roles.
+   *
    * @generated from rpc etcdserverpb.Auth.UserGet
    */
   userGet: {
@@ -3063,6 +3099,8 @@ export const Auth: GenService<{
     output: typeof AuthUserGetResponseSchema;
   },
   /**
+   * Lists the names of all users.
+   *
    * @generated from rpc etcdserverpb.Auth.UserList
    */
   userList: {
@@ -3071,6 +3109,8 @@ export const Auth: GenService<{
     output: typeof AuthUserListResponseSchema;
   },
   /**
+   * Deletes a user.
+   *
    * @generated from rpc etcdserverpb.Auth.UserDelete
    */
   userDelete: {
@@ -3079,6 +3119,8 @@ export const Auth: GenService<{
     output: typeof AuthUserDeleteResponseSchema;
   },
   /**
+   * Replaces a user's password.
+   *
    * @generated from rpc etcdserverpb.Auth.UserChangePassword
    */
   userChangePassword: {
@@ -3087,6 +3129,8 @@ export const Auth: GenService<{
     output: typeof AuthUserChangePasswordResponseSchema;
   },
   /**
+   * Grants a role to a user.
+   *
    * @generated from rpc etcdserverpb.Auth.UserGrantRole
    */
   userGrantRole: {
@@ -3095,6 +3139,8 @@ export const Auth: GenService<{
     output: typeof AuthUserGrantRoleResponseSchema;
   },
   /**
+   * Revokes a role from a user.
+   *
    * @generated from rpc etcdserverpb.Auth.UserRevokeRole
    */
   userRevokeRole: {
@@ -3103,6 +3149,8 @@ export const Auth: GenService<{
     output: typeof AuthUserRevokeRoleResponseSchema;
   },
   /**
+   * Creates a role without permissions.
+   *
    * @generated from rpc etcdserverpb.Auth.RoleAdd
    */
   roleAdd: {
@@ -3111,6 +3159,8 @@ export const Auth: GenService<{
     output: typeof AuthRoleAddResponseSchema;
   },
   /**
+   * Returns a role's permissions.
+   *
    * @generated from rpc etcdserverpb.Auth.RoleGet
    */
   roleGet: {
@@ -3119,6 +3169,8 @@ export const Auth: GenService<{
     output: typeof AuthRoleGetResponseSchema;
   },
   /**
+   * Lists the names of all roles.
+   *
    * @generated from rpc etcdserverpb.Auth.RoleList
    */
   roleList: {
@@ -3127,6 +3179,8 @@ export const Auth: GenService<{
     output: typeof AuthRoleListResponseSchema;
   },
   /**
+   * Deletes a role and revokes it from all users.
+   *
    * @generated from rpc etcdserverpb.Auth.RoleDelete
    */
   roleDelete: {
@@ -3135,6 +3189,8 @@ export const Auth: GenService<{
     output: typeof AuthRoleDeleteResponseSchema;
   },
   /**
+   * Grants a role access to a key or a key range, replacing an earlier permission for the same range.
+   *
    * @generated from rpc etcdserverpb.Auth.RoleGrantPermission
    */
   roleGrantPermission: {
@@ -3143,6 +3199,8 @@ export const Auth: GenService<{
     output: typeof AuthRoleGrantPermissionResponseSchema;
   },
   /**
+   * Revokes a role's permission for exactly this key or key range.
+   *
    * @generated from rpc etcdserverpb.Auth.RoleRevokePermission
    */
   roleRevokePermission: {

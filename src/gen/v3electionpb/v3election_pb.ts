@@ -240,6 +240,8 @@ export const Election: GenService<{
     output: typeof ProclaimResponseSchema;
   },
   /**
+   * Returns the current leader's key and value.
+   *
    * @generated from rpc v3electionpb.Election.Leader
    */
   leader: {
@@ -258,6 +260,8 @@ export const Election: GenService<{
     output: typeof LeaderResponseSchema;
   },
   /**
+   * Releases leadership, so that the next candidate is elected.
+   *
    * @generated from rpc v3electionpb.Election.Resign
    */
   resign: {

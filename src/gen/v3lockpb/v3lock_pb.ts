@@ -113,6 +113,8 @@ export const Lock: GenService<{
     output: typeof LockResponseSchema;
   },
   /**
+   * Releases the lock that the key holds, so that the next waiter acquires it.
+   *
    * @generated from rpc v3lockpb.Lock.Unlock
    */
   unlock: {

@@ -1,5 +1,6 @@
 /** The gRPC methods that the proxy serves, by path. */
 import { methodsOf } from "../../codec/message-table.ts";
+import { reflectionHandler, reflectionServices } from "../../rpc/reflection/reflection.ts";
 import { services } from "../../rpc/services.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
 import { type Edits, forwardServerStream, forwardUnary } from "./forward.ts";
@@ -38,6 +39,8 @@ export function createProxyRoutes(options: RoutesOptions): ProxyRoutes {
   }
   routes.set("/etcdserverpb.Watch/Watch", watchHandler(watches));
   routes.set("/etcdserverpb.Lease/LeaseKeepAlive", keepAliveHandler(new KeepAliveHub(upstream)));
+  const reflection = reflectionHandler([...services, ...reflectionServices]);
+  for (const { path } of reflectionServices.flatMap(methodsOf)) routes.set(path, reflection);
   if (advertiseClientUrl !== "") {
     routes.set("/etcdserverpb.Cluster/MemberList", memberListHandler(advertiseClientUrl, knownProxies));
   }

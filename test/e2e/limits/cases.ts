@@ -182,6 +182,13 @@ const cluster: Case[] = [
   { name: "Maintenance/Downgrade", request: () => ({ version: long("3.") }), error: /version/ },
   { name: "Health/Check", request: () => ({ service: long("") }), error: /unknown service/ },
   { name: "Health/List" },
+  // Both versions share the handler. The response repeats the request.
+  {
+    name: "ServerReflection/ServerReflectionInfo",
+    request: () => ({ file_containing_symbol: long("") }),
+    isEndless: true,
+    bytesMin: fieldBytes,
+  },
   { name: "Health/Watch", request: () => ({ service: long("") }), isEndless: true, bytesMin: 2 },
 ];
 
