@@ -33,7 +33,7 @@ describe("tidy", () => {
   it("keeps the TypeScript sample in docs/browsers.md equal to its type-checked copy", () => {
     const page = readFileSync(join(repository, "docs", "browsers.md"), "utf8");
     const copy = readFileSync(join(import.meta.dirname, "browser-example.ts"), "utf8");
-    const expected = copy.replace(/^.*\n/, "").replace(/"\.\.\/\.\.\/src\/(.*)\.ts"/, '"./$1"');
+    const expected = copy.replace(/^.*\n/, "").replace(/"\.\.\/\.\.\/src\/(.*)\.ts"/, '"etclite/$1"');
     assert.equal(/^```ts\n([\s\S]*?)^```$/m.exec(page)?.[1], expected);
   });
 
