@@ -1,5 +1,5 @@
 /**
- * Generates what the server tells tools about its API, comments included: src/gen/descriptors.ts for gRPC server
+ * Generates the descriptions of the API, comments included: src/gen/descriptors.ts for gRPC server
  * reflection, and src/gen/openapi.json for the JSON gateway. This is a step of `npm run gen`; a test fails when the
  * output is out of date.
  */

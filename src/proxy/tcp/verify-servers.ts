@@ -21,7 +21,7 @@ export interface Trust {
 }
 
 /**
- * Returns the servers that pass verification, and logs the others.
+ * Returns the servers that pass verification, and logs each failure.
  * @throws Error if the CA file is invalid or no server passes.
  */
 export async function verifiedServers(
