@@ -125,7 +125,8 @@ describe("unquoted scalars", () => {
     for (const [word, value] of cases) {
       assert.equal((await loadYaml(`heartbeat-interval: ${word}`)).config.heartbeatIntervalMs, value, word);
     }
-    const wanted = "c.yml:1:21: heartbeat-interval: expected an integer, 0 or more, found";
+    const wanted =
+      'c.yml:1:21: heartbeat-interval: expected an integer, 0 or more, or a duration in whole milliseconds such as "2s", found';
     assert.equal(await error("heartbeat-interval: .inf"), `${wanted} the number .inf`);
     assert.equal(await error("heartbeat-interval: 12:30"), `${wanted} the string "12:30"`);
     assert.equal(await error("heartbeat-interval: 1.5"), `${wanted} the number 1.5`);
