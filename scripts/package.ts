@@ -57,6 +57,8 @@ const plugin = {
   local: "node_modules/.bin/protoc-gen-es",
   out: join(out, "gen"),
   opt: ["target=js+dts", "import_extension=js"],
+  // By default buf starts the plugin once per directory.
+  strategy: "all",
 };
 run(
   join(root, "node_modules", ".bin", "buf"),
