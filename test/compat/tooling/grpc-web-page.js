@@ -21,7 +21,7 @@ globalThis.tryGrpcWeb = async (baseUrl) => {
       new MethodDescriptor(path, type, Object, Object, serialize, deserialize),
     ];
   };
-  const unary = (method, request) => client.thenableCall(...callOf(method, MethodType.UNARY, request));
+  const unary = (method, request) => client.unaryCall(...callOf(method, MethodType.UNARY, request));
   const stream = (method, request) =>
     client.serverStreaming(...callOf(method, MethodType.SERVER_STREAMING, request));
 
