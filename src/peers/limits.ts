@@ -40,7 +40,7 @@ export interface PeerLimits {
    */
   readonly snapshotStallTimeoutMs: number;
   readonly snapshotResponseTimeoutMs: number;
-  /** Interval between round-trip probes. */
+  /** Interval between round-trip probes. Below `http.idleTimeoutMs`, or each probe would need a TLS handshake. */
   readonly probeIntervalMs: number;
   /** Delay before the first probe report, and interval between reports while probes fail. */
   readonly probeReportMs: number;
@@ -84,7 +84,7 @@ export const defaultPeerLimits: PeerLimits = {
   postTimeoutMs: 5_000,
   snapshotStallTimeoutMs: 60_000,
   snapshotResponseTimeoutMs: 300_000,
-  probeIntervalMs: 4_000,
+  probeIntervalMs: 3_500,
   probeReportMs: 5_000,
   leaseWaitMs: 1_000,
   leaseRequests: 512,

@@ -4,8 +4,13 @@ import type { MemberId } from "../lib/ids.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../lib/testing/recording-logger.ts";
+import { defaultPeerLimits } from "./limits.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
 import { Prober, type ProberOptions } from "./prober.ts";
+
+it("probes again before the connection of the previous probe expires", () => {
+  assert.ok(defaultPeerLimits.probeIntervalMs < defaultPeerLimits.http.idleTimeoutMs);
+});
 
 it("reports a peer's clock offset as a metric, and logs it above one second", async () => {
   const clock = new FakeClock();

@@ -29,6 +29,8 @@ export interface OutgoingStream {
    * `onDrain` before writing more.
    */
   write(bytes: Uint8Array): boolean;
+  /** Bytes written but not yet accepted by the kernel. At 0, the caller may reuse the arrays that it has written. */
+  readonly waitingBytes: number;
   onDrain(callback: () => void): void;
   /** Calls `callback` once when the connection closes, asynchronously if it is already closed. */
   onClose(callback: () => void): void;
@@ -42,14 +44,14 @@ export const chunkHeadBytes = 10;
 export const chunkTailBytes = 2;
 
 /**
- * Encodes `buffer` in place as one HTTP chunk. The data lies between the first `chunkHeadBytes` and the last
- * `chunkTailBytes`.
+ * Encodes the first `length` bytes of `buffer` in place as one HTTP chunk. The data lies between their first
+ * `chunkHeadBytes` and their last `chunkTailBytes`.
  */
-export function sealChunk(buffer: Buffer): void {
-  const size = buffer.length - chunkHeadBytes - chunkTailBytes;
+export function sealChunk(buffer: Buffer, length: number): void {
+  const size = length - chunkHeadBytes - chunkTailBytes;
   for (let at = 0; at < 8; at++) buffer[at] = "0123456789abcdef".charCodeAt((size >>> (28 - 4 * at)) & 15);
-  buffer[8] = buffer[buffer.length - 2] = 0x0d;
-  buffer[9] = buffer[buffer.length - 1] = 0x0a;
+  buffer[8] = buffer[length - 2] = 0x0d;
+  buffer[9] = buffer[length - 1] = 0x0a;
 }
 
 export class Exchange {

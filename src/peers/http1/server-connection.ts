@@ -257,6 +257,10 @@ class StreamResponse implements OutgoingStream {
     this.#socket = socket;
   }
 
+  get waitingBytes(): number {
+    return this.#socket.writableLength;
+  }
+
   write(bytes: Uint8Array): boolean {
     return this.#socket.destroyed || this.#socket.write(bytes);
   }

@@ -9,7 +9,7 @@ import { textOf } from "./cluster.ts";
  *   fail, throws the last error.
  */
 export async function atFirstUrl<T>(urls: readonly string[], send: (url: string) => Promise<T>): Promise<T> {
-  let failure: unknown = new Error("member has no peer URL");
+  let failure: unknown;
   for (const url of urls) {
     try {
       return await send(url);
@@ -18,7 +18,7 @@ export async function atFirstUrl<T>(urls: readonly string[], send: (url: string)
       failure = error;
     }
   }
-  throw failure;
+  throw failure ?? new Error("member has no peer URL");
 }
 
 /** Returns the body of a response with status 200. Throws the text of any other response. */

@@ -25,6 +25,7 @@ class SlowStream implements OutgoingStream {
   isEnded = false;
   isDestroyed = false;
   isFast = false;
+  waitingBytes = 0;
   drain = () => {};
   close = () => {};
   bodyBytes = 0;
@@ -123,6 +124,27 @@ describe("StreamWriter", () => {
     );
     for (let drains = 0; drains < 250; drains++) stream.drain();
     assert.equal(stream.received.length, 21);
+  });
+
+  it("does not overwrite bytes that a socket still holds", () => {
+    const { writer } = writerOn(new FakeClock());
+    const stream = new SlowStream();
+    stream.isFast = true;
+    writer.attach(stream);
+    const held: Uint8Array[] = [];
+    const write = stream.write.bind(stream);
+    const sent = [1, 2, 3, 4].map((index) => append(index, 50_000));
+    for (const message of sent) {
+      writer.send(message);
+      writer.flush();
+      stream.write = (bytes) => {
+        held.push(bytes);
+        stream.waitingBytes += bytes.length;
+        return true;
+      };
+    }
+    for (const bytes of held) write(bytes);
+    assert.deepEqual(stream.received, sent);
   });
 
   it("sends link heartbeats while idle", async () => {

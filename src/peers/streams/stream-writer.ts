@@ -30,15 +30,40 @@ export interface StreamWriterOptions {
   readonly onLost: () => void;
 }
 
+/**
+ * The largest buffer that a completed write has returned, shared by all writers. Encoding into newly allocated memory
+ * takes a page fault per 4 KiB, which costs several times as much as the copy.
+ */
+let spareBuffer: Buffer | undefined;
+/** Fits a full batch that ends with an append of the default maximum size. */
+const spareBytesMax = 1280 * 1024;
+
+function takeBuffer(bytes: number): Buffer {
+  const spare = spareBuffer;
+  if (spare === undefined || spare.length < bytes) return Buffer.allocUnsafe(bytes);
+  spareBuffer = undefined;
+  return spare;
+}
+
+function releaseBuffer(buffer: Buffer): void {
+  if (buffer.length <= spareBytesMax && buffer.length > (spareBuffer?.length ?? 0)) spareBuffer = buffer;
+}
+
+/** An encoded HTTP chunk: the first `length` bytes of `buffer`, of which `writtenBytes` have been written. */
+interface Batch {
+  readonly buffer: Buffer;
+  readonly length: number;
+  writtenBytes: number;
+}
+
 export class StreamWriter {
   readonly #options: StreamWriterOptions;
   readonly #logger: Logger;
   readonly #queue: SendQueue;
   #stream: OutgoingStream | undefined;
   #encoder: FrameEncoder = new MessageEncoder();
-  /** The encoded batch being written, and the offset written so far. */
-  #batch: Buffer | undefined;
-  #batchAt = 0;
+  /** The batch being written. */
+  #batch: Batch | undefined;
   #isBlocked = false;
   #heartbeatTimer: Timer | undefined;
   /** Write timeout, active while the socket is blocked. */
@@ -94,20 +119,20 @@ export class StreamWriter {
   /** Writes the queued messages, as far as the socket accepts them. The rest follow when it drains. */
   flush(): void {
     while (this.#stream !== undefined && !this.#isBlocked) {
-      this.#batch ??= this.#nextBatch();
-      if (this.#batch === undefined) return;
-      const end = Math.min(this.#batchAt + this.#options.limits.writeBytes, this.#batch.length);
-      const isComplete = end - this.#batchAt === this.#batch.length;
-      const part = isComplete ? this.#batch : this.#batch.subarray(this.#batchAt, end);
-      this.#batchAt = end;
-      if (end === this.#batch.length) this.#batch = undefined;
-      if (!this.#stream.write(part)) this.#block();
+      const stream = this.#stream;
+      const batch = this.#batch ?? this.#nextBatch();
+      if (batch === undefined) return;
+      const start = batch.writtenBytes;
+      batch.writtenBytes = Math.min(start + this.#options.limits.writeBytes, batch.length);
+      const isLastPart = batch.writtenBytes === batch.length;
+      this.#batch = isLastPart ? undefined : batch;
+      if (!stream.write(batch.buffer.subarray(start, batch.writtenBytes))) this.#block();
+      else if (isLastPart && stream.waitingBytes === 0) releaseBuffer(batch.buffer);
     }
   }
 
   /** Encodes the next batch of messages as one HTTP chunk. */
-  #nextBatch(): Buffer | undefined {
-    this.#batchAt = 0;
+  #nextBatch(): Batch | undefined {
     let bytes = 0;
     while (bytes < this.#options.limits.batchBytes) {
       const message = this.#queue.shift();
@@ -117,13 +142,14 @@ export class StreamWriter {
     return bytes === 0 ? undefined : this.#encode(bytes);
   }
 
-  #encode(bytes: number): Buffer {
-    const buffer = Buffer.allocUnsafe(chunkHeadBytes + bytes + chunkTailBytes);
+  #encode(bytes: number): Batch {
+    const length = chunkHeadBytes + bytes + chunkTailBytes;
+    const buffer = takeBuffer(length);
     const end = this.#encoder.write(buffer, chunkHeadBytes);
     assert(end === chunkHeadBytes + bytes, "peer: encoded frame size differs from the computed size");
-    sealChunk(buffer);
+    sealChunk(buffer, length);
     this.#options.series.sentBytes.inc(bytes);
-    return buffer;
+    return { buffer, length, writtenBytes: 0 };
   }
 
   #block(): void {
@@ -142,7 +168,6 @@ export class StreamWriter {
     this.#heartbeatTimer = clock.after(limits.linkHeartbeatMs, () => {
       // Pending messages already keep the stream alive.
       if (!this.#isBlocked && this.#batch === undefined && this.#queue.length === 0) {
-        this.#batchAt = 0;
         this.#batch = this.#encode(this.#encoder.add(linkHeartbeat));
         this.flush();
       }
