@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { RangeRequest } from "../codec/kv.ts";
+import { CompareResult, type RangeRequest } from "../codec/kv.ts";
 import type { LeaseId, RaftIndex, Revision } from "../lib/ids.ts";
 import { finish } from "../lib/steps.ts";
+import type { CacheLimits } from "./overlay/layers.ts";
 import { MvccStore } from "./store.ts";
 import { PlainBackend } from "./testing/plain-backend.ts";
 import {
   bytes,
+  compare,
   deleteRequest,
   indexes,
   leaseId,
@@ -18,9 +20,9 @@ import {
   txnRequest,
 } from "./testing/requests.ts";
 
-function setUp(leases: LeaseId[] = []) {
+function setUp(leases: LeaseId[] = [], limits: CacheLimits = {}) {
   const backend = new PlainBackend();
-  const store = new MvccStore({ backend, leases: { has: (id) => leases.includes(id) } });
+  const store = new MvccStore({ backend, leases: { has: (id) => leases.includes(id) }, ...limits });
   const next = indexes();
   return {
     backend,
@@ -47,6 +49,29 @@ const keys = (result: { kvs: readonly { key: Uint8Array }[] }) =>
   result.kvs.map((kv) => text(kv.key)).join(" ");
 
 describe("puts and gets", () => {
+  it("compare and swap a key that the cache does not admit without reading its value", () => {
+    const { backend, store, next, put, flush } = setUp([], { cacheBytes: 0 });
+    const versionAt = backend.versionAt.bind(backend);
+    let valueReads = 0;
+    backend.versionAt = (...parameters) => {
+      valueReads++;
+      return versionAt(...parameters);
+    };
+    const swap = (version: number) => {
+      const request = txnRequest({
+        compare: [compare("a", CompareResult.equal, "version", version)],
+        success: [ops.put("a", "new")],
+      });
+      return finish(store.applyTxn(request, next(), term)).succeeded;
+    };
+    put("a");
+    for (let version = 1; version <= 100; version++) {
+      flush();
+      assert.deepEqual([swap(version - 1), swap(version), swap(version)], [false, true, false]);
+    }
+    assert.ok(valueReads < 30, `${valueReads} value reads`);
+  });
+
   it("count revisions and versions as etcd does", () => {
     const { store, put, remove } = setUp();
     assert.equal(store.revision, 1);

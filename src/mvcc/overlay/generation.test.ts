@@ -38,6 +38,19 @@ describe("KeyChain", () => {
     assert.equal(own.value.buffer, message.buffer, "a view that fills most of its buffer is not copied");
   });
 
+  it("shares the buffer of large values, and counts all of it once", () => {
+    const generation = new OverlayGeneration(1 as Revision);
+    const chain = generation.addChain("k", bytes("k"), false);
+    const chunk = new Uint8Array(500_000);
+    const put = (start: number, end: number) =>
+      generation.append(chain, 2 as Revision, 0, { ...content, value: chunk.subarray(start, end) }).value;
+    for (const start of [0, 100_000, 200_000]) {
+      assert.equal(put(start, start + 100_000).buffer, chunk.buffer);
+      assert.ok(generation.bytes >= 500_000 && generation.bytes < 501_000, `${generation.bytes} bytes`);
+    }
+    assert.equal(put(300_000, 320_000).buffer.byteLength, 20_000);
+  });
+
   it("finds the first version after a revision", () => {
     const generation = new OverlayGeneration(1 as Revision);
     const chain = generation.addChain("k", bytes("k"), false);

@@ -33,7 +33,7 @@ export class OverlayVersion implements Version {
   readonly jump: OverlayVersion | undefined;
   readonly depth: number;
 
-  constructor(chain: KeyChain, revision: Revision, sub: number, content: VersionContent) {
+  constructor(chain: KeyChain, revision: Revision, sub: number, content: VersionContent, value: Uint8Array) {
     const older = chain.latest;
     this.key = chain.key;
     this.keyBytes = chain.keyBytes;
@@ -42,7 +42,7 @@ export class OverlayVersion implements Version {
     this.createRevision = content.createRevision;
     this.version = content.version;
     this.lease = content.lease;
-    this.value = ownBytes(content.value);
+    this.value = value;
     this.older = older;
     if (older === undefined) {
       this.depth = 0;
@@ -70,6 +70,9 @@ export function ownBytes(view: Uint8Array): Uint8Array {
 
 /** A view is not copied if its buffer is at most twice its size plus this many bytes. */
 const viewSlackBytes = 1024;
+/** A value of this size is not copied if its buffer is at most `sharedBufferRatioMax` times as large. */
+const sharedValueBytesMin = 16 * 1024;
+const sharedBufferRatioMax = 8;
 
 /**
  * The fields of a version that a put or delete determines. The others follow from its position in the
@@ -146,6 +149,8 @@ export class OverlayGeneration {
   lastKey: BinaryKey = "";
   bytes = 0;
   #hasTombstones = false;
+  /** The buffers that large values share. For each, the bytes that count toward `bytes` but belong to no value. */
+  readonly #sharedBuffers = new Map<ArrayBufferLike, number>();
 
   constructor(baseRevision: Revision) {
     this.baseRevision = baseRevision;
@@ -172,7 +177,7 @@ export class OverlayGeneration {
   }
 
   append(chain: KeyChain, revision: Revision, sub: number, content: VersionContent): OverlayVersion {
-    const version = new OverlayVersion(chain, revision, sub, content);
+    const version = new OverlayVersion(chain, revision, sub, content, this.#retain(content.value));
     chain.latest = version;
     this.updateLiveUntil(chain);
     this.#hasTombstones ||= content.version === 0;
@@ -180,6 +185,21 @@ export class OverlayGeneration {
     this.bytes += chain.key.length + content.value.length + versionOverheadBytes;
     if (content.lease !== noLease) this.#recordLease(content.lease, chain.key);
     return version;
+  }
+
+  /**
+   * Returns the bytes to keep for a value. One read from a peer holds several large values, so the generation keeps
+   * that buffer instead of copies, and accounts for all of it.
+   */
+  #retain(value: Uint8Array): Uint8Array {
+    if (value.length < sharedValueBytesMin) return ownBytes(value);
+    const { buffer } = value;
+    if (buffer.byteLength > sharedBufferRatioMax * value.length) return value.slice();
+    const unusedBefore = this.#sharedBuffers.get(buffer);
+    const unused = Math.max(0, (unusedBefore ?? buffer.byteLength) - value.length);
+    this.#sharedBuffers.set(buffer, unused);
+    this.bytes += unused - (unusedBefore ?? 0);
+    return value;
   }
 
   /** Undoes the last `append`. The key's chain stays, possibly empty, because readers may hold cursors on it. */

@@ -50,11 +50,20 @@ export class HotCache {
     return entry;
   }
 
+  /** Whether the next miss will be cached if it is offered. */
+  get admitsNext(): boolean {
+    return this.#bytes < 0.75 * this.#limitBytes || (this.#draw >>> 16) % admitEvery === 0;
+  }
+
+  /** Counts a miss, so that `admitsNext` refers to the following one. */
+  countMiss(): void {
+    this.#draw = (Math.imul(this.#draw, 1664525) + 1013904223) | 0;
+  }
+
   /** Offers the result of a backend read after a miss. */
   offer(key: BinaryKey, version: Version | undefined): void {
-    this.#draw = (Math.imul(this.#draw, 1664525) + 1013904223) | 0;
-    const isAdmitted = this.#bytes < 0.75 * this.#limitBytes || (this.#draw >>> 16) % admitEvery === 0;
-    if (isAdmitted) this.set(key, version);
+    if (this.admitsNext) this.set(key, version);
+    this.countMiss();
     this.#lastMiss = { key, version };
   }
 

@@ -82,6 +82,8 @@ export class Layers {
    * would be most of the cost of the put.
    */
   #lastKey: BinaryKey | undefined;
+  /** The result of the last `readHead`, until its key enters the overlay. A put usually follows a comparison. */
+  #lastHead: { readonly key: BinaryKey; readonly head: VersionHead | undefined } | undefined;
   /** A transaction was aborted after making some of its changes, so the state is inconsistent. */
   #broken = false;
 
@@ -135,6 +137,20 @@ export class Layers {
     return this.active.chains.get(key)?.latest ?? this.#headBelowActive(key);
   }
 
+  /** Whether `latest` would read a value from the backend that neither the cache nor a watcher would use. */
+  isCold(key: BinaryKey): boolean {
+    if (this.replaced.isWanted || this.cache.admitsNext) return false;
+    return !this.active.chains.has(key) && !this.sealed?.chains.has(key) && this.cache.get(key) === undefined;
+  }
+
+  /** Like `latest`, but does not read the value. Requires `isCold(key)`. */
+  readHead(key: BinaryKey): VersionHead | undefined {
+    const head = this.#headBelowActive(key);
+    this.cache.countMiss();
+    this.#lastHead = { key, head };
+    return head;
+  }
+
   #latestBelowActive(key: BinaryKey, cacheable: boolean): Version | undefined {
     const sealed = this.sealed?.chains.get(key)?.latest;
     if (sealed !== undefined) return sealed;
@@ -149,6 +165,7 @@ export class Layers {
     const sealed = this.sealed?.chains.get(key)?.latest;
     if (sealed !== undefined) return sealed;
     if (this.#lastKey !== undefined && key > this.#lastKey) return undefined;
+    if (this.#lastHead?.key === key) return this.#lastHead.head;
     const cached = this.cache.get(key);
     return cached === undefined ? this.backend.latestHead(key) : cached.version;
   }
@@ -208,6 +225,7 @@ export class Layers {
    * Removes a key from the hot cache when it enters the active generation, and records whether it was hot.
    */
   #removeFromCache(key: BinaryKey): void {
+    if (this.#lastHead?.key === key) this.#lastHead = undefined;
     const replaced = this.replaced.isWanted ? this.cache.get(key)?.version : undefined;
     if (replaced !== undefined) this.replaced.add(replaced, this.revision);
     if (this.cache.delete(key) || this.sealed?.hotKeys.has(key)) this.active.hotKeys.add(key);
@@ -255,6 +273,7 @@ export class Layers {
     this.replaced.clear();
     this.shadowed = new ShadowedSpans();
     this.#lastKey = undefined;
+    this.#lastHead = undefined;
   }
 
   seal(): OverlayGeneration {

@@ -3,7 +3,7 @@
  * seals and drops do not affect it. Compaction can, unless the revision is pinned (see read-pins.ts).
  */
 
-import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
+import type { BinaryKey, KeySpan, Version, VersionHead } from "../../backend/backend.ts";
 import { BackendCorruptError } from "../../backend/errors.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { OverlayGeneration } from "../overlay/generation.ts";
@@ -81,6 +81,12 @@ export class ReadView {
       if (head === undefined || head.modRevision > this.backendRevision) throw error;
       return { ...head, key, value: new Uint8Array(0) };
     }
+  }
+
+  /** Like `keyAt`, but skips the value of a key that is unlikely to be read again. */
+  headAt(key: BinaryKey): VersionHead | undefined {
+    const { layers } = this;
+    return layers.revision === this.revision && layers.isCold(key) ? layers.readHead(key) : this.keyAt(key);
   }
 
   overlayVersionAt(key: BinaryKey): Version | undefined {

@@ -35,7 +35,7 @@ export function* comparesHold(view: ReadView, compares: readonly Compare[]): Ste
 
 function holdsForKey(view: ReadView, compare: Compare): boolean {
   const key = toBinaryKey(compare.key);
-  const version = compare.target === CompareTarget.value ? view.versionAt(key) : view.keyAt(key);
+  const version = compare.target === CompareTarget.value ? view.versionAt(key) : view.headAt(key);
   if (version === undefined || version.version === 0) return holdsForMissingKey(compare);
   return holdsFor(compare, version);
 }
