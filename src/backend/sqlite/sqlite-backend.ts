@@ -231,6 +231,7 @@ export class SqliteBackend implements Backend {
     this.#deleted.record(generation);
     this.#transaction.end();
     await this.#client.write(generation);
+    this.#lists.written();
     this.#transaction.end();
     if (!this.#closed && !this.#isBulkLoad) this.#assertReadable();
     this.#catchUp();

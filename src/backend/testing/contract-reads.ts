@@ -285,6 +285,20 @@ function histories(subject: ContractSubject): void {
 }
 
 function leases(subject: ContractSubject): void {
+  it("finds the keys of a lease after its neighbors, or the lease itself, had none", () =>
+    withStore(subject, async (backend) => {
+      const builder = new HistoryBuilder();
+      const model = new NaiveModel();
+      for (const attached of [3n, 1n, -2n, 2n, 5n]) {
+        builder.put(`key ${attached}`, "", attached as LeaseId);
+        await write(backend, builder, model);
+        for (const lease of [4n, 6n, -1n, -3n, 2n, 1n, 3n, 5n, -2n] as LeaseId[]) {
+          assert.deepEqual(backend.keysOfLease(lease, "\xff", 100), []);
+          assert.deepEqual(backend.keysOfLease(lease, undefined, 100), model.keysOfLease(lease));
+        }
+      }
+    }));
+
   it("tracks keys as they are attached to and detached from a lease", () =>
     withStore(subject, async (backend) => {
       const builder = new HistoryBuilder();
