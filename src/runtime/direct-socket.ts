@@ -15,22 +15,41 @@ interface NativeSocket {
 }
 
 type BunSocket = Socket & { readonly _handle?: NativeSocket | null };
+/** The part of Deno's handle that is used here. `reading` is whether the stream wants input. */
+type DenoSocket = Socket & { readonly _handle?: { readonly reading: boolean; readStop(): number } | null };
 type WriteCallback = (error?: Error | null) => void;
 
 const isBun = "bun" in process.versions;
+const isDeno = "deno" in process.versions;
 const { push: pushToStream, write: writeToStream } = Socket.prototype;
 
 /**
  * Speeds up `write` and the "data" event of a connected socket without changing their contracts. Call it after the TLS
- * handshake, if there is one, and do not use `setEncoding` afterwards. It has no effect on Node and Deno.
+ * handshake, if there is one, and do not use `setEncoding` afterwards. It has no effect on Node. On Deno it only
+ * restores the "end" event of a TLS socket (see `deferReadStop`).
  *
  * A write takes the direct path if it is a `Uint8Array` without a callback. As on any socket, the caller may reuse the array
  * if `writableLength` is 0 after the write; on a direct TLS socket that is the normal case.
  */
 export function useDirectIo(socket: Socket): void {
+  if (isDeno && "encrypted" in socket) deferReadStop(socket);
   if (!isBun) return;
   socket.push = push;
   socket.write = write;
+}
+
+/**
+ * Deno 2.9 loses the end of a TLS stream if the stream stops reading while Deno delivers the last bytes, and the connection
+ * then stays open forever. Stopping after that delivery costs at most one more socket read.
+ */
+function deferReadStop(socket: DenoSocket): void {
+  const handle = socket._handle;
+  if (!handle) return;
+  const { readStop } = handle;
+  handle.readStop = () => {
+    setImmediate(() => handle.reading || socket.destroyed || readStop.call(handle));
+    return 0;
+  };
 }
 
 function push(this: Socket, chunk: Buffer | null): boolean {

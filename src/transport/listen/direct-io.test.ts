@@ -30,8 +30,8 @@ async function connectPair(t: TestContext, isSecure: boolean): Promise<[Socket, 
 const skip = "bun" in process.versions ? false : "only Bun has a direct path";
 
 for (const isSecure of [false, true]) {
-  describe(`direct I/O ${isSecure ? "with" : "without"} TLS`, { skip }, () => {
-    it("keeps the order of bytes under backpressure, pauses and buffer reuse", async (t) => {
+  describe(`direct I/O ${isSecure ? "with" : "without"} TLS`, () => {
+    it("keeps the order of bytes under backpressure, pauses and buffer reuse", { skip }, async (t) => {
       const seed = Number(process.env["SEED"] ?? Date.now());
       const prng = new Prng(seed);
       const [sender, receiver] = await connectPair(t, isSecure);
@@ -61,6 +61,19 @@ for (const isSecure of [false, true]) {
       assert.equal(received.digest("hex"), sent.digest("hex"), `seed ${seed}`);
     });
 
+    it("reports the end of the input after a pause with a full buffer", async (t) => {
+      const [sender, receiver] = await connectPair(t, isSecure);
+      let receivedBytes = 0;
+      receiver.on("data", (chunk: Buffer) => {
+        receivedBytes += chunk.length;
+        receiver.pause();
+        setImmediate(() => receiver.resume());
+      });
+      sender.end(Buffer.alloc(300_000));
+      await once(receiver.resume(), "end");
+      assert.equal(receivedBytes, 300_000);
+    });
+
     it("reports a write after the end", async (t) => {
       const [sender] = await connectPair(t, isSecure);
       const failed = once(sender, "error");
@@ -69,7 +82,7 @@ for (const isSecure of [false, true]) {
       assert.equal((await failed)[0].code, "ERR_STREAM_WRITE_AFTER_END");
     });
 
-    it("buffers nothing for a small write", async (t) => {
+    it("buffers nothing for a small write", { skip }, async (t) => {
       const [sender] = await connectPair(t, isSecure);
       sender.write(Buffer.of(1));
       assert.equal(sender.writableLength, 0);
