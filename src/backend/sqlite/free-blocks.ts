@@ -30,6 +30,10 @@ const selectSql =
   "SELECT key, value, row_check FROM meta WHERE bucket = +? AND key >= +? ORDER BY key LIMIT +?";
 /** Free extents fetched per query. */
 const batchRows = 16;
+/** An extent of this many blocks (64 KiB) is always reused. */
+const longExtentBlocks = 128;
+/** Short extents are reused only while at least this fraction of the file is free. */
+const gapFractionMax = 0.2;
 
 function encode(...numbers: number[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(numbers.length * numberBytes);
@@ -89,6 +93,8 @@ export class FreeBlocks {
   readonly #select: SqliteStatement<MetaRow>;
   #committed: BlockTotals | undefined;
   #pending: BlockTotals | undefined;
+  /** The block after the last one that was reused. */
+  #position = 0;
 
   constructor(db: SqliteDatabase, file: string, meta: MetaWriter) {
     this.#db = db;
@@ -103,25 +109,36 @@ export class FreeBlocks {
     return this.#pending ?? { end: 0, free: 0 };
   }
 
-  /** Allocates the lowest `count` free blocks, which keeps the end of the file empty. */
-  take(count: number): Extent[] {
-    const { end, free } = this.totals;
-    const reused = Math.min(count, free);
+  /**
+   * Allocates `count` blocks, from where the last call stopped and around the file, so that each region has had the
+   * longest time to collect adjacent free blocks. With `mayLeaveGaps`, it extends the file instead of splitting values
+   * over short extents, until `gapFractionMax` of the file is free.
+   */
+  take(count: number, mayLeaveGaps: boolean): Extent[] {
+    const { end } = this.totals;
+    let { free } = this.totals;
     const taken: Extent[] = [];
-    for (let missing = reused; missing > 0; ) {
-      const extents = this.#extentsFrom(taken.at(-1)?.end ?? 0, batchRows);
-      if (extents.length === 0) throw this.#corrupt("free blocks are missing");
-      for (const extent of extents) {
-        const cut = Math.min(extent.end, extent.start + missing);
-        taken.push({ start: extent.start, end: cut });
-        this.#setStart(extent.end, cut < extent.end ? cut : undefined);
-        missing -= cut - extent.start;
-        if (missing === 0) break;
-      }
+    let missing = count;
+    for (let next: Extent[] = []; missing > 0 && free > 0; ) {
+      if (next.length === 0) next = this.#nextExtents();
+      const extent = next.shift()!;
+      const blocks = Math.min(extent.end - extent.start, missing);
+      const isShort = blocks < Math.min(missing, longExtentBlocks);
+      if (mayLeaveGaps && isShort && free < gapFractionMax * end) break;
+      this.#position = extent.start + blocks;
+      taken.push({ start: extent.start, end: this.#position });
+      this.#setStart(extent.end, this.#position < extent.end ? this.#position : undefined);
+      missing -= blocks;
+      free -= blocks;
     }
-    if (reused < count) taken.push({ start: end, end: end + count - reused });
-    this.#setTotals({ end: end + count - reused, free: free - reused });
+    if (missing > 0) taken.push({ start: end, end: end + missing });
+    this.#setTotals({ end: end + missing, free });
     return taken;
+  }
+
+  /** Makes the next `take` start with the lowest free block. */
+  rewind(): void {
+    this.#position = 0;
   }
 
   /** Frees `extents` and merges them with their free neighbors. */
@@ -154,6 +171,14 @@ export class FreeBlocks {
 
   rollBack(): void {
     this.#pending = this.#committed;
+  }
+
+  /** Returns the free extents after `#position`, or else the first ones of the file. */
+  #nextExtents(): Extent[] {
+    const after = this.#extentsFrom(this.#position + 1, batchRows);
+    const extents = after.length > 0 ? after : this.#extentsFrom(0, batchRows);
+    if (extents.length === 0) throw this.#corrupt("free blocks are missing");
+    return extents;
   }
 
   /** Returns the first free extents that end at or after `block`. */

@@ -27,7 +27,7 @@ import { checkStore } from "./check.ts";
 import { openReader, pragmaValue } from "./connection.ts";
 import { Salvage } from "./salvage.ts";
 import { openSqliteBackend } from "./sqlite-backend.ts";
-import { ReadEpoch } from "./value-file.ts";
+import { parseReference, ReadEpoch } from "./value-file.ts";
 import { WorkerClient } from "./worker-client.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-values-"));
@@ -49,7 +49,7 @@ async function compactAll(store: Backend, history: HistoryBuilder): Promise<void
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
 
-it(`reuses every freed block and defragments completely (seed ${seed})`, { timeout }, async () => {
+it(`reuses freed blocks and defragments completely (seed ${seed})`, { timeout }, async () => {
   const random = new Prng(seed);
   const dir = newDir();
   const history = new HistoryBuilder();
@@ -68,7 +68,8 @@ it(`reuses every freed block and defragments completely (seed ${seed})`, { timeo
     }
     await store.write(history.generation());
     peakBytes = Math.max(peakBytes, usedBytes);
-    assert.equal(statSync(valuesIn(dir)).size, peakBytes);
+    const { size } = statSync(valuesIn(dir));
+    assert.ok(size >= peakBytes && size <= 1.25 * peakBytes, `${size} bytes for a peak of ${peakBytes}`);
     await compactAll(store, history);
     usedBytes = [...expected.values()].reduce((sum, value) => sum + padded(value), 0);
     if (round % 10 === 9) {
@@ -208,4 +209,45 @@ it("reports a full disk if the value file cannot grow", async () => {
   await store.write(new HistoryBuilder().put("a", "small").generation());
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
+});
+
+it(`keeps values in few extents under random overwrites (seed ${seed})`, { timeout }, async () => {
+  const random = new Prng(seed);
+  const store = await openLocally(newDir());
+  const history = new HistoryBuilder();
+  const put = (key: number) => history.put(`key ${key}`, new Uint8Array(2048 + random.below(18_000)));
+  for (let key = 0; key < 60; key++) put(key);
+  // Few keys change between compactions, so the freed blocks are seldom adjacent.
+  for (let round = 0; round < 200; round++) {
+    for (let i = 0; i < 3; i++) put(random.below(60));
+    await compactAll(store, history);
+  }
+  const db = openReader(await sqliteDriver(), store.file, 1e6);
+  const rows = db.prepare<{ value: string }>("SELECT value FROM log").all();
+  db.close();
+  await store.close();
+  const extents = rows.flatMap(({ value }) => parseReference(value).extents).length;
+  assert.ok(extents < 3.5 * rows.length, `${rows.length} values have ${extents} extents`);
+  assert.deepEqual((await checkStore(dirname(store.file))).problems, []);
+});
+
+it("uses short extents instead of growing the value file once the disk is full", async () => {
+  const dir = newDir();
+  const store = await openLocally(dir, { pagesMax: 30 });
+  const build = () => {
+    const history = new HistoryBuilder();
+    for (let key = 0; key < 20; key++) history.put(`key ${key}`, largeValue("old", 2048));
+    return history.put("key 3", "small").put("key 7", "small");
+  };
+  const [history, tooLarge] = [build(), build()];
+  await compactAll(store, history);
+  tooLarge.compactTo(tooLarge.revision).generation();
+  for (let i = 0; i < 200; i++) tooLarge.put(`small ${i}`, largeValue("small", 1000));
+  const rejected = tooLarge.generation();
+  await assert.rejects(store.write(rejected), isStoreFull);
+  const generation = history.put("new", largeValue("new", 4096)).generation();
+  await store.write({ ...generation, appliedIndex: rejected.appliedIndex });
+  assert.equal(statSync(valuesIn(dir)).size, 20 * 2048);
+  assert.deepEqual(latest(store, "new"), largeValue("new", 4096));
+  await store.close();
 });

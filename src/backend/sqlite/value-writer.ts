@@ -69,7 +69,9 @@ export class ValueWriter {
   #descriptor: number | undefined;
   #fileBytes: number;
   #isSynced = true;
-  /** The blocks from `reserve` that have no value yet, lowest last. */
+  /** Set from a full disk until the file grows again. Meanwhile, every free block is reused first. */
+  #isDiskFull = false;
+  /** The blocks from `reserve` that have no value yet, in reverse order of use. */
   #reserved: Extent[] = [];
   /** The blocks that the open transaction frees. */
   #freed: Extent[] = [];
@@ -110,10 +112,10 @@ export class ValueWriter {
   }
 
   /** Allocates the blocks for the following calls of `store`, which must use all of them. */
-  reserve(blocks: number): void {
+  reserve(blocks: number, mayLeaveGaps = !this.#isDiskFull): void {
     if (blocks === 0) return;
     this.#allowReuse();
-    this.#reserved = this.#blocks.take(blocks).reverse();
+    this.#reserved = this.#blocks.take(blocks, mayLeaveGaps).reverse();
   }
 
   /**
@@ -144,6 +146,7 @@ export class ValueWriter {
     const startMs = performance.now();
     // There are as many free blocks below this one as there are used blocks from it on.
     const limit = this.inUseBytes / blockBytes;
+    this.#blocks.rewind();
     let moved = 0;
     do {
       const rows = this.#scan.all(this.#defragmentedSeq, scanRows);
@@ -163,6 +166,12 @@ export class ValueWriter {
     this.#allowReuse();
     ftruncateSync(this.#open(), this.#endBytes);
     this.#fileBytes = this.#endBytes;
+  }
+
+  /** Releases the space that a rolled-back transaction took on a full disk. */
+  recoverFromFullDisk(): void {
+    this.#isDiskFull = true;
+    this.truncate();
   }
 
   /** Completes the transaction's changes. The caller then calls `sync` and commits. */
@@ -212,7 +221,7 @@ export class ValueWriter {
       const source = { start: Math.max(start, limit), end };
       const bytes = new Uint8Array((end - source.start) * blockBytes);
       this.#reader.read([source], bytes);
-      this.reserve(end - source.start);
+      this.reserve(end - source.start, false);
       for (const extent of this.#write(bytes)) extents.push(extent);
       this.#freed.push(source);
       moved += end - source.start;
@@ -267,7 +276,9 @@ export class ValueWriter {
         if (count === 0) throw new Error("write: no progress");
         at += count;
         this.#isSynced = false;
-        this.#fileBytes = Math.max(this.#fileBytes, this.#batchOffset + at);
+        if (this.#batchOffset + at <= this.#fileBytes) continue;
+        this.#fileBytes = this.#batchOffset + at;
+        this.#isDiskFull = false;
       }
     } catch (error) {
       throw toValueFileError(error, this.#path);

@@ -365,7 +365,7 @@ export class SqliteWriter {
       }
       this.#compactor.resetRound();
       if (isDiskFull(error)) {
-        this.#guard(() => this.#values.truncate());
+        this.#guard(() => this.#values.recoverFromFullDisk());
         // A checkpoint may free space, because the WAL can hold several versions of the same page.
         this.checkpoint();
       }
