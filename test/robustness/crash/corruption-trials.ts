@@ -336,7 +336,7 @@ async function loaded(options: Options, name: string): Promise<{ trial: Trial; d
 
 /** Lists the files that hold data, which excludes SQLite's WAL index and the etcd guard file. */
 const filesWithData = (dir: string): string[] =>
-  filesIn(dir).filter((file) => file.endsWith(".wal") || /store\.db(-wal)?$/.test(file));
+  filesIn(dir).filter((file) => file.endsWith(".wal") || /store\.(db(-wal)?|values)$/.test(file));
 
 const filesOfStore = (dir: string): string[] => filesWithData(dir).filter((file) => !file.endsWith(".wal"));
 
