@@ -39,7 +39,11 @@ export class KnownHistory {
       for (let j = 1 + random.below(3); j > 0; j--) {
         const key = `/registry/things/${random.below(keys)}`;
         const lease = random.chance(0.2) ? BigInt(1 + random.below(3)) : 0n;
-        const value = "value ".repeat(random.below(random.chance(0.02) ? 1000 : 20));
+        // Distinct contents reveal large values whose blocks are mixed up.
+        const value = "".padEnd(
+          6 * random.below(random.chance(0.02) ? 1000 : 20),
+          `${builder.revision}.${j} `,
+        );
         changes.set(key, random.chance(0.15) ? { delete: key } : { put: key, value, lease });
       }
       builder.transaction(...changes.values());

@@ -123,7 +123,9 @@ class Run {
   #change(key: BinaryKey): Change {
     if (this.#random.chance(0.25)) return { delete: key };
     const lease = this.#random.chance(0.3) ? BigInt(this.#random.below(3)) - 1n : 0n;
-    return { put: key, value: "v".repeat(this.#random.pick([0, 1, 10, 300, 6000])), lease };
+    // Distinct contents reveal large values whose blocks are mixed up.
+    const bytes = this.#random.pick([0, 1, 10, 300, 2000 + this.#random.below(8000)]);
+    return { put: key, value: "".padEnd(bytes, `${this.#random.below(1e6)} `), lease };
   }
 
   #startCompaction(): void {

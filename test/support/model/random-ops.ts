@@ -78,12 +78,19 @@ export class RandomOps {
     const ignoreLease = random.chance(0.1);
     return {
       key: this.key(),
-      value: ignoreValue ? noBytes : bytes(random.pick(["", "v", "w", "x".repeat(random.below(300))])),
+      value: ignoreValue ? noBytes : this.#value(),
       lease: ignoreLease || random.chance(0.6) ? noLease : this.#lease(state),
       prevKv: random.chance(0.3),
       ignoreValue,
       ignoreLease,
     };
+  }
+
+  /** Some values exceed 2 KiB, from which size they are stored, hashed and sent to watchers differently. */
+  #value(): Uint8Array {
+    const random = this.#random;
+    if (random.chance(0.04)) return bytes("".padEnd(2040 + random.below(1000), `${random.below(1e6)} `));
+    return bytes(random.pick(["", "v", "w", "x".repeat(random.below(300))]));
   }
 
   delete(): DeleteRangeRequest {
