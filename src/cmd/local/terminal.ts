@@ -1,11 +1,14 @@
 /** Reads the commands of `etclite dev` from standard input, which may be a terminal or a pipe. */
-import { spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { createInterface, type Interface } from "node:readline";
 import { isatty } from "node:tty";
 import type { EtcdCluster } from "../../embed/local/cluster.ts";
 import type { CommandOutput } from "../../lib/command-line/command.ts";
 import { controls, memberHelp, runControl } from "./controls.ts";
+
+/** No signal reports that `fg` has moved a running job to the foreground. */
+const foregroundPollIntervalMs = 1000;
 
 const help = `${controls.map(({ use, short }) => `  ${use.padEnd(23)}${short}\n`).join("")}${memberHelp}`;
 
@@ -23,23 +26,27 @@ export function readCommands(cluster: EtcdCluster, output: CommandOutput): void 
     }
   };
   let lines: Interface | undefined;
-  const follow = () => {
-    if (isBackgroundJob()) {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const follow = async () => {
+    const isBackground = await isBackgroundJob();
+    clearTimeout(timer);
+    if (isBackground) {
       lines?.close();
       lines = undefined;
+      timer = setTimeout(follow, foregroundPollIntervalMs).unref();
     } else if (lines === undefined) {
       lines = createInterface({ input: process.stdin, terminal: false });
       // Without a readable input, the subcommands and the console still work.
       serve(lines).catch(() => {});
     }
   };
-  follow();
-  // The shell's `fg` and `bg` send this signal to a stopped job.
+  void follow();
+  // The shell's `bg` sends this signal to a stopped job.
   if (isatty(0) && process.platform !== "win32") process.on("SIGCONT", follow);
 }
 
 /** A background job must not read from its terminal, because the kernel would stop it with SIGTTIN. */
-function isBackgroundJob(): boolean {
+async function isBackgroundJob(): Promise<boolean> {
   if (!isatty(0) || process.platform === "win32") return false;
   if (existsSync("/proc/self/stat")) {
     const [, , group, , , foreground] = readFileSync("/proc/self/stat", "utf8")
@@ -49,6 +56,7 @@ function isBackgroundJob(): boolean {
     return group !== foreground;
   }
   // ps marks the foreground process group with "+".
-  const { stdout } = spawnSync("ps", ["-o", "stat=", "-p", String(process.pid)], { encoding: "utf8" });
-  return !stdout?.includes("+");
+  return new Promise((resolve) => {
+    execFile("ps", ["-o", "stat=", "-p", String(process.pid)], (_, stdout) => resolve(!stdout.includes("+")));
+  });
 }
