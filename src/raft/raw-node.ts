@@ -69,6 +69,10 @@ export class RawNode {
   get appliedIndex(): RaftIndex {
     return this.raft.log.applied;
   }
+  /** The size of the committed entries that wait for the state machine to finish earlier ones. */
+  get backlogBytes(): number {
+    return this.raft.log.backlogBytes;
+  }
   get lastTerm(): Term {
     return this.raft.log.lastTerm;
   }

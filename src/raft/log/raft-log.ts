@@ -33,6 +33,7 @@ export class RaftLog {
   /** The last index and size of each batch that is being applied. */
   #slices: { last: number; bytes: number }[] = [];
   #applyingBytes = 0;
+  #backlogBytes = 0;
   readonly #maxApplyingBytes: number;
   /** A leader's snapshot that is not yet durable. No entries are applied while it is set. */
   #incoming: Snapshot | undefined;
@@ -70,6 +71,7 @@ export class RaftLog {
     this.#applying = start.applied;
     this.#stable = this.last;
     this.#persisting = this.last;
+    this.#addBacklog(start.applied, committed);
   }
 
   get first(): RaftIndex {
@@ -163,7 +165,13 @@ export class RaftLog {
         `raft: commit ${index} is out of range (last entry ${this.last}): was the log corrupted or lost?`,
       );
     }
+    this.#addBacklog(this.#committed, index);
     this.#committed = index as RaftIndex;
+  }
+
+  #addBacklog(after: number, last: number): void {
+    for (let index = after + 1; index <= last; index++)
+      this.#backlogBytes += entryBytes(this.#window.at(index));
   }
 
   /**
@@ -223,6 +231,7 @@ export class RaftLog {
     this.#termBeforeFirst = term;
     this.inFlight.clip(0);
     this.#committed = index;
+    this.#backlogBytes = 0;
     this.#stable = index;
     this.#persisting = index;
     this.#incoming = snapshot;
@@ -262,6 +271,11 @@ export class RaftLog {
 
   // Applying entries.
 
+  /** The size of the committed entries that have not been passed to the state machine. */
+  get backlogBytes(): number {
+    return this.#backlogBytes;
+  }
+
   get hasUnapplied(): boolean {
     if (this.#incoming !== undefined || this.#applyingBytes >= this.#maxApplyingBytes) return false;
     return this.#applying < Math.min(this.#committed, this.#stable);
@@ -281,6 +295,7 @@ export class RaftLog {
     this.#applying = (this.#applying + entries.length) as RaftIndex;
     this.#slices.push({ last: this.#applying, bytes });
     this.#applyingBytes += bytes;
+    this.#backlogBytes -= bytes;
     return entries;
   }
 

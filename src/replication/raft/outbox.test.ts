@@ -140,6 +140,7 @@ class Member {
       },
       onSoftState: ignore,
       onTick: ignore,
+      pauseAppends: ignore,
       onSnapshot: ignore,
       install: async () => {},
       onRejected: () => assert.fail("rejected"),

@@ -1,4 +1,4 @@
-/** Tests flow control on a follower whose leader is slower than its clients. */
+/** Tests flow control on a follower: between its clients, its leader and its state machine. */
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -26,14 +26,16 @@ function startFollower() {
   const clock = new FakeClock();
   const proposals = new Proposals(follower, 0n);
   const forwarded: Message[] = [];
+  const pauses: boolean[] = [];
   const ignore = () => {};
   const loop = new RaftLoop({
     logger: silentLogger,
     node,
     clock,
-    wal: { save: ignore } as unknown as Wal,
+    wal: { save: (_, done) => clock.nextTurn(() => done(undefined)) } as Wal,
     machine: {
       proposals,
+      watchHub: { counts: { streams: 0 } },
       apply: ignore,
       admit: (entries: Entry[]) => entries.length,
     } as unknown as StateMachine,
@@ -43,6 +45,7 @@ function startFollower() {
     onReadState: ignore,
     onSoftState: ignore,
     onTick: ignore,
+    pauseAppends: (isPaused) => pauses.push(isPaused),
     onSnapshot: ignore,
     install: async () => {},
     onRejected: () => assert.fail("rejected"),
@@ -63,7 +66,7 @@ function startFollower() {
     loop.flush();
     return entries;
   };
-  return { loop, clock, forwarded, propose, complete };
+  return { loop, clock, forwarded, pauses, propose, complete };
 }
 
 const bytesOf = ({ entries }: Message): number => entries.reduce((sum, { data }) => sum + data.length, 0);
@@ -103,6 +106,47 @@ describe("forwarded proposals", () => {
     loop.reportUnreachable(leader);
     clock.turn();
     assert.equal(forwarded.length, 2);
+  });
+});
+
+describe("a follower whose state machine lags", () => {
+  const term = 1 as Term;
+  const lastIndex = (windowBytesMax / MiB + 8) as RaftIndex;
+
+  function startWithBacklog() {
+    const { loop, clock, pauses } = startFollower();
+    const data = new Uint8Array(MiB);
+    const entries = Array.from({ length: lastIndex }, (_, at) => {
+      return { type: EntryType.normal, term, index: (at + 1) as RaftIndex, data };
+    });
+    const route = { from: leader, to: follower, term };
+    loop.receive(createMessage({ ...route, type: MessageType.app, entries }));
+    clock.turn();
+    clock.turn();
+    assert.deepEqual(pauses, [], "uncommitted entries do not count");
+    loop.receive(createMessage({ ...route, type: MessageType.heartbeat, commit: lastIndex }));
+    clock.turn();
+    const apply = (from: number, to: number) => {
+      for (let index = from; index <= to; index++) loop.applied(index as RaftIndex);
+    };
+    return { loop, pauses, apply };
+  }
+
+  it("stops reading appends until half of the limit is left to apply", () => {
+    const { pauses, apply } = startWithBacklog();
+    apply(1, 16);
+    assert.deepEqual(pauses, [true]);
+    apply(17, 28);
+    assert.deepEqual(pauses, [true, false]);
+  });
+
+  it("resumes only when its store has capacity, too", () => {
+    const { loop, pauses, apply } = startWithBacklog();
+    loop.setStoreFull(true);
+    apply(1, lastIndex);
+    assert.deepEqual(pauses, [true]);
+    loop.setStoreFull(false);
+    assert.deepEqual(pauses, [true, false]);
   });
 });
 

@@ -123,7 +123,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   }
 
   #createLoop(): RaftLoop {
-    const { node, wal, clock, logger, settings } = this.#options;
+    const { node, wal, clock, logger, settings, peers } = this.#options;
     return new RaftLoop({
       node,
       wal,
@@ -137,6 +137,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       onRejected: (entries) => this.#listener.dropped(entries),
       onTick: () => this.#tick(),
       send: (messages) => this.#send(messages),
+      pauseAppends: (isPaused) => (isPaused ? peers.pauseAppends() : peers.resumeAppends()),
       onSnapshot: ({ metadata }) => this.#receiver.accept(metadata),
       install: () => this.#install(),
       onFatal: (error) => this.#listener.failed(error),
@@ -364,8 +365,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   }
 
   setBackpressure(isOn: boolean): void {
-    if (isOn) this.#options.peers.pauseAppends();
-    else this.#options.peers.resumeAppends();
+    this.#loop.setStoreFull(isOn);
   }
 
   isBehind(): boolean {

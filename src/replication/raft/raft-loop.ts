@@ -15,7 +15,7 @@ import type { StateMachine } from "../../state/state-machine.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { LogReads } from "./log-reads.ts";
 import { Outbox } from "./outbox.ts";
-import { ProposalWindow } from "./proposal-window.ts";
+import { ProposalWindow, windowBytesMax } from "./proposal-window.ts";
 import { Staleness } from "./staleness.ts";
 
 export interface RaftLoopOptions {
@@ -25,7 +25,7 @@ export interface RaftLoopOptions {
   readonly logger: Logger;
   /** `--heartbeat-interval`: the duration of one tick. */
   readonly tickMs: number;
-  /** The size of the proposal window. */
+  /** The size of the proposal window, and the limit of the committed entries that wait to be applied. */
   readonly proposalBytesMax?: number | undefined;
   readonly machine: StateMachine;
   readonly onReadState: (index: RaftIndex, context: Uint8Array) => void;
@@ -34,6 +34,8 @@ export interface RaftLoopOptions {
   readonly onRejected: (entries: readonly Entry[]) => void;
   readonly onTick: () => void;
   readonly send: (messages: readonly Message[]) => void;
+  /** While `isPaused`, the state machine cannot keep up, and the leader's appends should not be read. */
+  readonly pauseAppends: (isPaused: boolean) => void;
   /** Called before the snapshot record of a leader's snapshot is written to the WAL. */
   readonly onSnapshot: (snapshot: Snapshot) => void;
   /**
@@ -70,6 +72,8 @@ export class RaftLoop {
    */
   #installing = false;
   #durableToken = 0;
+  #isStoreFull = false;
+  #areAppendsPaused = false;
 
   constructor(options: RaftLoopOptions) {
     this.#options = options;
@@ -220,11 +224,31 @@ export class RaftLoop {
         this.#needsRerun = false;
         while (!this.#stopped && this.#options.node.hasReady()) this.#handleReady();
       } while (this.#needsRerun);
+      this.#throttleAppends();
     } catch (error) {
       this.#fail(error);
     } finally {
       this.#processing = false;
     }
+  }
+
+  /** Reports whether the state machine waits for its backend. */
+  setStoreFull(isFull: boolean): void {
+    this.#isStoreFull = isFull;
+    this.#throttleAppends();
+  }
+
+  /**
+   * Makes the leader wait for this member's state machine. Only committed entries count, because committing or
+   * replacing the others may take further appends.
+   */
+  #throttleAppends(): void {
+    const { node, pauseAppends, proposalBytesMax = windowBytesMax } = this.#options;
+    const backlogBytesMax = this.#areAppendsPaused ? proposalBytesMax / 2 : proposalBytesMax;
+    const shouldPause = this.#isStoreFull || node.backlogBytes > backlogBytesMax;
+    if (shouldPause === this.#areAppendsPaused) return;
+    this.#areAppendsPaused = shouldPause;
+    pauseAppends(shouldPause);
   }
 
   #fail(error: unknown): void {
