@@ -5,39 +5,51 @@ import { collectUnderPressure } from "./memory-pressure.ts";
 
 const MiB = 1024 * 1024;
 
-/** Counts the collections in 5 s in which `garbageMiB` is freed and allocated in turn. A blocking collection takes 50 ms. */
-async function collectionsAt(usedMiB: number, garbageMiB = 10) {
+/**
+ * Simulates 5 s of a process that allocates `garbageMiB` per 10 ms on top of `liveMiB`. A blocking collection
+ * takes 100 ms, and each collection frees up to `freedMiB`.
+ */
+async function simulate(liveMiB: number, garbageMiB: number, freedMiB = Number.POSITIVE_INFINITY) {
   const clock = new FakeClock();
-  const counts = { concurrent: 0, blocking: 0 };
-  let polls = 0;
+  const result = { concurrent: 0, blocking: 0, peakMiB: 0 };
+  let usedMiB = liveMiB;
   const memory = {
-    anonymousBytes: () => (usedMiB - (polls++ % 2) * garbageMiB) * MiB,
-    collectSoon: () => void counts.concurrent++,
+    anonymousBytes: () => usedMiB * MiB,
+    collectSoon: () => void result.concurrent++,
     collectNow: () => {
-      counts.blocking++;
-      clock.pause(50);
+      result.blocking++;
+      usedMiB = Math.max(liveMiB, usedMiB - freedMiB);
+      clock.pause(100);
     },
   };
   const running = collectUnderPressure({ limitBytes: 128 * MiB, collectAboveBytes: 80 * MiB }, memory, clock);
-  while (clock.monotonicMs() < 5_000) await clock.advance(10);
+  while (clock.monotonicMs() < 5_000) {
+    usedMiB += garbageMiB;
+    result.peakMiB = Math.max(result.peakMiB, usedMiB);
+    await clock.advance(10);
+  }
   running.stop();
   assert.equal(clock.pendingTimers, 0);
-  return counts;
+  return result;
 }
 
 describe("collectUnderPressure", () => {
   it("does nothing below the threshold, and does not block just above it", async () => {
-    assert.deepEqual(await collectionsAt(79), { concurrent: 0, blocking: 0 });
-    const { concurrent, blocking } = await collectionsAt(81);
-    assert.ok(concurrent > 0 && blocking === 0, `${concurrent} and ${blocking}`);
+    assert.deepEqual(await simulate(79, 0), { concurrent: 0, blocking: 0, peakMiB: 79 });
+    assert.deepEqual(await simulate(81, 0), { concurrent: 1, blocking: 0, peakMiB: 81 });
   });
 
   it("does not repeat a collection while memory stays constant", async () => {
-    assert.deepEqual(await collectionsAt(120, 0), { concurrent: 0, blocking: 1 });
+    assert.deepEqual(await simulate(120, 0), { concurrent: 0, blocking: 1, peakMiB: 120 });
   });
 
-  it("blocks near the limit, for at most half of the time", async () => {
-    const { blocking } = await collectionsAt(120);
-    assert.ok(blocking >= 20 && blocking <= 51, `${blocking} collections`);
+  it("blocks for at most half of the time if collections free little", async () => {
+    const { blocking } = await simulate(120, 5, 1);
+    assert.ok(blocking >= 20 && blocking <= 26, `${blocking} collections`);
+  });
+
+  it("keeps a burst of garbage below the limit even if collections are slow", async () => {
+    const { peakMiB } = await simulate(85, 5);
+    assert.ok(peakMiB < 128, `${peakMiB} MiB`);
   });
 });

@@ -12,7 +12,9 @@ const pollIntervalMsMin = 10;
 const pollIntervalMsMax = 10_000;
 /** Memory must grow by this fraction of the limit between collections, so that live data alone causes none. */
 const growthFraction = 1 / 64;
-/** Blocking collections take at most this fraction of the time, even if they free nothing. */
+/** A collection is effective if it frees this fraction of the limit. */
+const effectiveFraction = 1 / 16;
+/** Blocking collections that are not effective take at most this fraction of the time. */
 const blockingFractionMax = 1 / 2;
 
 export interface PressureLimits {
@@ -50,9 +52,11 @@ export function collectUnderPressure(
     lowestBytes = Math.min(lowestBytes, usedBytes);
     const hasGrown = usedBytes >= lowestBytes + limitBytes * growthFraction;
     if (hasGrown && usedBytes > blockAboveBytes && startMs >= blockFromMs) {
-      lowestBytes = usedBytes;
       memory.collectNow();
-      blockFromMs = startMs + (clock.monotonicMs() - startMs) / blockingFractionMax;
+      lowestBytes = memory.anonymousBytes();
+      // After an effective collection, a delay would only let new garbage exceed the limit.
+      const isEffective = lowestBytes <= usedBytes - limitBytes * effectiveFraction;
+      if (!isEffective) blockFromMs = startMs + (clock.monotonicMs() - startMs) / blockingFractionMax;
     } else if (hasGrown && usedBytes > collectAboveBytes) {
       lowestBytes = usedBytes;
       memory.collectSoon();
