@@ -6,8 +6,8 @@
  * Heads can therefore be verified without values, and a value is bound to its head.
  */
 import { endianness } from "node:os";
-import { crc32 } from "node:zlib";
 import { assert } from "../../lib/assert.ts";
+import { crc32 } from "../../runtime/crc32.ts";
 import type { StateRow } from "./schema.ts";
 
 assert(endianness() === "LE", "checksums require a little-endian host");

@@ -8,7 +8,7 @@
  */
 import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { crc32 } from "node:zlib";
+import { crc32 } from "../../runtime/crc32.ts";
 import type { ValueDigest } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import type { LogRow } from "./schema.ts";

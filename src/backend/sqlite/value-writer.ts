@@ -8,8 +8,8 @@
  */
 import { closeSync, constants, fdatasyncSync, ftruncateSync, openSync, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
-import { crc32 } from "node:zlib";
 import { crc32c } from "../../lib/crc32c.ts";
+import { crc32 } from "../../runtime/crc32.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { valueCheck } from "./checks.ts";

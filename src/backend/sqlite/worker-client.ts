@@ -3,8 +3,7 @@
  * in shared memory. The engine counts a transferred buffer as a new allocation in the receiving thread, so passing
  * one back and forth caused a garbage collection for almost every generation.
  */
-import type { Worker } from "node:worker_threads";
-import { startWorker } from "../../runtime/start-worker.ts";
+import { type LeanWorker, startLeanWorker } from "../../runtime/start-worker.ts";
 import type { Generation } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
 import { fromFailure } from "./failures.ts";
@@ -39,7 +38,7 @@ interface Waiter {
 }
 
 export class WorkerClient implements WriterClient {
-  readonly #worker: Worker;
+  readonly #worker: LeanWorker;
   readonly #waiters: Waiter[] = [];
   /** One can be filled while the other is being written. */
   readonly #slots: readonly Slot[] = [{ isBusy: false }, { isBusy: false }];
@@ -47,14 +46,15 @@ export class WorkerClient implements WriterClient {
   status: WriterStatus;
   #exitError: Error | undefined;
 
-  private constructor(worker: Worker, status: WriterStatus) {
+  private constructor(worker: LeanWorker, status: WriterStatus) {
     this.#worker = worker;
     this.status = status;
   }
 
   /** Starts the worker and waits until it has opened the database. */
   static async start(start: WorkerStart): Promise<WorkerClient> {
-    const worker = startWorker(workerPath, start);
+    const worker = startLeanWorker(workerPath);
+    worker.postMessage(start);
     const { promise, resolve, reject } = Promise.withResolvers<Reply>();
     const onExit = (code: number) =>
       reject(new BackendClosedError(`writer thread exited unexpectedly with code ${code}`));

@@ -1,7 +1,7 @@
 /** Entry point of the writer thread. */
-import { parentPort, workerData } from "node:worker_threads";
 import { collectNow } from "../../runtime/release-memory.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
+import { leanParentPort } from "../../runtime/start-worker.ts";
 import { verifyIfCopied } from "./check.ts";
 import { toBackendError, toFailure } from "./failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";
@@ -14,15 +14,14 @@ import { SqliteWriter } from "./writer.ts";
  */
 const idleAfterMs = 10_000;
 
-/** Bytes written between garbage collections. */
-const collectBytes = 8 * 1024 * 1024;
+/** Bytes written since the last garbage collection. */
 let uncollectedBytes = 0;
 /** Bytes written between fsyncs of the WAL. */
 const syncBytes = 1024 * 1024;
 let unsyncedBytes = 0;
 
-const port = parentPort!;
-const start = workerData as WorkerStart;
+/** The first message. */
+let start: WorkerStart;
 
 /** Requests received before the database was open. */
 const pending: Request[] = [];
@@ -31,8 +30,25 @@ const sharedBuffers: SharedArrayBuffer[] = [];
 let writer: SqliteWriter | undefined;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
-function send(reply: Reply): void {
-  port.postMessage(reply);
+const send = leanParentPort<WorkerStart | Request | SharedWrite, Reply>((message) => {
+  if (!("kind" in message)) return void open(message);
+  if (message.kind !== "shared write") return handle(message);
+  if (message.buffer) sharedBuffers[message.slot] = message.buffer;
+  handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
+});
+
+async function open(message: WorkerStart): Promise<void> {
+  start = message;
+  try {
+    const driver = await sqliteDriver(start.driver);
+    await verifyIfCopied(start.file, start.driver);
+    writer = new SqliteWriter(driver, start.file, start.options);
+  } catch (error) {
+    send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
+    return;
+  }
+  send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true });
+  for (const request of pending.splice(0)) handle(request);
 }
 
 function handle(request: Request): void {
@@ -67,11 +83,11 @@ function syncAfter(writtenBytes: number): void {
 
 /**
  * Collects the garbage left by written rows. Pauses are harmless in this thread, but its memory counts toward
- * the process.
+ * the process. The interval follows the size of the page cache, which is derived from the memory limit.
  */
 function collectAfter(writtenBytes: number): void {
   uncollectedBytes += writtenBytes;
-  if (uncollectedBytes < collectBytes) return;
+  if (uncollectedBytes < 2 * start.options.cacheBytes) return;
   uncollectedBytes = 0;
   collectNow();
 }
@@ -84,26 +100,3 @@ function runMaintenance(action: () => void): void {
     writer?.fail(error);
   }
 }
-
-port.on("message", (message: Request | SharedWrite) => {
-  if (message.kind !== "shared write") return handle(message);
-  if (message.buffer) sharedBuffers[message.slot] = message.buffer;
-  handle({ kind: "write", buffer: sharedBuffers[message.slot]! });
-});
-
-sqliteDriver(start.driver).then(
-  async (driver) => {
-    try {
-      await verifyIfCopied(start.file, start.driver);
-      writer = new SqliteWriter(driver, start.file, start.options);
-    } catch (error) {
-      send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
-      return;
-    }
-    send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true });
-    for (const request of pending.splice(0)) handle(request);
-  },
-  (error: unknown) => {
-    send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
-  },
-);
