@@ -3,7 +3,7 @@
  * The output is reproducible for the same sources and output file name. For archives of all platforms, use
  * `npm run release`.
  *
- * The main entry point is src/cmd/main.ts. Each worker, identified by its import of `parentPort`, is an
+ * The main entry point is src/cmd/main.ts. Each worker, identified by its import of `parentPort` or `leanParentPort`, is an
  * additional entry point, which `runtime/start-worker.ts` locates by its path in src/.
  */
 import { spawnSync } from "node:child_process";
@@ -15,6 +15,8 @@ import { buildConsole } from "./scripts/console.ts";
 
 const root = dirname(fileURLToPath(import.meta.url));
 const src = join(root, "src");
+/** Lists the functions that a server runs, which are then stored together. See scripts/bytecode-order.ts. */
+const bytecodeOrder = "scripts/bytecode.order";
 
 const { values } = parseArgs({
   options: {
@@ -38,9 +40,7 @@ function workers(): string[] {
   return readdirSync(src, { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".ts") && !path.endsWith(".test.ts"))
     .map((path) => join(src, path))
-    .filter((path) =>
-      /import\s*\{[^}]*\bparentPort\b[^}]*\}\s*from "node:worker_threads"/.test(readFileSync(path, "utf8")),
-    );
+    .filter((path) => /import\s*\{[^}]*\b(?:parentPort|leanParentPort)\b/.test(readFileSync(path, "utf8")));
 }
 
 function gitSha(): string | undefined {
@@ -61,7 +61,7 @@ function buildArguments(): string[] {
     ...(values.metafile === undefined ? [] : [`--metafile=${resolve(values.metafile)}`]),
     ...(values["no-minify"] ? [] : ["--minify"]),
     // Bytecode defaults to CommonJS, where import.meta.url would be the source path on the build host.
-    ...(values["no-bytecode"] ? [] : ["--bytecode", "--format=esm"]),
+    ...(values["no-bytecode"] ? [] : ["--bytecode", "--format=esm", `--bytecode-order=${bytecodeOrder}`]),
     // Without splitting, all subcommands form one module and every start loads code that it does not need.
     ...(values["no-splitting"] ? [] : ["--splitting"]),
     // The server must not pick up .env or bunfig.toml from its working directory.
