@@ -240,7 +240,7 @@ export class RaftLoop {
 
   /**
    * Makes the leader wait for this member's state machine. Only committed entries count, because committing or
-   * replacing the others may take further appends.
+   * replacing uncommitted ones may take further appends.
    */
   #throttleAppends(): void {
     const { node, pauseAppends, proposalBytesMax = windowBytesMax } = this.#options;
