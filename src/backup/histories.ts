@@ -107,6 +107,10 @@ function holesOf(
   return holes;
 }
 
+/** The total size of a window's files. */
+export const bytesOf = ({ snapshots, segments }: Window): number =>
+  [...snapshots, ...segments].reduce((sum, { bytes }) => sum + bytes, 0);
+
 export const describeHole = ({ firstIndex, lastIndex, before }: Hole): string =>
   `entries ${firstIndex} to ${lastIndex} are missing before ${before}`;
 

@@ -2,7 +2,9 @@
 
 import { hostname } from "node:os";
 import { join, resolve, sep } from "node:path";
+import { listErrorsOf, readCatalog } from "../backup/catalog.ts";
 import { checkpointFileName } from "../backup/checkpoint.ts";
+import { bytesOf } from "../backup/histories.ts";
 import { openTarget } from "../backup/open-target.ts";
 import type { BackupTarget } from "../backup/target.ts";
 import { BackupWriter } from "../backup/writer/backup-writer.ts";
@@ -15,7 +17,7 @@ import { formatId } from "../membership/member.ts";
 import { randomU32 } from "../runtime/random.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
-import type { BackupProgress } from "../server/server-options.ts";
+import type { BackupProgress, RecoveryPointList } from "../server/server-options.ts";
 import type { PeerPort } from "./peer-port.ts";
 
 /** Backup state that is created before the server starts. */
@@ -24,6 +26,8 @@ export interface Backups {
   readonly checkpoint: () => string;
   /** Undefined unless this member writes the backup. */
   readonly progress: () => BackupProgress | undefined;
+  /** Concurrent callers share one listing. Rejects if the target is unreachable. */
+  readonly listRecoveryPoints: () => Promise<RecoveryPointList>;
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
@@ -38,14 +42,38 @@ interface BackedUp {
 export async function openBackups(config: Config): Promise<Backups> {
   const target = await openTarget(config.backupTo);
   let writer: BackupWriter | undefined;
+  let listing: Promise<RecoveryPointList> | undefined;
   return {
     checkpoint: () => writer?.checkpointText ?? "",
     progress: () => writer?.progress,
+    listRecoveryPoints() {
+      listing ??= listRecoveryPoints(target).finally(() => {
+        listing = undefined;
+      });
+      return listing;
+    },
     async start(running) {
       writer = await startWriter(config, target, running);
       return writer;
     },
   };
+}
+
+async function listRecoveryPoints(target: BackupTarget): Promise<RecoveryPointList> {
+  const { histories, timelines } = await readCatalog(target);
+  const windows = histories.flatMap(({ tip, windows }) =>
+    windows.map((window) => ({
+      timeline: tip.id,
+      fromMs: BigInt(Math.floor(window.from.atMs)),
+      toMs: BigInt(Math.floor(window.to.atMs)),
+      fromRevision: BigInt(window.from.revision),
+      toRevision: BigInt(window.to.revision),
+      snapshots: BigInt(window.snapshots.length),
+      sizeBytes: BigInt(bytesOf(window)),
+    })),
+  );
+  const corrupt = [...timelines.values()].flatMap(({ infoError }) => infoError ?? []);
+  return { target: target.location, windows, problems: [...listErrorsOf(timelines.values()), ...corrupt] };
 }
 
 /** Returns true if the backup target is inside the data directory, and would therefore be lost with it. */

@@ -42,6 +42,7 @@ import { Shutdown } from "./shutdown.ts";
 import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
 import { openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
+import { etcliteVersion } from "./version.ts";
 
 /** Grace period for in-flight calls during shutdown. */
 const shutdownGraceMs = 500;
@@ -296,7 +297,8 @@ function serverOptions(
     hasWal: data.hasWal,
     openWal: (metadata, from) => data.openWal({ metadata, onSync }, from),
     backupProgress: backups?.progress,
-    reportedMetrics: () => reportedMetrics(registry),
+    listRecoveryPoints: backups?.listRecoveryPoints,
+    reportDetails: () => ({ metrics: reportedMetrics(registry), etcliteVersion }),
     initialClusterState: config.initialClusterState === "existing" ? "existing" : "new",
     initialCluster: async () => {
       if (auto?.initialCluster) return auto.initialCluster.urlsByName;

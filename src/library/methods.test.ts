@@ -5,7 +5,15 @@ import { Explore } from "../gen/etclitepb/explore_pb.ts";
 import * as methods from "./methods.ts";
 
 /** Hash is a legacy etcd RPC. The others serve only the console. */
-const leftOut = ["hash", "listLevel", "clusterState", "findKeys"];
+const leftOut = [
+  "hash",
+  "listLevel",
+  "clusterState",
+  "findKeys",
+  "listRecoveryPoints",
+  "defragmentMember",
+  "transferLeadership",
+];
 
 describe("the exported method descriptors", () => {
   it("match the service definitions", () => {

@@ -12,7 +12,7 @@ import type { Member } from "../membership/member.ts";
 import type { Joined, JoinOrigin, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
 import type { IncomingSnapshot } from "../replication/raft/receive-snapshot.ts";
 import type { MemberReport } from "../server/members/member-report.ts";
-import type { LeaseTimes, PeerHash } from "../server/peers.ts";
+import type { LeaseTimes, MaintenanceTask, PeerHash } from "../server/peers.ts";
 
 /** The member's Raft log. Implemented by `RaftLog`. */
 export interface LocalRaftLog {
@@ -58,6 +58,8 @@ export interface LocalMember {
   report(): MemberReport;
   /** This member's audit records for `revisions`. Rejects with the file system's error. */
   auditLines(revisions: readonly number[]): Promise<readonly string[]>;
+  /** Runs a task that a peer forwarded. Rejects with etcd's errors. */
+  readonly maintenance: { runHere(task: MaintenanceTask): Promise<void> };
 
   /** Calls `ready` once everything committed so far is applied. */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;

@@ -16,7 +16,7 @@ import type { JoinOrigin, JoinRequest, JoinResponse } from "../replication/raft/
 import type { OutgoingSnapshot } from "../replication/raft/options.ts";
 import type { IncomingSnapshot } from "../replication/raft/receive-snapshot.ts";
 import type { MemberReport } from "../server/members/member-report.ts";
-import type { LeaseTimes, PeerHash, Peers } from "../server/peers.ts";
+import type { LeaseTimes, MaintenanceTask, PeerHash, Peers } from "../server/peers.ts";
 import { fetchBackupCheckpoint } from "./backup-checkpoint.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import { HttpClient } from "./http1/client.ts";
@@ -24,6 +24,7 @@ import type { Redirect, TlsSource } from "./http1/dial.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
 import type { LocalMember } from "./local-member.ts";
 import { LostMessages } from "./lost-messages.ts";
+import { requestMaintenance } from "./maintenance.ts";
 import { Peer, type PeerEnvironment } from "./peer.ts";
 import { PeerMetrics, type PeerSeries } from "./peer-metrics.ts";
 import { Remote } from "./remote.ts";
@@ -213,6 +214,10 @@ export class PeerTransport implements Peers {
 
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {
     return fetchAuditLines(this.#routed(member), revisions, this.#requestOptions);
+  }
+
+  maintain(member: Member, task: MaintenanceTask): Promise<void> {
+    return requestMaintenance(this.#routed(member), task, this.local, this.#requestOptions);
   }
 
   backupCheckpoint(member: Member): Promise<string> {

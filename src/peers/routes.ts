@@ -21,6 +21,7 @@ import { handleStream, streamPrefix } from "./handlers/stream.ts";
 import type { Exchange } from "./http1/exchange.ts";
 import { joinHerePath, joinPath, statusPath } from "./join-messages.ts";
 import type { LocalMember } from "./local-member.ts";
+import { handleMaintenance, maintenancePath } from "./maintenance.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { pipelinePath } from "./pipeline.ts";
 import { probingPath } from "./prober.ts";
@@ -62,6 +63,7 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     }
     if (path.startsWith(promotePath)) return handlePromote(exchange, local, member);
     if (path === auditLinesPath) return handleAuditLines(exchange, member);
+    if (path.startsWith(maintenancePath)) return handleMaintenance(exchange, local, member);
     if (path === reportPath) return handleReport(exchange, member);
     if (path === backupCheckpointPath) return handleBackupCheckpoint(exchange, backupCheckpoint?.() ?? "");
     if (path.startsWith(statusPath)) return handleStatus(exchange, member.log);

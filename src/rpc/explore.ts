@@ -9,21 +9,27 @@ import {
   BackupStateResponseSchema,
   ClusterStateRequestSchema,
   ClusterStateResponseSchema,
+  DefragmentMemberRequestSchema,
+  DefragmentMemberResponseSchema,
   FindKeysRequestSchema,
   FindKeysResponseSchema,
   ListLevelRequestSchema,
   ListLevelResponseSchema,
+  ListRecoveryPointsRequestSchema,
+  ListRecoveryPointsResponseSchema,
   RevisionAtRequestSchema,
   RevisionAtResponseSchema,
   TimesOfRequestSchema,
   TimesOfResponseSchema,
+  TransferLeadershipRequestSchema,
+  TransferLeadershipResponseSchema,
 } from "../gen/tables/etclitepb/explore.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
-import type { Revision } from "../lib/ids.ts";
+import type { MemberId, Revision } from "../lib/ids.ts";
 import type { LevelRequest } from "../mvcc/read/level.ts";
 import { spanOf } from "../mvcc/read/read-view.ts";
 import type { SingleRequestHandler } from "../transport/grpc.ts";
-import { asCaller, checkNotStale } from "./caller.ts";
+import { asCaller, audited, checkNotStale } from "./caller.ts";
 import { memberMessage } from "./cluster.ts";
 import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
 import type { RpcMethod } from "./method.ts";
@@ -228,6 +234,49 @@ function backupStateHandler(server: MaintenanceSource): SingleRequestHandler {
     };
   });
 }
+
+/** Explore.ListRecoveryPoints: lists the restorable windows in this member's backup target. */
+export const listRecoveryPointsMethod: RpcMethod<MaintenanceSource> = {
+  path: "/etclitepb.Explore/ListRecoveryPoints",
+  access: "root",
+  learnerServes: "all",
+  handler: (server) =>
+    unaryMessages(ListRecoveryPointsRequestSchema, ListRecoveryPointsResponseSchema, () =>
+      server.listRecoveryPoints(),
+    ),
+};
+
+/** Explore.DefragmentMember: defragments this member or a peer. The audit log of this member records the caller. */
+export const defragmentMemberMethod: RpcMethod<MaintenanceSource> = {
+  path: "/etclitepb.Explore/DefragmentMember",
+  access: "root",
+  learnerServes: "all",
+  handler: (server) =>
+    unaryMessages(
+      DefragmentMemberRequestSchema,
+      DefragmentMemberResponseSchema,
+      audited(server, async ({ memberID }) => {
+        await server.maintenance.run({ kind: "defragment", memberId: memberID as MemberId });
+        return {};
+      }),
+    ),
+};
+
+/** Explore.TransferLeadership: Maintenance.MoveLeader for a caller that cannot reach the leader. */
+export const transferLeadershipMethod: RpcMethod<MaintenanceSource> = {
+  path: "/etclitepb.Explore/TransferLeadership",
+  access: "root",
+  learnerServes: "all",
+  handler: (server) =>
+    unaryMessages(
+      TransferLeadershipRequestSchema,
+      TransferLeadershipResponseSchema,
+      audited(server, async ({ targetID }) => {
+        await server.maintenance.run({ kind: "move-leader", memberId: targetID as MemberId });
+        return {};
+      }),
+    ),
+};
 
 /** Creates the InvalidArgument error of the Explore service. */
 function invalid(message: string): EtcdError {

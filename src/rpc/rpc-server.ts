@@ -15,12 +15,13 @@ import type { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
 import type { AuditLog } from "../server/audit/audit-log.ts";
 import type { Authentication } from "../server/auth/authentication.ts";
+import type { MemberMaintenance } from "../server/members/member-maintenance.ts";
 import type { StatusSource } from "../server/members/member-report.ts";
 import type { MemberStates } from "../server/members/member-states.ts";
 import type { ReadTimes } from "../server/metrics/read-times.ts";
 import type { SlowTraces } from "../server/metrics/slow-traces.ts";
 import type { WriteSender } from "../server/propose/large-writes.ts";
-import type { BackupProgress } from "../server/server-options.ts";
+import type { BackupProgress, RecoveryPointList } from "../server/server-options.ts";
 import type { Gate } from "../state/cooperative-scheduler.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../state/snapshot/database-snapshot.ts";
 import type { RevisionAtTime, TimeOfRevision } from "../state/store/revision-times.ts";
@@ -92,6 +93,9 @@ export interface MaintenanceSource extends RpcServer, Omit<StatusSource, "cluste
   readonly memberStates: MemberStates;
   /** Undefined unless this member writes the backup. */
   backupProgress(): BackupProgress | undefined;
+  /** Empty without `--backup-to`. Rejects if the backup target is unreachable. */
+  listRecoveryPoints(): Promise<RecoveryPointList>;
+  readonly maintenance: Pick<MemberMaintenance, "run">;
   /** Collects the audit records of `revisions` from all reachable members. */
   allAuditLines(revisions: readonly number[]): Promise<string[]>;
   /** Milliseconds since the leader last changed or was lost. */

@@ -28,10 +28,13 @@ import {
   auditLinesMethod,
   backupStateMethod,
   clusterStateMethod,
+  defragmentMemberMethod,
   findKeysMethod,
   listLevelMethod,
+  listRecoveryPointsMethod,
   revisionAtMethod,
   timesOfMethod,
+  transferLeadershipMethod,
 } from "./explore.ts";
 import { type GuardedServer, RouteGuard } from "./guard-routes.ts";
 import { healthCheckMethod } from "./health/check.ts";
@@ -124,6 +127,9 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   clusterStateMethod,
   findKeysMethod,
   backupStateMethod,
+  listRecoveryPointsMethod,
+  defragmentMemberMethod,
+  transferLeadershipMethod,
   healthCheckMethod,
   healthListMethod,
   healthWatchMethod,

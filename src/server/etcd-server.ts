@@ -62,6 +62,7 @@ import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseManager } from "./leases/lease-manager.ts";
 import { ClusterVersions } from "./members/cluster-versions.ts";
 import { Downgrades } from "./members/downgrade.ts";
+import { MemberMaintenance } from "./members/member-maintenance.ts";
 import { type MemberReport, statusFields } from "./members/member-report.ts";
 import { MemberStates } from "./members/member-states.ts";
 import { publish } from "./members/publisher.ts";
@@ -77,7 +78,12 @@ import {
 import { Proposer } from "./propose/proposer.ts";
 import { SpaceQuota } from "./propose/space-quota.ts";
 
-import { type BackupProgress, type EtcdServerOptions, quotaBytes } from "./server-options.ts";
+import {
+  type BackupProgress,
+  type EtcdServerOptions,
+  quotaBytes,
+  type RecoveryPointList,
+} from "./server-options.ts";
 
 /** The buckets that Hash covers in addition to the keys. As in etcd, that is all of them. */
 const hashedBuckets = [
@@ -110,6 +116,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   readonly readTimes: ReadTimes;
   /** Status reports of all members. */
   readonly memberStates: MemberStates;
+  readonly maintenance: MemberMaintenance;
   /**
    * False if some calls may have to be rejected: on a learner, without a leader, or while waiting for
    * authentication to be enabled.
@@ -186,6 +193,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.downgrades = new Downgrades(shared);
     this.#hashChecks = new CorruptionChecks(shared);
     this.memberStates = new MemberStates({ cluster, peers, own: () => this.report() });
+    this.maintenance = new MemberMaintenance(this, peers);
     this.slowTraces = new SlowTraces({ ...options, revision: () => this.store.revision });
     this.readTimes = new ReadTimes({
       turnClock,
@@ -204,6 +212,11 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   /** Returns undefined unless this member writes the backup. */
   backupProgress(): BackupProgress | undefined {
     return this.#options.backupProgress?.();
+  }
+
+  /** Lists the backup target; empty without `--backup-to`. */
+  async listRecoveryPoints(): Promise<RecoveryPointList> {
+    return (await this.#options.listRecoveryPoints?.()) ?? {};
   }
 
   /** Resolves when this member is part of the cluster and has published its name and client URLs. */
@@ -500,7 +513,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   /** Returns this member's own status report. */
   report(): MemberReport {
     const problem = this.isWalStalled ? "WAL writes are stalled" : "";
-    return { status: statusFields(this), problem, metrics: this.#options.reportedMetrics?.() ?? "" };
+    return { status: statusFields(this), problem, ...this.#options.reportDetails?.() };
   }
 
   /**

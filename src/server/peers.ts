@@ -3,7 +3,7 @@
  * transport; a single member can use `noPeers`.
  */
 
-import type { LeaseId } from "../lib/ids.ts";
+import type { LeaseId, MemberId } from "../lib/ids.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import type { Member } from "../membership/member.ts";
 import type { RaftPeers } from "../replication/raft/options.ts";
@@ -31,6 +31,13 @@ export interface PeerHash {
   readonly revision: number;
 }
 
+/** Work that only one member can do. */
+export interface MaintenanceTask {
+  readonly kind: "defragment" | "move-leader";
+  /** The member to defragment, or the new leader. */
+  readonly memberId: MemberId;
+}
+
 export interface PeerQueries {
   /** Rejects if the member is unreachable. */
   versions(member: Member): Promise<MemberVersions>;
@@ -38,6 +45,8 @@ export interface PeerQueries {
   report(member: Member): Promise<MemberReport>;
   /** Fetches a member's audit records for `revisions`. Rejects if it is unreachable. */
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]>;
+  /** Resolves when `member` has completed `task`. Rejects with its EtcdError, or with another error if it is unreachable. */
+  maintain(member: Member, task: MaintenanceTask): Promise<void>;
   /**
    * Fetches a member's hash at `revision` (0 for its current revision) from one of its peer URLs. Rejects
    * with `compacted`, `futureRev` or `clusterIdMismatch` if the member reports it, and with another error if
@@ -73,6 +82,7 @@ export const noPeers: Peers = {
   versions: unreachable,
   report: unreachable,
   auditLines: unreachable,
+  maintain: unreachable,
   hashKv: unreachable,
   renewLeases: unreachable,
   leaseTimes: unreachable,

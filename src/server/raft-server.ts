@@ -18,7 +18,13 @@ export interface RaftServerOptions
   extends Omit<RaftBootstrapOptions, "settings" | "audit" | "diskSpace" | "beforeStart">,
     Pick<
       EtcdServerOptions,
-      "authentication" | "audit" | "backupProgress" | "reportedMetrics" | "onFatal" | "onRemoved"
+      | "authentication"
+      | "audit"
+      | "backupProgress"
+      | "listRecoveryPoints"
+      | "reportDetails"
+      | "onFatal"
+      | "onRemoved"
     > {
   readonly settings: RaftServerSettings;
   /** Default: the disk is never full. */

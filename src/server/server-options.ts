@@ -1,11 +1,14 @@
 /** The server's settings and dependencies, and the values derived from the settings. */
 
+import type { MessageInit } from "../codec/messages.ts";
+import type { ListRecoveryPointsResponseSchema } from "../gen/tables/etclitepb/explore.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Timing } from "../replication/log.ts";
 import type { StateMachineOptions, StateMachineSettings } from "../state/state-machine.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import type { AuthenticationOptions } from "./auth/authentication.ts";
 import type { CorruptionSettings } from "./corruption/corruption-checks.ts";
+import type { MemberReport } from "./members/member-report.ts";
 import type { PeerQueries } from "./peers.ts";
 import type { LargeWriteLimits } from "./propose/large-writes.ts";
 
@@ -48,8 +51,10 @@ export interface EtcdServerOptions extends StateMachineOptions {
   readonly audit?: AuditLog | undefined;
   /** `--backup-to`. Returns undefined unless this member writes the backup. */
   readonly backupProgress?: (() => BackupProgress | undefined) | undefined;
-  /** Returns the metrics, in Prometheus text format, to include in this member's reports. */
-  readonly reportedMetrics?: (() => string) | undefined;
+  /** `--backup-to`. Lists the backup target, and rejects if it is unreachable. */
+  readonly listRecoveryPoints?: (() => Promise<RecoveryPointList>) | undefined;
+  /** Returns the parts of this member's report that only the composition root knows. */
+  readonly reportDetails?: (() => Pick<MemberReport, "metrics" | "etcliteVersion">) | undefined;
   readonly peers: PeerQueries;
   /** Called at most once, on an unrecoverable error. */
   readonly onFatal: (error: Error) => void;
@@ -64,6 +69,8 @@ export interface BackupProgress {
   /** Number of applied entries that are not backed up yet. */
   readonly waitingEntries: number;
 }
+
+export type RecoveryPointList = MessageInit<typeof ListRecoveryPointsResponseSchema>;
 
 /** etcd's default quota: 2 GiB. */
 const defaultQuotaBytes = 2 * 1024 ** 3;

@@ -2,8 +2,10 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { describe, it } from "node:test";
-import type { MemberId } from "../../lib/ids.ts";
+import { errors } from "../../errors/table.ts";
+import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
+import { requestMaintenance } from "../maintenance.ts";
 import { requestOptions, TestMember } from "../testing/test-member.ts";
 import { fetchAuditLines } from "./audit-lines.ts";
 import { fetchReport } from "./report.ts";
@@ -21,12 +23,13 @@ describe("status requests to a peer", () => {
     const status = { header: { memberId: 1n }, version: "3.7.4", leader: 2n };
     const a = await TestMember.start({
       id: 1,
-      member: { report: () => ({ status, problem: "a full disk" }) },
+      member: { report: () => ({ status, problem: "a full disk", etcliteVersion: "1.2.3" }) },
     });
     const dead = await TestMember.start({ id: 2 });
     await dead.stop();
     const report = await fetchReport(memberAt(1, dead.url, a.url), requestOptions);
     assert.equal(report.problem, "a full disk");
+    assert.equal(report.etcliteVersion, "1.2.3");
     assert.equal(report.status?.leader, 2n);
     await assert.rejects(fetchReport(memberAt(1, dead.url), requestOptions), /ECONNREFUSED|refused/i);
     await assert.rejects(fetchReport(memberAt(3, a.url), requestOptions), /a different member responded/);
@@ -42,6 +45,38 @@ describe("status requests to a peer", () => {
     await a.stop();
   });
 
+  it("run maintenance only for the same cluster, and return the member's error", async () => {
+    const defragmented: bigint[] = [];
+    const a = await TestMember.start({
+      id: 1,
+      member: {
+        maintenance: {
+          async runHere({ kind, memberId }) {
+            if (kind === "move-leader") throw errors.notLeader();
+            defragmented.push(memberId);
+          },
+        },
+      },
+    });
+    const send = (kind: "defragment" | "move-leader", clusterId = a.transport.local.clusterId) =>
+      requestMaintenance(
+        memberAt(1, a.url),
+        { kind, memberId: 26n as MemberId },
+        { clusterId },
+        requestOptions,
+      );
+    await send("defragment");
+    await assert.rejects(send("move-leader"), {
+      code: errors.notLeader().code,
+      message: errors.notLeader.text,
+    });
+    await assert.rejects(send("defragment", 99n as ClusterId), /cluster ID mismatch/);
+    const anonymous = await fetch(`${a.url}/etclite/maintenance/defragment/1a`, { method: "POST" });
+    assert.match(await anonymous.text(), /cluster ID mismatch/);
+    assert.deepEqual(defragmented, [26n]);
+    await a.stop();
+  });
+
   it("return only the version for etcd, which lacks the endpoint", async () => {
     const etcd = createServer((request, response) => {
       response.statusCode = request.url === "/version" ? 200 : 404;
@@ -53,6 +88,12 @@ describe("status requests to a peer", () => {
       status: { version: "3.6.8" },
       problem: "",
     });
+    const task = { kind: "defragment", memberId: 1n as MemberId } as const;
+    const member = { ...memberAt(1, url), clientUrls: ["http://a:2379"] };
+    await assert.rejects(
+      requestMaintenance(member, task, { clusterId: 1n as ClusterId }, requestOptions),
+      /a runs etcd .* etcdctl --endpoints=http:\/\/a:2379 defrag$/,
+    );
     etcd.closeAllConnections();
     await new Promise((resolve) => etcd.close(resolve));
   });

@@ -27,8 +27,8 @@ export async function fetchReport(member: Member, options: RequestOptions): Prom
       const { server: version } = await fetchVersions(member, { ...options, timeoutMs });
       return { status: { version }, problem: "" };
     }
-    const { status, problem, metrics } = fromBinary(MemberStateSchema, bodyOf(response));
+    const { status, problem, metrics, etcliteVersion } = fromBinary(MemberStateSchema, bodyOf(response));
     if (status?.header?.memberId !== member.id) throw new Error(`a different member responded at ${url}`);
-    return { status, problem, metrics };
+    return { status, problem, metrics, etcliteVersion };
   });
 }

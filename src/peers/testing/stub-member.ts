@@ -21,6 +21,7 @@ export function stubMember(changes: StubOverrides): LocalMember & LocalRaftLog {
     wasRemoved() {},
     report: () => ({ problem: "" }),
     auditLines: async () => [],
+    maintenance: { runHere: unknown },
     bootstrapStatus: () => undefined,
     admission: undefined,
     linearizable: (ready) => queueMicrotask(ready),

@@ -17,6 +17,8 @@ export interface MemberReport {
   readonly problem: string;
   /** Selected metrics, in the Prometheus text format. */
   readonly metrics?: string;
+  /** Missing or empty for an etcd member. */
+  readonly etcliteVersion?: string;
 }
 
 /** The server state that a status is built from. */

@@ -1,6 +1,6 @@
 /** `etclite utl backups`: lists the recovery points of a backup, and verifies its files. */
 import { type Catalog, listErrorsOf, readCatalog } from "../../backup/catalog.ts";
-import type { Window } from "../../backup/histories.ts";
+import { bytesOf } from "../../backup/histories.ts";
 import type { RecoveryPoint } from "../../backup/names.ts";
 import { openTarget } from "../../backup/open-target.ts";
 import { timeText } from "../../backup/plan-restore.ts";
@@ -61,9 +61,6 @@ async function verify(target: BackupTarget, catalog: Catalog, output: CommandOut
   output.err(`All ${files} files are intact${deleted}.\n`);
   return ExitCode.success;
 }
-
-const bytesOf = ({ snapshots, segments }: Window): number =>
-  [...snapshots, ...segments].reduce((sum, { bytes }) => sum + bytes, 0);
 
 function simpleText(catalog: Catalog, target: BackupTarget): string {
   const histories = catalog.histories.filter(({ windows }) => windows.length > 0);

@@ -322,6 +322,9 @@ const explore: Case[] = [
   { name: "Explore/AuditLines", request: () => revisions(200), bytesMin: 100_000 },
   { name: "Explore/ClusterState" },
   { name: "Explore/BackupState" },
+  { name: "Explore/ListRecoveryPoints", bytesMin: 0 },
+  { name: "Explore/DefragmentMember", error: /member not found/ },
+  { name: "Explore/TransferLeadership", error: /bad leader transferee/ },
 ];
 
 /** These run last, because the watches above need the history. */

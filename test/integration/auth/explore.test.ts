@@ -12,8 +12,14 @@ import {
   BackupStateResponseSchema,
   ClusterStateRequestSchema,
   ClusterStateResponseSchema,
+  DefragmentMemberRequestSchema,
+  DefragmentMemberResponseSchema,
   FindKeysRequestSchema,
   FindKeysResponseSchema,
+  ListRecoveryPointsRequestSchema,
+  ListRecoveryPointsResponseSchema,
+  TransferLeadershipRequestSchema,
+  TransferLeadershipResponseSchema,
 } from "../../../src/gen/etclitepb/explore_pb.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
@@ -65,6 +71,41 @@ describe("Explore service with authentication enabled", () => {
     assert.deepEqual((await lines("root")).lines, []);
     await assert.rejects(lines("alice"), { message: errors.permissionDenied.text });
     await assert.rejects(lines("nobody"), { message: errors.userEmpty.text });
+  });
+
+  it("lets only root run maintenance and list recovery points", async () => {
+    const path = (method: string) => `/etclitepb.Explore/${method}`;
+    const list = (name: string) =>
+      server.call(
+        path("ListRecoveryPoints"),
+        ListRecoveryPointsRequestSchema,
+        ListRecoveryPointsResponseSchema,
+        {},
+        metadataOf(name),
+      );
+    const defragment = (name: string) =>
+      server.call(
+        path("DefragmentMember"),
+        DefragmentMemberRequestSchema,
+        DefragmentMemberResponseSchema,
+        { memberID: 7n },
+        metadataOf(name),
+      );
+    const transfer = (name: string) =>
+      server.call(
+        path("TransferLeadership"),
+        TransferLeadershipRequestSchema,
+        TransferLeadershipResponseSchema,
+        { targetID: 7n },
+        metadataOf(name),
+      );
+    for (const send of [list, defragment, transfer]) {
+      await assert.rejects(send("alice"), { message: errors.permissionDenied.text });
+      await assert.rejects(send("nobody"), { message: errors.userEmpty.text });
+    }
+    assert.equal((await list("root")).target, "");
+    await assert.rejects(defragment("root"), { message: errors.memberNotFound.text });
+    await assert.rejects(transfer("root"), { message: errors.badLeaderTransferee.text });
   });
 
   it("returns the backup state only to authenticated users", async () => {

@@ -116,6 +116,10 @@ export class SimPeers implements Peers {
     return this.#request(member.id, async ({ server }) => server.report());
   }
 
+  maintain(): Promise<void> {
+    return Promise.reject(new Error("simulated clients do not forward maintenance"));
+  }
+
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {
     return this.#request(member.id, ({ server }) => server.auditLines(revisions));
   }

@@ -199,6 +199,7 @@ export interface MemberState {
   status: StatusResponse | undefined;
   problem: string;
   metrics: string;
+  etclite_version: string;
 }
 
 /** @internal */ export const MemberStateSchema: MessageTable<typeof pb.MemberStateSchema, MemberState> = {
@@ -209,6 +210,7 @@ export interface MemberState {
     [2, "status", StatusResponseSchema],
     [3, "problem", "string"],
     [4, "metrics", "string"],
+    [5, "etclite_version", "string"],
   ],
 };
 
@@ -277,6 +279,97 @@ export interface BackupStateResponse {
   ],
 };
 
+export interface ListRecoveryPointsRequest {
+}
+
+/** @internal */ export const ListRecoveryPointsRequestSchema: MessageTable<typeof pb.ListRecoveryPointsRequestSchema, ListRecoveryPointsRequest> = {
+  kind: "message",
+  typeName: "etclitepb.ListRecoveryPointsRequest",
+  rows: () => [],
+};
+
+export interface ListRecoveryPointsResponse {
+  target: string;
+  windows: RecoveryWindow[];
+  problems: string[];
+}
+
+/** @internal */ export const ListRecoveryPointsResponseSchema: MessageTable<typeof pb.ListRecoveryPointsResponseSchema, ListRecoveryPointsResponse> = {
+  kind: "message",
+  typeName: "etclitepb.ListRecoveryPointsResponse",
+  rows: () => [
+    [1, "target", "string"],
+    [2, "windows", RecoveryWindowSchema, "repeated"],
+    [3, "problems", "string", "repeated"],
+  ],
+};
+
+export interface RecoveryWindow {
+  timeline: string;
+  from_ms: bigint;
+  to_ms: bigint;
+  from_revision: bigint;
+  to_revision: bigint;
+  snapshots: bigint;
+  size_bytes: bigint;
+}
+
+/** @internal */ export const RecoveryWindowSchema: MessageTable<typeof pb.RecoveryWindowSchema, RecoveryWindow> = {
+  kind: "message",
+  typeName: "etclitepb.RecoveryWindow",
+  rows: () => [
+    [1, "timeline", "string"],
+    [2, "from_ms", "int64"],
+    [3, "to_ms", "int64"],
+    [4, "from_revision", "int64"],
+    [5, "to_revision", "int64"],
+    [6, "snapshots", "int64"],
+    [7, "size_bytes", "int64"],
+  ],
+};
+
+export interface DefragmentMemberRequest {
+  memberID: bigint;
+}
+
+/** @internal */ export const DefragmentMemberRequestSchema: MessageTable<typeof pb.DefragmentMemberRequestSchema, DefragmentMemberRequest> = {
+  kind: "message",
+  typeName: "etclitepb.DefragmentMemberRequest",
+  rows: () => [
+    [1, "memberID", "uint64"],
+  ],
+};
+
+export interface DefragmentMemberResponse {
+}
+
+/** @internal */ export const DefragmentMemberResponseSchema: MessageTable<typeof pb.DefragmentMemberResponseSchema, DefragmentMemberResponse> = {
+  kind: "message",
+  typeName: "etclitepb.DefragmentMemberResponse",
+  rows: () => [],
+};
+
+export interface TransferLeadershipRequest {
+  targetID: bigint;
+}
+
+/** @internal */ export const TransferLeadershipRequestSchema: MessageTable<typeof pb.TransferLeadershipRequestSchema, TransferLeadershipRequest> = {
+  kind: "message",
+  typeName: "etclitepb.TransferLeadershipRequest",
+  rows: () => [
+    [1, "targetID", "uint64"],
+  ],
+};
+
+export interface TransferLeadershipResponse {
+}
+
+/** @internal */ export const TransferLeadershipResponseSchema: MessageTable<typeof pb.TransferLeadershipResponseSchema, TransferLeadershipResponse> = {
+  kind: "message",
+  typeName: "etclitepb.TransferLeadershipResponse",
+  rows: () => [],
+};
+
 /** Kind, request and response of each method. */
 export interface Explore {
   listLevel: ["unary", ListLevelRequest, ListLevelResponse];
@@ -286,6 +379,9 @@ export interface Explore {
   clusterState: ["unary", ClusterStateRequest, ClusterStateResponse];
   findKeys: ["unary", FindKeysRequest, FindKeysResponse];
   backupState: ["unary", BackupStateRequest, BackupStateResponse];
+  listRecoveryPoints: ["unary", ListRecoveryPointsRequest, ListRecoveryPointsResponse];
+  defragmentMember: ["unary", DefragmentMemberRequest, DefragmentMemberResponse];
+  transferLeadership: ["unary", TransferLeadershipRequest, TransferLeadershipResponse];
 }
 
 export const Explore: ServiceTable<Explore> = {
@@ -298,5 +394,8 @@ export const Explore: ServiceTable<Explore> = {
     ["ClusterState", ClusterStateRequestSchema, ClusterStateResponseSchema, "unary"],
     ["FindKeys", FindKeysRequestSchema, FindKeysResponseSchema, "unary"],
     ["BackupState", BackupStateRequestSchema, BackupStateResponseSchema, "unary"],
+    ["ListRecoveryPoints", ListRecoveryPointsRequestSchema, ListRecoveryPointsResponseSchema, "unary"],
+    ["DefragmentMember", DefragmentMemberRequestSchema, DefragmentMemberResponseSchema, "unary"],
+    ["TransferLeadership", TransferLeadershipRequestSchema, TransferLeadershipResponseSchema, "unary"],
   ],
 };
