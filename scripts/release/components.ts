@@ -1,6 +1,8 @@
 /** The third-party components of an executable: the bundled npm packages, Bun, and Bun's own libraries. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import schema from "../../src/console/kubernetes/schema.json" with { type: "json" };
+import { consoleInputs } from "../console.ts";
 import { root } from "./paths.ts";
 
 export interface Component {
@@ -19,15 +21,34 @@ interface LockFile {
   readonly packages: Readonly<Record<string, { readonly integrity?: string }>>;
 }
 
-/** Lists the npm packages in a build, according to the bundler's metafiles. */
+/**
+ * Lists the packages in a build, according to the bundler's metafiles. The console is bundled separately and appears
+ * there as one generated file, so its packages are added.
+ */
 export function bundledPackages(...metafiles: readonly string[]): Component[] {
   const inputs = metafiles.flatMap((path) =>
     Object.keys((JSON.parse(readFileSync(path, "utf8")) as { inputs: object }).inputs),
   );
   const lock = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as LockFile;
-  const dirs = inputs.map((path) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0]);
+  const dirs = [...inputs, ...consoleInputs()].map(
+    (path) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0],
+  );
   const distinct = [...new Set(dirs)].filter((dir) => dir !== undefined);
-  return distinct.map((dir) => packageIn(dir.slice(dir.indexOf("node_modules/")), lock)).sort(byName);
+  const packages = distinct.map((dir) => packageIn(dir.slice(dir.indexOf("node_modules/")), lock));
+  return [...packages, ...schema.modules.map(kubernetesModule)].sort(byName);
+}
+
+/** A Go module from which the console's table of Kubernetes field names is derived. */
+function kubernetesModule(name: string): Component {
+  // etclite has the same licence.
+  const text = `${schema.notice}\n\n${readFileSync(join(root, "LICENSE"), "utf8").trim()}`;
+  return {
+    name,
+    version: schema.version,
+    licence: "Apache-2.0",
+    text,
+    purl: `pkg:golang/${name}@${schema.version}`,
+  };
 }
 
 const byName = (a: Component, b: Component): number => (a.name < b.name ? -1 : 1);

@@ -68,7 +68,15 @@ export function prefixEnd(prefix: string): string {
 /** Encodes a binary string as unpadded base64url. */
 export const toUrl = (binary: string): string =>
   toBase64(binary).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
-export const fromUrl = (text: string): string => atob(text.replaceAll("-", "+").replaceAll("_", "/"));
+
+/** Decodes the key in a link. Text that is not base64url, such as `/config/app`, is the percent-encoded key itself. */
+export function fromUrl(text: string): string {
+  if (/^[\w-]*$/.test(text) && text.length % 4 !== 1)
+    return atob(text.replaceAll("-", "+").replaceAll("_", "/"));
+  return fromText(text).replaceAll(/%([0-9a-f]{2})/gi, (_, hex) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  );
+}
 
 /** Formats a byte count with decimal units, such as `1.5 MB`. */
 export function humanBytes(count: number): string {

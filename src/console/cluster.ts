@@ -30,6 +30,8 @@ export interface MemberState {
   readonly status?: Status;
   readonly problem?: string;
   readonly metrics?: string;
+  /** Missing for an etcd member. */
+  readonly etcliteVersion?: string;
 }
 export interface Alarm {
   readonly memberID?: string;

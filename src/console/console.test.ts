@@ -11,9 +11,11 @@ import {
   textOf,
   toUrl,
 } from "./bytes.ts";
-import { decodeKubernetes, guessFormat, hexDump, indentJson } from "./decode-value.ts";
+import { guessFormat, hexDump, indentJson } from "./decode-value.ts";
 import { diffLines, foldLines } from "./diff-lines.ts";
 import { parseMetrics, quantile, rate } from "./metrics-text.ts";
+import { fieldTree, readFields } from "./protobuf.ts";
+import { type Version, WatchPosition } from "./store.ts";
 
 describe("keys as binary strings", () => {
   const keys = [
@@ -38,6 +40,10 @@ describe("keys as binary strings", () => {
       assert.equal(binaryOf(bytesOf(key)), key);
     }
     assert.equal(textOf("\xff"), undefined);
+  });
+
+  it("may be written literally in a link", () => {
+    assert.equal(fromUrl("/a%20b/%C3%A9%"), fromText("/a b/é%"));
   });
 
   it("have correct prefix range ends", () => {
@@ -77,17 +83,17 @@ describe("values", () => {
     assert.ok(performance.now() - started < 5_000);
   });
 
-  it("are decoded as Kubernetes objects", () => {
-    const field = (number: number, bytes: string) =>
-      String.fromCharCode((number << 3) | 2, bytes.length) + bytes;
-    const metadata = field(1, "web-1") + field(3, "default");
-    const value = `k8s\0${field(1, field(1, "v1") + field(2, "Pod"))}${field(2, field(1, metadata))}`;
-    assert.equal(guessFormat(value), "kubernetes");
-    const { kind, apiVersion, name, namespace } = decodeKubernetes(value)!;
-    assert.deepEqual(
-      { kind, apiVersion, name, namespace },
-      { kind: "Pod", apiVersion: "v1", name: "web-1", namespace: "default" },
+  it("are shown by field number if they are protobuf", () => {
+    const value = `\x08\x96\x01\x12\x06\x0a\x02hi\x10\x00\x1d\x01\x00\x00\x80\x22\x02\xff"\x28${"\xff".repeat(9)}\x01`;
+    assert.equal(guessFormat(value), "protobuf");
+    assert.equal(
+      fieldTree(readFields(value)!),
+      '1: 150\n2 {\n  1: "hi"\n  2: 0\n}\n3: 0x80000001\n4: "\\xff\\""\n5: -1\n',
     );
+    for (const malformed of ["\x08", "\x12\x05abc", "\x0b\x0c", "\x1d\x01"])
+      assert.equal(readFields(malformed), undefined);
+    // This text is also a well-formed message.
+    assert.equal(guessFormat("hi"), "text");
   });
 
   it("are dumped in hexadecimal", () => {
@@ -117,6 +123,24 @@ describe("a diff", () => {
     assert.deepEqual(shown[9], { kind: "folded", text: "… 46 lines unchanged" });
     const all = Array.from({ length: 50_000 }, (_, i) => ({ kind: "added" as const, text: String(i) }));
     assert.deepEqual(foldLines(all).at(-1), { kind: "folded", text: "… 48000 lines more" });
+  });
+});
+
+describe("a watch position", () => {
+  it("drops the events of a fragmented revision that a new connection repeats", () => {
+    const position = new WatchPosition(0);
+    const accept = (isFragment: boolean, ...names: string[]) => {
+      const events = names.map((name) => ({ key: name[0], modRevision: Number(name[1]) }) as Version);
+      const fresh = position.accept({ events, header: { revision: "4" }, isFragment });
+      return [fresh.map(({ key, modRevision }) => key + modRevision).join(), position.revision];
+    };
+    assert.deepEqual(accept(false), ["", 5]);
+    assert.deepEqual(accept(true, "c5", "a6", "b6"), ["c5,a6,b6", 6]);
+    // The connection is lost twice, and the fragments have other boundaries each time.
+    assert.deepEqual(accept(false), ["", 6]);
+    assert.deepEqual(accept(true, "a6"), ["", 6]);
+    assert.deepEqual(accept(false, "a6", "b6", "c6", "a7"), ["c6,a7", 8]);
+    assert.deepEqual(accept(false, "b8"), ["b8", 9]);
   });
 });
 

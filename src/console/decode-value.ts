@@ -1,37 +1,60 @@
-/** Guesses the format of a value from its bytes and renders it accordingly. */
-import { bytesOf, textOf } from "./bytes.ts";
+/** Detects the format of a value from its bytes. */
+import { textOf } from "./bytes.ts";
+import { bytesField, readFields, type WireField } from "./protobuf.ts";
 
-export type Format = "json" | "text" | "kubernetes" | "hex";
-
-export interface KubernetesObject {
-  readonly apiVersion: string;
-  readonly kind: string;
-  readonly name: string;
-  readonly namespace: string;
-  readonly uid: string;
-  readonly sizeBytes: number;
-}
+export type Format = "kubernetes" | "protobuf" | "text" | "json" | "hex";
 
 /** The magic prefix of objects that Kubernetes stores as protobuf. */
 const kubernetesMagic = "k8s\0";
 
+/** Returns the format in which a value is most readable. */
 export function guessFormat(value: string): Format {
-  if (value.startsWith(kubernetesMagic) && decodeKubernetes(value)) return "kubernetes";
+  if (readEnvelope(value)) return "kubernetes";
   const text = textOf(value);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these control characters mark a value as binary
-  if (text === undefined || /[\u0000-\u0008\u000e-\u001f]/.test(text)) return "hex";
-  return /^\s*[[{]/.test(text) && indentJson(text) !== undefined ? "json" : "text";
+  if (text === undefined || /[\u0000-\u0008\u000e-\u001f]/.test(text))
+    return protobufFields(value) ? "protobuf" : "hex";
+  const json = /^\s*[[{]/.test(text) ? parseOrUndefined(text) : undefined;
+  if (json === undefined) return "text";
+  return typeof json.apiVersion === "string" && typeof json.kind === "string" ? "kubernetes" : "json";
+}
+
+function parseOrUndefined(json: string): { apiVersion?: unknown; kind?: unknown } | undefined {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns every format in which a value can be shown. */
+export function formatsOf(value: string): Format[] {
+  const guessed = guessFormat(value);
+  const text = textOf(value);
+  const applies = {
+    kubernetes: guessed === "kubernetes",
+    protobuf: value !== "" && protobufFields(value) !== undefined,
+    text: text !== undefined && !value.startsWith(kubernetesMagic),
+    json: text !== undefined && parseOrUndefined(text) !== undefined,
+    hex: true,
+  };
+  return (Object.keys(applies) as Format[]).filter((format) => applies[format]);
+}
+
+/** Matches a document marker, mapping key or list item after any comments and blank lines. */
+const yamlStart = /^(?:[ \t\r]*(?:#.*)?\n)*(?:---|[\w.-]+:(?:\s|$)|- )/;
+
+/** Returns the syntax that `text` appears to have, whether or not it is valid. */
+export function apparentSyntax(text: string): "JSON" | "YAML" | undefined {
+  if (/^\s*[[{]/.test(text)) return "JSON";
+  return yamlStart.test(text) && text.trim().includes("\n") ? "YAML" : undefined;
 }
 
 /**
  * Indents JSON by two spaces per level without losing numeric precision. Returns undefined for invalid JSON.
  */
 export function indentJson(text: string): string | undefined {
-  try {
-    JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  if (parseOrUndefined(text) === undefined) return undefined;
   const out: string[] = [];
   let depth = 0;
   let before = "";
@@ -68,56 +91,21 @@ export function hexDump(value: string, bytesMax = 64 * 1024): string {
   return lines.join("\n");
 }
 
-/**
- * Returns the length-delimited fields of a protobuf message by field number, or undefined if it is malformed.
- */
-function delimitedFields(bytes: Uint8Array): Map<number, Uint8Array> | undefined {
-  const fields = new Map<number, Uint8Array>();
-  let at = 0;
-  const varint = (): number => {
-    let value = 0;
-    for (let shift = 0; shift < 56; shift += 7) {
-      const byte = bytes[at++];
-      if (byte === undefined) return Number.NaN;
-      value += (byte & 0x7f) * 2 ** shift;
-      if (byte < 0x80) return value;
-    }
-    return Number.NaN;
-  };
-  while (at < bytes.length) {
-    const tag = varint();
-    const type = tag & 7;
-    if (type === 0) varint();
-    else if (type === 1) at += 8;
-    else if (type === 5) at += 4;
-    else if (type === 2) {
-      const length = varint();
-      if (!(at + length <= bytes.length)) return undefined;
-      const number = tag >>> 3;
-      if (!fields.has(number)) fields.set(number, bytes.subarray(at, at + length));
-      at += length;
-    } else return undefined;
-    if (Number.isNaN(tag) || at > bytes.length) return undefined;
-  }
-  return fields;
+/** Reads a value as a protobuf message, after Kubernetes' prefix if it has one. */
+export const protobufFields = (value: string): WireField[] | undefined =>
+  readFields(value.startsWith(kubernetesMagic) ? value.slice(kubernetesMagic.length) : value);
+
+/** Opens the `runtime.Unknown` message in which Kubernetes stores protobuf objects. Undefined for other values. */
+export function readEnvelope(value: string): { apiVersion: string; kind: string; body: string } | undefined {
+  const fields = value.startsWith(kubernetesMagic) ? protobufFields(value) : undefined;
+  const type = readFields(bytesField(fields, 1));
+  const [apiVersion, kind] = [textOf(bytesField(type, 1)), textOf(bytesField(type, 2))];
+  return apiVersion && kind ? { apiVersion, kind, body: bytesField(fields, 2) } : undefined;
 }
 
-const decoder = new TextDecoder();
-
-/** Extracts the type and any metadata from an object that Kubernetes stored as protobuf. */
-export function decodeKubernetes(value: string): KubernetesObject | undefined {
-  const unknown = delimitedFields(bytesOf(value.slice(kubernetesMagic.length)));
-  const type = delimitedFields(unknown?.get(1) ?? new Uint8Array(0));
-  if (!unknown?.has(1) || !type) return undefined;
-  const raw = unknown.get(2) ?? new Uint8Array(0);
-  const text = (bytes: Uint8Array | undefined): string => decoder.decode(bytes ?? new Uint8Array(0));
-  const metadata = delimitedFields(delimitedFields(raw)?.get(1) ?? new Uint8Array(0));
-  return {
-    apiVersion: text(type.get(1)),
-    kind: text(type.get(2)),
-    name: text(metadata?.get(1)),
-    namespace: text(metadata?.get(3)),
-    uid: text(metadata?.get(5)),
-    sizeBytes: raw.length,
-  };
+/** Returns the kind and name of a Kubernetes protobuf object, such as `Pod web-1`. */
+export function objectTitle(value: string): string | undefined {
+  const envelope = readEnvelope(value);
+  const metadata = envelope && readFields(bytesField(readFields(envelope.body), 1));
+  return envelope && `${envelope.kind} ${textOf(bytesField(metadata, 1)) ?? ""}`.trim();
 }

@@ -87,6 +87,16 @@ export interface Field {
   readonly hint?: string;
   readonly required?: boolean;
   readonly choices?: readonly string[];
+  /** Replaces the native input. */
+  readonly control?: Control;
+}
+
+interface Control {
+  readonly element: HTMLElement;
+  read(): string;
+  focus?(): void;
+  /** Called when the dialog closes. */
+  destroy?(): void;
 }
 
 /**
@@ -95,67 +105,92 @@ export interface Field {
  */
 export const viewStale: { handle: () => void } = { handle: () => {} };
 
-/** Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. */
-export function showDialog(options: {
+/** Connects a running `submit` to its dialog. */
+export interface Running {
+  /** Aborts when the dialog closes. */
+  readonly signal: AbortSignal;
+  /** Shows a progress message. */
+  readonly report: (text: string) => void;
+}
+
+export interface DialogOptions {
   readonly title: string;
-  readonly text?: string;
+  /** One or more paragraphs. */
+  readonly text?: string | readonly string[];
+  readonly body?: HTMLElement;
   readonly fields?: readonly Field[];
   readonly button: string;
   readonly danger?: boolean;
   /** The dialog cannot be cancelled. */
   readonly mandatory?: boolean;
-  readonly submit: (values: Readonly<Record<string, string>>) => Promise<void>;
-}): Promise<void> {
-  return new Promise((resolve) => {
-    const view = document.querySelector("main")?.lastElementChild;
-    const problem = h("p", { class: "problem", role: "alert" });
-    const inputs = (options.fields ?? []).map((field) => [field, inputFor(field)] as const);
-    const submit = h("button", { class: options.danger ? "danger" : "primary" }, options.button);
-    const form = h(
-      "form",
-      {
-        onsubmit: (event: Event) => {
-          event.preventDefault();
-          submit.disabled = true;
-          const values = Object.fromEntries(inputs.map(([field, input]) => [field.name, valueIn(input)]));
-          options.submit(values).then(
-            () => dialog.close(),
-            (error: unknown) => {
-              problem.textContent = messageOf(error);
-              submit.disabled = false;
-            },
-          );
-        },
+  readonly submit: (values: Readonly<Record<string, string>>, running: Running) => Promise<void>;
+}
+
+/** Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. */
+export function showDialog(options: DialogOptions): Promise<void> {
+  const view = document.querySelector("main")?.lastElementChild;
+  const closed = new AbortController();
+  const progress = h("p", { class: "dim progress", role: "status" });
+  const problem = h("p", { class: "problem", role: "alert" });
+  const controls = (options.fields ?? []).map(
+    (field) => [field, field.control ?? nativeControl(field)] as const,
+  );
+  const submit = h("button", { class: options.danger ? "danger" : "primary" }, options.button);
+  const cancel = h("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
+  const onsubmit = (event: Event) => {
+    event.preventDefault();
+    submit.disabled = true;
+    replace(problem);
+    const values = Object.fromEntries(controls.map(([field, control]) => [field.name, control.read()]));
+    options.submit(values, { signal: closed.signal, report: (text) => replace(progress, text) }).then(
+      () => dialog.close(),
+      (error: unknown) => {
+        // A request that was already sent can still fail after its dialog has closed.
+        if (!dialog.open && error !== closed.signal.reason) notify(messageOf(error), "bad");
+        replace(progress);
+        replace(problem, messageOf(error));
+        submit.disabled = false;
       },
-      h("h2", {}, options.title),
-      options.text !== undefined && h("p", {}, options.text),
-      inputs.map(([field, input]) =>
-        h(
-          "label",
-          { class: field.type === "checkbox" ? "check" : "" },
-          h("span", {}, field.label),
-          input,
-          field.hint && h("small", {}, field.hint),
-        ),
-      ),
-      problem,
-      h(
-        "div",
-        { class: "row end" },
-        !options.mandatory && h("button", { type: "button", onclick: () => dialog.close() }, "Cancel"),
-        submit,
-      ),
     );
-    const dialog = h("dialog", { "aria-label": options.title }, form);
-    dialog.addEventListener("cancel", (event) => options.mandatory && event.preventDefault());
+  };
+  const form = h(
+    "form",
+    { onsubmit },
+    h("h2", {}, options.title),
+    [options.text ?? []].flat().map((text) => h("p", {}, text)),
+    options.body,
+    controls.map(([field, { element }]) =>
+      h(
+        "label",
+        { class: field.type === "checkbox" ? "check" : "" },
+        h("span", {}, field.label),
+        element,
+        field.hint && h("small", {}, field.hint),
+      ),
+    ),
+    progress,
+    problem,
+    h("div", { class: "row wrap end" }, !options.mandatory && cancel, submit),
+  );
+  const dialog = h("dialog", { "aria-label": options.title }, form);
+  dialog.addEventListener("cancel", (event) => options.mandatory && event.preventDefault());
+  document.body.append(dialog);
+  dialog.showModal();
+  if (options.fields?.[0]?.control) options.fields[0].control.focus?.();
+  return new Promise((resolve) => {
     dialog.addEventListener("close", () => {
+      closed.abort();
+      for (const [, control] of controls) control.destroy?.();
       dialog.remove();
       resolve();
       if (view?.isConnected === false) viewStale.handle();
     });
-    document.body.append(dialog);
-    dialog.showModal();
   });
+}
+
+function nativeControl(field: Field): Control {
+  const element = inputFor(field);
+  return { element, read: () => valueIn(element) };
 }
 
 type Input = HTMLInputElement | HTMLTextAreaElement | HTMLSelectElement;

@@ -1,5 +1,5 @@
 /** File download, file selection and clipboard access. */
-import { notify } from "./dom.ts";
+import { h, notify } from "./dom.ts";
 
 export function download(name: string, parts: BlobPart[], type = "application/octet-stream"): void {
   const url = URL.createObjectURL(new Blob(parts, { type }));
@@ -23,6 +23,16 @@ export async function copyText(text: string): Promise<void> {
   } catch {
     notify("The browser denied clipboard access.", "bad");
   }
+}
+
+/** Shows a shell command with a button that copies it. */
+export function commandBlock(command: string): HTMLElement {
+  const copy = h(
+    "button",
+    { class: "small", "aria-label": "Copy the command", onclick: () => copyText(command) },
+    "Copy",
+  );
+  return h("div", { class: "command" }, h("pre", {}, command), copy);
 }
 
 function copyBySelection(text: string): void {

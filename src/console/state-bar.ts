@@ -29,9 +29,9 @@ export function stateBar(reload: () => void): HTMLElement {
     const problem = currentProblem();
     if (problem) {
       clearTimeout(hideTimer);
-      const { title, text } = problem;
+      const { title, text, link = "View members" } = problem;
       recoveryMessage = problem.recoveryMessage;
-      show("bad", title, text, h("a", { class: "button small", href: "#/cluster" }, "View members"));
+      show("bad", title, text, h("a", { class: "button small", href: "#/cluster" }, link));
     } else if (recoveryMessage !== "") {
       hideTimer = setTimeout(hide, recoveryNoticeMs);
       const again = () => {
@@ -49,6 +49,8 @@ export function stateBar(reload: () => void): HTMLElement {
 interface ClusterProblem {
   readonly title: string;
   readonly text: string;
+  /** The text of the link to the cluster view. */
+  readonly link?: string;
   /** The message to show on recovery. */
   readonly recoveryMessage: string;
 }
@@ -92,6 +94,7 @@ function currentProblem(): ClusterProblem | undefined {
   return {
     title: "The database has reached its quota.",
     text: "Reads and deletes are accepted; other writes are rejected.",
+    link: "Reclaim space",
     recoveryMessage,
   };
 }

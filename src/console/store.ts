@@ -140,6 +140,36 @@ export async function* watch(options: WatchOptions): AsyncGenerator<WatchBatch> 
   }
 }
 
+/** Tracks how far a watch has got, so that a new connection neither skips nor repeats events. */
+export class WatchPosition {
+  /** The start revision for the next connection. 0 until the first response. */
+  revision: number;
+  /** The keys already delivered from `revision`, if its events were split into fragments. */
+  readonly #delivered = new Set<string>();
+
+  constructor(startRevision: number) {
+    this.revision = startRevision;
+  }
+
+  /** Advances past `batch`, and returns its events that were not delivered before. */
+  accept({ events, header, isFragment }: WatchBatch): Version[] {
+    const fresh = events.filter(
+      ({ key, modRevision }) => modRevision !== this.revision || !this.#delivered.has(key),
+    );
+    // The header's revision may be ahead of events that have not arrived yet.
+    const last = events.at(-1)?.modRevision;
+    if (last === undefined) {
+      this.revision ||= Number(header.revision ?? 0) + 1;
+      return fresh;
+    }
+    const next = isFragment ? last : last + 1;
+    if (next !== this.revision) this.#delivered.clear();
+    this.revision = next;
+    for (const { key, modRevision } of fresh) if (modRevision === next) this.#delivered.add(key);
+    return fresh;
+  }
+}
+
 /** Returns the retained versions of a key, latest first. `onRead` receives the number read so far. */
 export async function historyOf(key: string, onRead = (_count: number) => {}): Promise<Version[]> {
   const versions: Version[] = [];

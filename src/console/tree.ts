@@ -20,12 +20,31 @@ interface TreeRange extends Omit<LevelRange, "limit"> {
    * keys.
    */
   readonly isRoot?: boolean;
+  /** The range was skipped to reach a key. It does not load on scrolling, which would move that key out of view. */
+  readonly isGap?: boolean;
 }
 
 /** Search results listed before the user must request more. */
 const foundPerPage = 500;
 
 const dirOf = (key: string): string => key.slice(0, key.lastIndexOf("/") + 1);
+
+/** Whether a tree item is `key` or a directory above it. */
+function leadsTo(item: HTMLElement, key: string): boolean {
+  const own = item.dataset["key"];
+  return own !== undefined && (item.hasAttribute("aria-expanded") ? key.startsWith(own) : key === own);
+}
+
+const contains = (range: TreeRange | undefined, key: string): boolean =>
+  range !== undefined && key >= range.from && (range.end === "\0" || key < range.end);
+
+/** Centers an item, unless it is already visible. */
+function scrollToItem(item: Element | null): void {
+  const frame = item?.closest(".scroll")?.getBoundingClientRect();
+  if (!item || !frame) return;
+  const { top, bottom } = item.getBoundingClientRect();
+  if (top < frame.top || bottom > frame.bottom) item.scrollIntoView({ block: "center" });
+}
 
 interface TreeOptions {
   readonly onOpen: (key: string) => void;
@@ -44,6 +63,13 @@ export class KeyTree {
       if (isIntersecting) target.querySelector("button")?.click();
     }
   });
+
+  /** The range that each "Show more" item stands for. */
+  readonly #unloaded = new WeakMap<Element, TreeRange>();
+  /** The page that is being loaded into each list. */
+  readonly #loading = new WeakMap<Element, Promise<unknown>>();
+  /** The key in the detail pane. */
+  #marked: string | undefined;
 
   constructor(options: TreeOptions) {
     this.#options = options;
@@ -166,6 +192,12 @@ export class KeyTree {
 
   /** Shows all keys that the user may read. */
   async show(permissions: readonly Permission[] | undefined): Promise<void> {
+    const listed = this.#listRoots(permissions);
+    this.#loading.set(this.element, listed);
+    await Promise.all([listed, this.#reveal()]);
+  }
+
+  async #listRoots(permissions: readonly Permission[] | undefined): Promise<void> {
     const shown = this.#reset();
     if (permissions === undefined) {
       await this.#fill(this.element, { prefix: "", from: "", end: prefixEnd(""), depth: 1 });
@@ -197,14 +229,60 @@ export class KeyTree {
       this.#open(items[0], items[0].dataset["key"]!, 1);
   }
 
-  /** Highlights the key that is shown in the detail pane. */
+  /** Highlights the key that is shown in the detail pane, and opens the tree at that key. */
   mark(key: string | undefined): void {
+    // On a phone the tree was hidden while the key was shown, so it could not scroll there.
+    if (key === undefined) scrollToItem(this.element.querySelector('[aria-selected="true"]'));
+    this.#marked = key;
+    this.#reveal().catch((error: unknown) => notify(messageOf(error), "bad"));
     for (const item of this.element.querySelectorAll<HTMLElement>("[role=treeitem]")) {
-      item.setAttribute("aria-selected", String(item.dataset["key"] === key));
+      item.setAttribute(
+        "aria-selected",
+        String(item.dataset["key"] === key && !item.hasAttribute("aria-expanded")),
+      );
     }
   }
 
-  async #fill(list: HTMLElement, range: TreeRange): Promise<void> {
+  /** Expands the directories above the marked key. In a long level, it skips the pages before the key. */
+  async #reveal(): Promise<void> {
+    const key = this.#marked;
+    const { signal } = this.#search;
+    let list: HTMLElement | null = this.element;
+    while (key !== undefined && list) {
+      const loading = this.#loading.get(list);
+      await loading;
+      if (signal.aborted || key !== this.#marked) return;
+      if (loading !== this.#loading.get(list)) continue;
+      const children = [...list.children] as HTMLElement[];
+      const item = children.find((child) => leadsTo(child, key));
+      if (item === undefined) {
+        const more = children.find((child) => contains(this.#unloaded.get(child), key));
+        if (more === undefined) return;
+        this.#skipTo(key, more, list);
+      } else if (!item.hasAttribute("aria-expanded")) {
+        return scrollToItem(item);
+      } else {
+        if (item.ariaExpanded === "false") this.#open(item, item.dataset["key"]!, Number(item.ariaLevel));
+        list = item.querySelector("ul");
+      }
+    }
+  }
+
+  /** Loads the page that starts with the entry for `key`. The entries before it load when the user requests them. */
+  #skipTo(key: string, more: HTMLElement, list: HTMLElement): void {
+    const range = this.#unloaded.get(more)!;
+    const entry = key.slice(0, key.indexOf("/", range.prefix.length) + 1 || key.length);
+    if (entry > range.from) {
+      more.before(this.#moreItem(list, { ...range, end: entry, isGap: true }));
+      this.#unloaded.set(more, { ...range, from: entry });
+    }
+    this.#more(more, list);
+  }
+
+  /** Loads one page and inserts it in place of `placeholder`, or else at the end of `list`. */
+  async #fill(list: HTMLElement, range: TreeRange, placeholder?: Element): Promise<void> {
+    const insert = (...nodes: Node[]) =>
+      placeholder ? placeholder.replaceWith(...nodes) : list.append(...nodes);
     const { prefix, depth } = range;
     const request: LevelRange = { ...range, limit: pageEntries };
     const { signal } = this.#search;
@@ -215,32 +293,37 @@ export class KeyTree {
       if (signal.aborted) return;
     } catch (error) {
       if (signal.aborted) return;
-      list.append(h("li", { class: "problem", role: "none" }, messageOf(error)));
+      insert(h("li", { class: "problem", role: "none" }, messageOf(error)));
       return;
     }
     const shownPrefix = range.isRoot ? "" : prefix;
     const items = level.entries.map((entry) => this.#item(entry, shownPrefix, depth));
-    list.append(...items);
-    if (level.entries.some(({ isDirectory: isDir }) => isDir)) this.#countLater(request, items);
     const { next } = level;
-    if (next === undefined) return;
-    const more = h(
-      "li",
-      { class: "more", role: "none" },
-      h(
-        "button",
-        { class: "quiet", onclick: () => this.#more(more, list, { ...range, from: next }) },
-        "Show more",
-      ),
-    );
-    list.append(more);
-    this.#pageEndObserver.observe(more);
+    insert(...items, ...(next === undefined ? [] : [this.#moreItem(list, { ...range, from: next })]));
+    if (level.entries.some(({ isDirectory: isDir }) => isDir)) this.#countLater(request, items);
   }
 
-  #more(more: Element, list: HTMLElement, range: TreeRange): void {
+  #moreItem(list: HTMLElement, range: TreeRange): HTMLElement {
+    const button = h("button", { class: "quiet" }, range.isGap ? "Show skipped keys" : "Show more");
+    const more = h("li", { class: "more", role: "none", onclick: () => this.#more(more, list) }, button);
+    this.#unloaded.set(more, range);
+    if (!range.isGap) this.#pageEndObserver.observe(more);
+    return more;
+  }
+
+  #more(more: Element, list: HTMLElement): void {
+    const range = this.#unloaded.get(more);
+    if (range === undefined) return;
+    this.#unloaded.delete(more);
     this.#pageEndObserver.unobserve(more);
-    more.remove();
-    this.#fill(list, range).catch((error: unknown) => notify(messageOf(error), "bad"));
+    this.#load(list, range, more);
+  }
+
+  #load(list: HTMLElement, range: TreeRange, placeholder?: Element): void {
+    const filled = this.#fill(list, range, placeholder).catch((error: unknown) =>
+      notify(messageOf(error), "bad"),
+    );
+    this.#loading.set(list, Promise.all([this.#loading.get(list), filled]));
   }
 
   #item(entry: Entry, prefix: string, depth: number): HTMLElement {
@@ -249,7 +332,7 @@ export class KeyTree {
       role: "treeitem",
       tabindex: "-1",
       "aria-level": depth,
-      "aria-selected": "false",
+      "aria-selected": String(!entry.isDirectory && entry.key === this.#marked),
       "aria-label": name,
       "aria-expanded": entry.isDirectory ? "false" : undefined,
       "aria-checked": this.isSelecting ? "false" : undefined,
@@ -306,7 +389,7 @@ export class KeyTree {
     const group = h("ul", { role: "group" });
     item.append(group);
     const range = { prefix, from: prefix, end: prefixEnd(prefix), depth: depth + 1 };
-    this.#fill(group, range).catch((error: unknown) => notify(messageOf(error), "bad"));
+    this.#load(group, range);
   }
 
   #close(item: HTMLElement): void {

@@ -1,9 +1,7 @@
 /** Validates values that appear to be JSON or YAML. */
+import { apparentSyntax } from "./decode-value.ts";
 
 type Kind = "JSON" | "YAML" | undefined;
-
-/** Matches a document marker, mapping key or list item after any comments and blank lines. */
-const yamlStart = /^(?:[ \t\r]*(?:#.*)?\n)*(?:---|[\w.-]+:(?:\s|$)|- )/;
 
 /**
  * Infers the intended format from the key's extension, else from the previous value, else from the new value.
@@ -11,12 +9,9 @@ const yamlStart = /^(?:[ \t\r]*(?:#.*)?\n)*(?:---|[\w.-]+:(?:\s|$)|- )/;
 async function kindOf(key: string, value: string, before?: string): Promise<Kind> {
   const [, suffix] = /\.(json|ya?ml)$/i.exec(key) ?? [];
   if (suffix) return suffix.toLowerCase() === "json" ? "JSON" : "YAML";
-  const known = before ?? value;
-  if (/^\s*[[{]/.test(known))
-    return before === undefined || jsonProblem(before) === undefined ? "JSON" : undefined;
-  const looksLikeYaml = yamlStart.test(known) && known.trim().includes("\n");
-  if (!looksLikeYaml) return undefined;
-  return before === undefined || (await yamlProblem(before)) === undefined ? "YAML" : undefined;
+  const kind = apparentSyntax(before ?? value);
+  if (kind === undefined || before === undefined) return kind;
+  return (kind === "JSON" ? jsonProblem(before) : await yamlProblem(before)) === undefined ? kind : undefined;
 }
 
 function jsonProblem(text: string): string | undefined {

@@ -15,11 +15,13 @@ import { type Fact, factList } from "../facts.ts";
 import { healthFacts } from "../health-summary.ts";
 import { humanSeconds } from "../times.ts";
 import type { ViewFactory } from "../view.ts";
+import { clusterActions, memberActions, remedyNoSpace } from "./cluster-actions.ts";
 
 export const clusterView: ViewFactory = () => {
   const summary = h("section", { class: "card summary", "aria-label": "Summary" });
   const alarms = h("div", {});
   const list = h("div", { class: "cards" });
+  const results = h("div", {});
   const draw = () => {
     const { state } = cluster;
     if (!state) {
@@ -29,6 +31,7 @@ export const clusterView: ViewFactory = () => {
       );
       return;
     }
+    const focused = list.querySelector(":focus")?.ariaLabel;
     const members = (state.members ?? []).toSorted((a, b) =>
       nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }),
     );
@@ -37,14 +40,15 @@ export const clusterView: ViewFactory = () => {
       ...headline({ ...state, members }),
       factList([...clusterFacts(state), ...healthFacts(members)]),
     );
-    replace(
-      alarms,
-      (state.alarms ?? []).map((alarm) => alarmNotice(alarm, members)),
-    );
+    replace(alarms, alarmNotices(state.alarms ?? [], members));
     replace(
       list,
       members.map((member) => cardOf(member, state)),
     );
+    // Every poll replaces the cards, which must not interrupt keyboard navigation.
+    [...list.querySelectorAll("button")]
+      .find(({ ariaLabel }) => ariaLabel === focused)
+      ?.focus({ preventScroll: true });
   };
   const poll = () => cluster.poll().catch(() => {});
   cluster.pollsPeers = true;
@@ -52,7 +56,7 @@ export const clusterView: ViewFactory = () => {
   draw();
   void poll();
   return {
-    element: h("div", { class: "page" }, summary, alarms, list),
+    element: h("div", { class: "page" }, summary, alarms, clusterActions(results), results, list),
     show() {},
     leave() {
       cluster.pollsPeers = false;
@@ -106,11 +110,18 @@ function withoutLeader(members: readonly MemberState[]): HTMLElement[] {
   return [h("h1", { class: "headline bad" }, text), h("p", {}, advice)];
 }
 
+/** Returns the product and its version, or undefined if the member has not reported one. */
+function versionOf({ status, etcliteVersion }: MemberState): string | undefined {
+  if (etcliteVersion !== undefined) return `etclite ${etcliteVersion}`;
+  // Earlier versions of etclite report a complete status without their own version. etcd reports only a version.
+  return status && (status.header ? "etclite (earlier version)" : `etcd ${status.version}`);
+}
+
 function clusterFacts({ members = [], leader = "0", alarms = [] }: ClusterState): Fact[] {
   const statuses = members.flatMap(({ status }) => (status ? [status] : []));
   const leading = members.find(({ member }) => member.ID === leader);
   const seconds = (Date.now() - cluster.leaderSince) / 1_000;
-  const versions = [...new Set(statuses.flatMap(({ version }) => version ?? []))].sort();
+  const versions = [...new Set(members.flatMap((member) => versionOf(member) ?? []))].sort();
   // An etcd member reports only its version.
   const fullest = statuses
     .filter(({ dbSize }) => dbSize !== undefined)
@@ -147,22 +158,37 @@ function quotaFact(size: number, quota: number): Fact {
 
 const advice: Readonly<Record<string, string>> = {
   NOSPACE:
-    "The quota has been reached: only reads and deletes are accepted. Delete keys, then compact and defragment.",
+    "The quota has been reached: only reads and deletes are accepted. To recover, compact the history, defragment every member and disarm the alarm.",
   CORRUPT: "Its data differs from that of the other members.",
 };
 
-function alarmNotice({ memberID = "0", alarm = "" }: Alarm, members: readonly MemberState[]): HTMLElement {
-  const state = members.find(({ member }) => member.ID === memberID);
-  const name = state?.member.name ?? memberID;
-  if (state && alarm === "NOSPACE" && isDiskFull(state)) {
+/** Every member that reaches the quota raises its own NOSPACE alarm. They have one remedy, so they share a notice. */
+function alarmNotices(alarms: readonly Alarm[], members: readonly MemberState[]): HTMLElement[] {
+  const stateOf = ({ memberID }: Alarm) => members.find(({ member }) => member.ID === memberID);
+  const groups = Map.groupBy(alarms, (alarm) => {
+    const state = stateOf(alarm);
+    if (alarm.alarm !== "NOSPACE") return alarm;
+    return state && isDiskFull(state) ? "disk" : "quota";
+  });
+  return [...groups].map(([cause, group]) => {
+    const names = group
+      .map((alarm) => stateOf(alarm)?.member.name ?? alarm.memberID ?? "0")
+      .sort()
+      .join(", ");
+    if (cause !== "disk") return alarmNotice(group, names);
     const text = "It accepts no writes except deletes. Free disk space and it will resume automatically.";
     return h(
       "div",
       { class: "card alarm", role: "alert" },
-      h("strong", {}, `The disk of ${name} is full. `),
+      h("strong", {}, `The disk of ${names} is full. `),
       text,
     );
-  }
+  });
+}
+
+/** `group` holds alarms of one type, and `name` lists the members that raised them. */
+function alarmNotice(group: readonly Alarm[], name: string): HTMLElement {
+  const { alarm = "" } = group[0]!;
   const disarm = action(() =>
     showDialog({
       title: "Disarm the alarm?",
@@ -173,7 +199,7 @@ function alarmNotice({ memberID = "0", alarm = "" }: Alarm, members: readonly Me
       button: "Disarm",
       danger: true,
       submit: async () => {
-        await call("Maintenance/Alarm", { action: "DEACTIVATE", memberID, alarm });
+        for (const raised of group) await call("Maintenance/Alarm", { action: "DEACTIVATE", ...raised });
         notify("Disarmed.");
         await cluster.poll();
       },
@@ -181,13 +207,15 @@ function alarmNotice({ memberID = "0", alarm = "" }: Alarm, members: readonly Me
   );
   return h(
     "div",
-    { class: "card alarm row", role: "alert" },
+    { class: "card alarm row wrap", role: "alert" },
     h("p", { class: "grow" }, h("strong", {}, `${alarm}, raised by ${name}. `), advice[alarm]),
+    alarm === "NOSPACE" && h("button", { class: "primary", onclick: action(remedyNoSpace) }, "Reclaim space"),
     h("button", { onclick: disarm }, "Disarm"),
   );
 }
 
-function cardOf(state: MemberState, { header, leader, members = [] }: ClusterState): HTMLElement {
+function cardOf(state: MemberState, all: ClusterState): HTMLElement {
+  const { header, leader, members = [] } = all;
   const { member, status } = state;
   const health = isHealthy(state);
   const role = member.ID === leader ? "leader" : member.isLearner ? "learner" : "follower";
@@ -201,11 +229,12 @@ function cardOf(state: MemberState, { header, leader, members = [] }: ClusterSta
       { class: "mono dim clip" },
       BigInt(member.ID).toString(16),
       " ",
-      (member.clientURLs ?? []).join(" "),
+      (member.clientURLs ?? member.peerURLs ?? []).join(" "),
     ),
     member.ID === header?.memberId && h("p", { class: "dim" }, "This member serves the console."),
     problems.map((text) => h("p", { class: "problem" }, text)),
-    status?.dbSize !== undefined && memberFacts(status, members),
+    status && memberFacts(state, members),
+    memberActions(member, all),
   );
 }
 
@@ -222,15 +251,15 @@ function tagOf({ status, problem = "" }: MemberState, role: string): HTMLElement
   return h("span", { class: `tag ${lacksLeader ? "delete" : role}` }, lacksLeader ? "no leader" : role);
 }
 
-function memberFacts(
-  status: NonNullable<MemberState["status"]>,
-  members: readonly MemberState[],
-): HTMLElement {
+function memberFacts(state: MemberState, members: readonly MemberState[]): HTMLElement {
+  const { status = {} } = state;
+  const version = { name: "Version", text: versionOf(state) ?? "" };
+  if (status.dbSize === undefined) return factList([version]);
   const applied = Number(status.raftAppliedIndex ?? 0);
   const latest = Math.max(...members.map((other) => Number(other.status?.raftIndex ?? 0)));
   const behind = Math.max(0, latest - applied);
   return factList([
-    { name: "Version", text: status.version ?? "" },
+    { ...version, more: `etcd API ${status.version}` },
     {
       name: "Data",
       text: humanBytes(Number(status.dbSize)),

@@ -1,10 +1,12 @@
 /** A key's history: its versions with timestamps, a diff of any two, and a way to restore each. */
 import { textOf } from "../bytes.ts";
-import { indentJson, toHex } from "../decode-value.ts";
+import { guessFormat, objectTitle } from "../decode-value.ts";
 import { diffLines, foldLines } from "../diff-lines.ts";
-import { h, replace, tableHead } from "../dom.ts";
+import { h, messageOf, replace, tableHead } from "../dom.ts";
+import { comparableText, hasManagedFields } from "../format-value.ts";
 import { type Author, authorsOf, historyOf, type RevisionTime, timesOf, type Version } from "../store.ts";
 import { clockTime } from "../times.ts";
+import { managedFieldsOption } from "./value-pane.ts";
 
 /** Maximum number of versions listed. */
 const versionsMax = 200;
@@ -30,7 +32,7 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
   ]);
   const comparison = h("div", {});
   const chosen = new Set<Version>(versions.slice(0, 2));
-  const compare = () => replace(comparison, comparisonOf([...chosen]));
+  const compare = (onDrawn = () => {}) => replace(comparison, comparisonOf([...chosen], onDrawn));
   const boxes = new Map<Version, HTMLInputElement>();
   const choose = (version: Version, box: HTMLInputElement) => {
     if (!box.checked) chosen.delete(version);
@@ -79,8 +81,9 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
     h("div", { class: "scroll" }, h("table", { class: "history" }, head, h("tbody", {}, rows))),
     comparison,
   );
-  compare();
-  section.scrollIntoView({ block: "nearest" });
+  const scroll = () => section.scrollIntoView({ block: "nearest" });
+  compare(scroll);
+  scroll();
 }
 
 /**
@@ -93,31 +96,35 @@ export function timeText({ timeMs = "0", isUncertain }: RevisionTime = {}): stri
 }
 
 export function preview(value: string): string {
-  const text = textOf(value);
+  const text = objectTitle(value) ?? textOf(value);
   return text === undefined ? `${value.length} bytes` : text.slice(0, 200);
 }
 
-function comparisonOf(chosen: readonly Version[]): HTMLElement {
+function comparisonOf(chosen: readonly Version[], onDrawn: () => void): HTMLElement {
   const [before, after] = [...chosen].sort((a, b) => a.modRevision - b.modRevision);
   if (!before || !after) return h("p", { class: "dim" }, "Choose two revisions to compare them.");
-  const lines = foldLines(diffLines(comparable(before), comparable(after)));
-  const signs = { same: " ", added: "+", removed: "−", folded: " " } as const;
+  const diff = h("pre", { class: "diff", tabindex: "0" }, "Loading…");
+  const draw = () =>
+    diffOf(before, after, managed.box.checked).then(
+      (lines) => replace(diff, lines),
+      (error: unknown) => replace(diff, h("span", { class: "problem" }, messageOf(error))),
+    );
+  const managed = managedFieldsOption(() => void draw());
+  void draw().then(onDrawn);
   return h(
     "section",
     { "aria-label": "Comparison" },
     h("h3", {}, `Revision ${before.modRevision} to ${after.modRevision}`),
-    h(
-      "pre",
-      { class: "diff", tabindex: "0" },
-      lines.map(({ kind, text }) => h("span", { class: kind }, `${signs[kind]} ${text}\n`)),
-    ),
+    diff,
+    chosen.some(({ value }) => hasManagedFields(value) && guessFormat(value) === "kubernetes") &&
+      managed.element,
   );
 }
 
-function comparable(version: Version): string {
-  if (version.isDeleted) return "";
-  const text = textOf(version.value);
-  return text === undefined
-    ? toHex(version.value).replaceAll(/(.{48})/g, "$1\n")
-    : (indentJson(text) ?? text);
+const signs = { same: " ", added: "+", removed: "−", folded: " " } as const;
+
+async function diffOf(before: Version, after: Version, showsManagedFields: boolean): Promise<HTMLElement[]> {
+  const textOfVersion = ({ value }: Version) => comparableText(value, showsManagedFields);
+  const lines = foldLines(diffLines(await textOfVersion(before), await textOfVersion(after)));
+  return lines.map(({ kind, text }) => h("span", { class: kind }, `${signs[kind]} ${text}\n`));
 }

@@ -1,8 +1,9 @@
 /** The detail pane for one key: its value, actions and history. */
 import { displayKey, fromText, textOf, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
-import { guessFormat, toHex } from "../decode-value.ts";
+import { guessFormat, readEnvelope, toHex } from "../decode-value.ts";
 import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";
+import { valueField } from "../editor/value-field.ts";
 import { factList } from "../facts.ts";
 import { copyText } from "../files.ts";
 import { deleteIfUnchanged, getKey, mayWrite, putIfUnchanged, type Version } from "../store.ts";
@@ -144,12 +145,12 @@ class KeyPane {
     await this.#reload();
   }
 
-  #editText(before: string): Promise<void> {
+  async #editText(before: string): Promise<void> {
     const version = this.#version;
     return showDialog({
       title: version ? "Edit the value" : "Create the key",
       text: displayKey(this.#key),
-      fields: [{ name: "value", label: "Value", type: "textarea", value: before }],
+      fields: [await valueField(before)],
       button: "Save",
       submit: async ({ value = "" }) => {
         await checkBeforeSaving(this.#key, value, version && before);
@@ -177,9 +178,10 @@ class KeyPane {
   }
 }
 
-/** Whether a textarea preserves the value. It would corrupt binary data and normalize CRLF line endings. */
+/** Whether the text editor preserves the value. It would corrupt binary data and normalize CRLF line endings. */
 function isSafeToType(value: string): boolean {
-  return ["text", "json"].includes(guessFormat(value)) && !value.includes("\r");
+  const isBinary = readEnvelope(value) !== undefined || ["protobuf", "hex"].includes(guessFormat(value));
+  return !isBinary && !value.includes("\r");
 }
 
 function fromHex(text: string): string {

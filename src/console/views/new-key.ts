@@ -3,6 +3,7 @@ import { call } from "../api.ts";
 import { fromText, parseKey, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { notify, showDialog } from "../dom.ts";
+import { valueField } from "../editor/value-field.ts";
 import { putIfUnchanged } from "../store.ts";
 
 /** Maximum number of existing leases offered. */
@@ -11,12 +12,12 @@ const [none, another] = ["none", "new lease"];
 
 /** `dir` is the initial content of the key field. */
 export async function newKey(dir: string, onDone: () => void): Promise<void> {
-  const leases = await existingLeases();
+  const [leases, editor] = await Promise.all([existingLeases(), valueField()]);
   await showDialog({
     title: "New key",
     fields: [
       { name: "key", label: "Key", value: dir, required: true },
-      { name: "value", label: "Value", type: "textarea" },
+      editor,
       {
         name: "lease",
         label: "Lease",

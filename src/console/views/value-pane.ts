@@ -1,48 +1,56 @@
-/** Displays a value as text, JSON, hex or a Kubernetes object. */
+/** Displays a value as text, JSON, Kubernetes YAML, a protobuf field tree or hex. */
 import { bytesOf, humanBytes, textOf } from "../bytes.ts";
-import { decodeKubernetes, type Format, guessFormat, hexDump, indentJson } from "../decode-value.ts";
-import { h, replace } from "../dom.ts";
-import { factList } from "../facts.ts";
+import { type Format, formatsOf, guessFormat } from "../decode-value.ts";
+import { h, messageOf, replace } from "../dom.ts";
 import { copyText, download } from "../files.ts";
+import { formatValue, hasManagedFields } from "../format-value.ts";
 
 const names: Readonly<Record<Format, string>> = {
+  kubernetes: "YAML",
+  protobuf: "Protobuf",
   text: "Text",
   json: "JSON",
   hex: "Hex",
-  kubernetes: "Kubernetes",
 };
 
 /** Longer text is truncated for display. */
 const charactersMax = 512 * 1024;
 
+/** Creates the checkbox that corresponds to kubectl's `--show-managed-fields`. */
+export function managedFieldsOption(onChange: () => void): { element: HTMLElement; box: HTMLInputElement } {
+  const box = h("input", { type: "checkbox", onchange: onChange });
+  return { element: h("label", { class: "check dim" }, box, "Show managed fields"), box };
+}
+
 /** `key` determines the file name for downloads. */
 export function valuePane(key: string, value: string): HTMLElement {
   const body = h("div", { class: "value" });
-  const guessed = guessFormat(value);
-  const text = textOf(value);
-  const formats: Format[] = [
-    ...(decodeKubernetes(value) && value.startsWith("k8s\0") ? (["kubernetes"] as const) : []),
-    ...(text === undefined ? [] : (["text"] as const)),
-    ...(text !== undefined && indentJson(text) !== undefined ? (["json"] as const) : []),
-    "hex",
-  ];
+  const formats = formatsOf(value);
+  let current = guessFormat(value);
+  let shown = "";
   const buttons = formats.map((format) =>
-    h(
-      "button",
-      { type: "button", "aria-pressed": String(format === guessed), onclick: () => show(format) },
-      names[format],
-    ),
+    h("button", { type: "button", onclick: () => show(format) }, names[format]),
   );
-  const show = (format: Format): void => {
-    for (const [i, button] of buttons.entries()) {
+  const managed = managedFieldsOption(() => void show(current));
+  const show = async (format: Format): Promise<void> => {
+    current = format;
+    for (const [i, button] of buttons.entries())
       button.setAttribute("aria-pressed", String(formats[i] === format));
+    managed.element.hidden = format !== "kubernetes" || !hasManagedFields(value);
+    if (!body.hasChildNodes()) replace(body, h("p", { class: "dim" }, "Loading…"));
+    try {
+      const text = await formatValue(value, format, managed.box.checked);
+      if (current !== format) return;
+      shown = text;
+      replace(body, render(format, text));
+    } catch (error) {
+      if (current === format) replace(body, h("p", { class: "problem", role: "alert" }, messageOf(error)));
     }
-    replace(body, render(format, value, text));
   };
-  show(guessed);
-  const size = h("span", { class: "dim grow" }, humanBytes(value.length));
-  // Binary values are copied as displayed.
-  const copy = () => copyText(text ?? body.textContent ?? "");
+  void show(current);
+  const size = h("span", { class: "dim grow num" }, humanBytes(value.length));
+  // JSON is copied as stored, and the other formats as displayed.
+  const copy = () => copyText(current === "json" ? textOf(value)! : shown);
   const save = () => download(textOf(key.split("/").at(-1)!) || "value", [bytesOf(value)]);
   return h(
     "section",
@@ -52,30 +60,20 @@ export function valuePane(key: string, value: string): HTMLElement {
       { class: "row wrap" },
       h("div", { class: "segments", role: "group", "aria-label": "Show the value as" }, buttons),
       size,
-      h("button", { class: "small", "aria-label": "Copy the value", onclick: copy }, "Copy"),
-      h("button", { class: "small", "aria-label": "Download the value", onclick: save }, "Download"),
+      h(
+        "div",
+        { class: "row" },
+        h("button", { class: "small", "aria-label": "Copy the value", onclick: copy }, "Copy"),
+        h("button", { class: "small", "aria-label": "Download the value", onclick: save }, "Download"),
+      ),
     ),
     body,
+    managed.element,
   );
 }
 
-function render(format: Format, value: string, text: string | undefined): HTMLElement {
-  if (format === "kubernetes") {
-    const object = decodeKubernetes(value)!;
-    const rows = [
-      ["Kind", object.kind],
-      ["API version", object.apiVersion],
-      ["Name", object.name],
-      ["Namespace", object.namespace],
-      ["UID", object.uid],
-      ["Object", humanBytes(object.sizeBytes)],
-    ].filter(([, content]) => content !== "");
-    return factList(rows.map(([name = "", text = ""]) => ({ name, text })));
-  }
-  let shown = hexDump(value);
-  if (format === "text") shown = text ?? "";
-  else if (format === "json") shown = indentJson(text ?? "") ?? "";
-  const cut = shown.length > charactersMax ? `${shown.slice(0, charactersMax)}\n... truncated` : shown;
+function render(format: Format, text: string): HTMLElement {
+  const cut = text.length > charactersMax ? `${text.slice(0, charactersMax)}\n... truncated` : text;
   return h(
     "pre",
     { tabindex: "0", class: format },

@@ -1,7 +1,7 @@
 /** The Watch view, which shows events live. */
 import { displayKey, fromUrl, parseKey, toUrl } from "../bytes.ts";
 import { h, messageOf, replace, tableHead } from "../dom.ts";
-import { timesOf, type Version, watch } from "../store.ts";
+import { timesOf, type Version, WatchPosition, watch } from "../store.ts";
 import { clockTime } from "../times.ts";
 import type { View, ViewFactory } from "../view.ts";
 import { preview, timeText } from "./history.ts";
@@ -85,7 +85,7 @@ class WatchView implements View {
     this.#undrawn = [];
     this.#seen = 0;
     this.#state.textContent = "Connecting…";
-    let startRevision = Number(this.#from.value || 0);
+    const position = new WatchPosition(Number(this.#from.value || 0));
     const what = { key: parseKey(this.#prefix.value), isPrefix: !this.#exact.checked, signal };
     // Over HTTP/1.1 a browser allows only six connections per server across all tabs, so only visible tabs
     // keep a watch open.
@@ -100,13 +100,10 @@ class WatchView implements View {
       const end = AbortSignal.any([signal, connection.signal]);
       let connectedAt: number | undefined;
       try {
-        for await (const { events, header, isFragment } of watch({ ...what, startRevision, signal: end })) {
+        for await (const batch of watch({ ...what, startRevision: position.revision, signal: end })) {
+          const { header } = batch;
           connectedAt ??= Number(header.revision ?? 0);
-          this.#add(events, connectedAt);
-          // The header's revision may be ahead of events that have not arrived yet.
-          const last = events.at(-1)?.modRevision;
-          if (last !== undefined) startRevision = isFragment ? last : last + 1;
-          else if (startRevision === 0) startRevision = Number(header.revision ?? 0) + 1;
+          this.#add(position.accept(batch), connectedAt);
           this.#state.textContent = `Watching: ${this.#eventsSeen}, revision ${header.revision ?? 0}.`;
         }
       } catch (error) {

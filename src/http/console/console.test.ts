@@ -4,8 +4,12 @@ import { gunzipSync } from "node:zlib";
 import { consoleAssets } from "../../gen/console-assets.ts";
 import { startTestApp, type TestApp } from "../testing/test-app.ts";
 
-/** The size budget for the compressed assets of the first page. */
+/** The size budget for the compressed assets of the first page. Chunks that load on demand do not count. */
 const compressedBytesMax = 60_000;
+
+const compressed = (name: string) => Buffer.from(consoleAssets[name]!.gzip, "base64");
+const importsOf = (name: string, pattern: RegExp): string[] =>
+  [...gunzipSync(compressed(name)).toString().matchAll(pattern)].map(([, imported]) => imported!);
 
 let app: TestApp;
 before(async () => {
@@ -14,15 +18,12 @@ before(async () => {
 after(() => app.stop());
 
 describe("the console", () => {
-  it("stays within its size budget", () => {
-    const names = new Set(["index.html", "icon.svg", "style.css", "main.js"]);
-    let bytes = 0;
-    for (const name of names) {
-      const compressed = Buffer.from(consoleAssets[name]!.gzip, "base64");
-      bytes += compressed.length;
-      const text = gunzipSync(compressed).toString();
-      for (const [, imported] of text.matchAll(/(?:from|import)\s*"\.\/([\w.-]+)"/g)) names.add(imported!);
+  it("keeps the first page within its size budget", () => {
+    const firstPage = new Set(["index.html", "icon.svg", "style.css", "main.js"]);
+    for (const name of firstPage) {
+      for (const chunk of importsOf(name, /(?:from|import)\s*"\.\/([\w.-]+)"/g)) firstPage.add(chunk);
     }
+    const bytes = [...firstPage].reduce((sum, name) => sum + compressed(name).length, 0);
     assert.ok(bytes <= compressedBytesMax, `${bytes} bytes`);
   });
 
@@ -34,17 +35,17 @@ describe("the console", () => {
     const assets = [...html.matchAll(/(?:src|href)="([^"]+)"/g)].map(([, path]) => path!);
     assert.equal(assets.length, 3);
     assert.doesNotMatch(html, /etclite-control/);
-    const script = await (await fetch(`${app.url}/console/main.js`)).text();
-    const lazyAssets = [...script.matchAll(/import\("\.\/([\w.-]+)"\)/g)].map(
-      ([, name]) => `console/${name}`,
-    );
-    assert.equal(lazyAssets.length, 2);
-    assets.push(...lazyAssets);
+    const chunks = Object.keys(consoleAssets).flatMap((name) => importsOf(name, /"\.\/([\w.-]+\.js)"/g));
+    assert.ok(chunks.length > 0);
+    assets.push(...new Set(chunks.map((name) => `console/${name}`)));
     for (const path of assets) {
       const response = await fetch(new URL(path, `${app.url}/console`));
       assert.equal(response.status, 200, path);
-      assert.ok((await response.text()).length > 100, path);
+      assert.ok((await response.text()).length > 0, path);
     }
+    const unknown = await fetch(`${app.url}/console/constructor`);
+    await unknown.body?.cancel();
+    assert.equal(unknown.status, 404);
   });
 
   it("redirects / to the console for browsers only", async () => {

@@ -5,7 +5,6 @@
 import { createHash } from "node:crypto";
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Context, Hono } from "hono";
-import { consoleAssets } from "../../gen/console-assets.ts";
 import { rejectOtherMethods } from "../health.ts";
 
 /** Allows scripts, styles, images and API calls from this origin only, and nothing inline. */
@@ -47,9 +46,21 @@ export function addConsole(app: Hono, hasGateway: boolean, controlUrl?: string):
     app.get("/console", (context) => context.html(gatewayDisabledPage, 200, headers));
     return;
   }
-  for (const name of Object.keys(consoleAssets)) {
-    const path = name === "index.html" ? "/console" : `/console/${name}`;
-    app.get(path, createAssetHandler(name, name === "index.html" ? controlUrl : undefined));
+  const handlers = new Map<string, (context: Context) => Response>();
+  const serve = async (context: Context) => {
+    // Loaded at the first request, so that a server whose console is not used does not hold the assets in memory.
+    const { consoleAssets } = await import("../../gen/console-assets.ts");
+    const name = context.req.param("name") ?? "index.html";
+    if (!Object.hasOwn(consoleAssets, name)) return context.notFound();
+    if (!handlers.has(name))
+      handlers.set(
+        name,
+        createAssetHandler(consoleAssets[name]!, name === "index.html" ? controlUrl : undefined),
+      );
+    return handlers.get(name)!(context);
+  };
+  for (const path of ["/console", "/console/:name"]) {
+    app.get(path, serve);
     rejectOtherMethods(app, path);
   }
 }
@@ -62,8 +73,10 @@ function withControlUrl(page: Buffer, controlUrl: string): Buffer<ArrayBuffer> {
   return gzipSync(gunzipSync(page).toString().replace("</head>", `${meta}</head>`));
 }
 
-function createAssetHandler(name: string, controlUrl: string | undefined): (context: Context) => Response {
-  const { type, gzip } = consoleAssets[name]!;
+function createAssetHandler(
+  { type, gzip }: { type: string; gzip: string },
+  controlUrl: string | undefined,
+): (context: Context) => Response {
   const stored = Buffer.from(gzip, "base64");
   const compressed = controlUrl === undefined ? stored : withControlUrl(stored, controlUrl);
   const policy = controlUrl ? securityPolicy.replace("connect-src", `$& ${controlUrl}`) : securityPolicy;

@@ -1,4 +1,5 @@
 /** Helpers for opening and inspecting the console in a browser. */
+import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import type { BrowserSuite } from "./protocols.ts";
@@ -59,10 +60,19 @@ export const node = (page: Page, name: string) =>
 export const screenshot = ({ pictures }: ConsoleSuite, page: Page, name: string) =>
   page.screenshot({ path: join(pictures, `${name}.png`) });
 
+/** Takes a screenshot at each screen size, after checking that nothing is too wide. Restores the desktop size. */
+export async function screenshots(suite: ConsoleSuite, page: Page, name: string): Promise<void> {
+  for (const screen of screens.toReversed()) {
+    await page.setViewportSize(screen.viewport);
+    assert.deepEqual(await tooWide(page), [], `too wide in ${name}`);
+    await screenshot(suite, page, `${name}-${screen.name}`);
+  }
+}
+
 /** Returns the containers that overflow horizontally. */
 export const tooWide = (page: Page): Promise<string[]> =>
   page.evaluate(`
-    [...document.querySelectorAll("main, .scroll, .pane")]
+    [...document.querySelectorAll("main, .scroll, .pane, dialog")]
       .filter((box) => box.scrollWidth > box.clientWidth + 1)
       .map((box) => box.className + ": " + box.scrollWidth + " of " + box.clientWidth)
   `);

@@ -19,6 +19,7 @@ import {
   toUrl,
 } from "./console-page.ts";
 import { checkFailureHandling } from "./failure-handling.ts";
+import { checkObjects } from "./objects.ts";
 import { createRootUser } from "./protocols.ts";
 import { writeManyKeys, writeSampleData } from "./sample-data.ts";
 import { checkValues } from "./values.ts";
@@ -54,6 +55,7 @@ export async function checkConsole(suite: ConsoleSuite): Promise<void> {
   }
   await report.check("edits, detects conflicts and deletes", () => editing(suite, server));
   await checkValues(suite, server);
+  await checkObjects(suite, server);
   await checkBulkActions(suite, server);
   await report.check("is usable by keyboard alone", () => byKeyboard(suite, server));
   await report.check(
@@ -81,7 +83,7 @@ async function visitAllViews(
   await page.locator(".diff .added").first().waitFor();
   await take("history");
   await page.goto(`${server.url}/console#/keys/${toUrl("/registry/pods/default/web-1")}`);
-  await page.getByText("Pod", { exact: true }).waitFor();
+  await page.getByText("kind: Pod").waitFor();
   await take("kubernetes");
   await page.goto(`${server.url}/console#/watch/${toUrl("/features/dark-mode")}`);
   await page.getByText("Watching: 0 events").waitFor();
@@ -198,7 +200,7 @@ async function alarm(suite: ConsoleSuite, server: ServerProcess): Promise<void> 
   await postJson(server.clientPort, "/v3/maintenance/alarm", request);
   const { page, problems, close } = await openConsole(suite, server.url);
   await page.getByText("The database has reached its quota.").waitFor();
-  await page.getByRole("link", { name: "View members" }).click();
+  await page.getByRole("link", { name: "Reclaim space" }).click();
   await page.getByText("NOSPACE, raised by suite.").waitFor();
   await screenshot(suite, page, "alarm");
   await page.getByRole("button", { name: "Disarm" }).click();

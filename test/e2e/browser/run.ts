@@ -6,6 +6,7 @@ import { setUpSuite } from "../../support/suite.ts";
 import { launchChromium } from "./chromium.ts";
 import { checkConsole } from "./console.ts";
 import { checkFaults } from "./faults.ts";
+import { checkMaintenance } from "./maintenance.ts";
 import { checkProtocols } from "./protocols.ts";
 import { checkWithoutQuorum } from "./without-quorum.ts";
 
@@ -24,6 +25,7 @@ const pictures = options.pictures ?? join(dir, "pictures");
 await checkConsole({ ...suite, pictures });
 await checkWithoutQuorum({ ...suite, pictures });
 await checkFaults({ ...suite, pictures });
+await checkMaintenance({ ...suite, pictures });
 await browser.close();
 if (report.failures.length > 0) keepScratchDirs();
 report.finish();

@@ -1,0 +1,33 @@
+/** Converts values to the text that is displayed and compared. */
+import { textOf } from "./bytes.ts";
+import { type Format, guessFormat, hexDump, indentJson, protobufFields, toHex } from "./decode-value.ts";
+import { fieldTree } from "./protobuf.ts";
+
+/**
+ * Formats `value` in one of its `formatsOf`. Rejects if the Kubernetes schema cannot be loaded.
+ * @param showsManagedFields As kubectl's `--show-managed-fields`.
+ */
+export async function formatValue(
+  value: string,
+  format: Format,
+  showsManagedFields: boolean,
+): Promise<string> {
+  if (format === "hex") return hexDump(value);
+  if (format === "protobuf") return fieldTree(protobufFields(value)!);
+  if (format !== "kubernetes") return format === "json" ? indentJson(textOf(value)!)! : textOf(value)!;
+  const { kubernetesYaml } = await import("./kubernetes/to-yaml.ts").catch(() => {
+    throw new Error("The Kubernetes schema could not be loaded. Reload the page.");
+  });
+  return kubernetesYaml(value, showsManagedFields);
+}
+
+/** Formats `value` for a diff. Hex has no offsets there, and is not truncated. */
+export async function comparableText(value: string, showsManagedFields: boolean): Promise<string> {
+  const format = guessFormat(value);
+  if (format === "hex") return toHex(value).replaceAll(/(.{48})/g, "$1\n");
+  const text = await formatValue(value, format, showsManagedFields);
+  return format === "kubernetes" || format === "protobuf" ? text.replace(/\n$/, "") : text;
+}
+
+/** Every entry of a Kubernetes object's `managedFields` names its format, in protobuf and in JSON. */
+export const hasManagedFields = (value: string): boolean => /FieldsV1|"managedFields"/.test(value);

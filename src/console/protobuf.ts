@@ -1,0 +1,74 @@
+/** Reads protobuf messages without a schema. Bytes are binary strings, as everywhere in the console. */
+import { displayKey, textOf } from "./bytes.ts";
+
+/** A number of any wire type, or the bytes of a length-delimited field. */
+export type WireValue = bigint | string;
+
+export interface WireField {
+  readonly number: number;
+  readonly value: WireValue;
+  /** The size in bytes of a fixed-width number. */
+  readonly width?: 4 | 8;
+}
+
+const fieldNumberMax = 2 ** 29 - 1;
+
+/** Returns the fields in wire order, or undefined unless all of `bytes` is a well-formed message. */
+export function readFields(bytes: string): WireField[] | undefined {
+  const fields: WireField[] = [];
+  let at = 0;
+  const varint = (): bigint | undefined => {
+    let value = 0n;
+    for (let shift = 0n; shift < 70n && at < bytes.length; shift += 7n) {
+      const byte = bytes.charCodeAt(at++);
+      value |= BigInt(byte & 0x7f) << shift;
+      if (byte < 0x80) return value;
+    }
+    return undefined;
+  };
+  const take = (length: bigint | number | undefined): string | undefined => {
+    if (length === undefined || length > bytes.length - at) return undefined;
+    at += Number(length);
+    return bytes.slice(at - Number(length), at);
+  };
+  while (at < bytes.length) {
+    const tag = Number(varint() ?? 0);
+    const [number, type] = [Math.floor(tag / 8), tag % 8];
+    if (number < 1 || number > fieldNumberMax) return undefined;
+    const width = type === 1 ? 8 : type === 5 ? 4 : undefined;
+    const value = type === 0 ? varint() : take(type === 2 ? varint() : width);
+    if (value === undefined) return undefined;
+    fields.push(width ? { number, width, value: littleEndian(value as string) } : { number, value });
+  }
+  return fields;
+}
+
+const littleEndian = (bytes: string): bigint =>
+  [...bytes].reduceRight((sum, byte) => (sum << 8n) | BigInt(byte.charCodeAt(0)), 0n);
+
+/** Returns the last length-delimited field with that number; empty if there is none. */
+export function bytesField(fields: readonly WireField[] | undefined, number: number): string {
+  const value = fields?.findLast((field) => field.number === number)?.value;
+  return typeof value === "string" ? value : "";
+}
+
+/** Deeper messages are shown as bytes, which bounds the stack and the indentation. */
+const depthMax = 32;
+
+/** Formats fields by number, one per line, in the layout of `protoc --decode_raw`. */
+export function fieldTree(fields: readonly WireField[], depth = 0): string {
+  const indent = "  ".repeat(depth);
+  const lines = fields.map(({ number, value, width }) => {
+    if (typeof value === "bigint") {
+      const text = width ? `0x${value.toString(16).padStart(2 * width, "0")}` : BigInt.asIntN(64, value);
+      return `${indent}${number}: ${text}\n`;
+    }
+    const nested = depth < depthMax && !isPlainText(value) ? readFields(value) : undefined;
+    if (nested) return `${indent}${number} {\n${fieldTree(nested, depth + 1)}${indent}}\n`;
+    return `${indent}${number}: "${displayKey(value).replaceAll('"', '\\"')}"\n`;
+  });
+  return lines.join("");
+}
+
+/** Short texts are often well-formed messages by accident. A real message nearly always has a control character. */
+const isPlainText = (bytes: string): boolean => !/\p{Cc}/u.test(textOf(bytes) ?? "\0");

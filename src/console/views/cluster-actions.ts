@@ -1,0 +1,264 @@
+/** The buttons of the cluster view. Each opens a confirmation that states the consequences. */
+import { call } from "../api.ts";
+import { humanBytes } from "../bytes.ts";
+import { type ClusterState, cluster, type Member } from "../cluster.ts";
+import { action, type DialogOptions, h, notify, type Running, showDialog } from "../dom.ts";
+import { commandBlock, download } from "../files.ts";
+import {
+  compact,
+  defragment,
+  memberName,
+  readSnapshot,
+  reclaimSpace,
+  startedMembers,
+} from "../maintenance.ts";
+import { showRecoveryPoints } from "./recovery-points.ts";
+
+const currentState = (): ClusterState => cluster.state ?? {};
+const refresh = () => cluster.poll().catch(() => {});
+
+interface Confirmation extends Omit<DialogOptions, "submit"> {
+  /** Performs the action and returns the text of the notification. */
+  readonly run: (values: Readonly<Record<string, string>>, running: Running) => Promise<string>;
+}
+
+function confirm({ run, ...options }: Confirmation): Promise<void> {
+  return showDialog({
+    ...options,
+    submit: async (values, running) => notify(await run(values, running).finally(() => void refresh())),
+  });
+}
+
+/** The actions that concern the cluster as a whole. Results that stay on the page are shown in `results`. */
+export function clusterActions(results: HTMLElement): HTMLElement {
+  const button = (text: string, run: () => Promise<void>) => h("button", { onclick: action(run) }, text);
+  return h(
+    "div",
+    { class: "row wrap", role: "group", "aria-label": "Maintenance" },
+    button("Take snapshot", takeSnapshot),
+    button("Compact", compactHistory),
+    button("Defragment all", () => defragmentMembers(startedMembers(currentState()))),
+    button("Add member", () => addMember(results)),
+    button("Recovery points", () => showRecoveryPoints(results)),
+  );
+}
+
+export function memberActions(member: Member, { leader, members = [] }: ClusterState): HTMLElement {
+  const button = (text: string, run: (member: Member) => Promise<void>, kind = "") =>
+    h(
+      "button",
+      {
+        class: `small ${kind}`,
+        "aria-label": `${text}: ${memberName(member)}`,
+        onclick: action(() => run(member)),
+      },
+      text,
+    );
+  const hasStarted = Boolean(member.name);
+  return h(
+    "footer",
+    { class: "row wrap" },
+    hasStarted && member.isLearner && button("Promote", promote),
+    hasStarted && !member.isLearner && member.ID !== leader && button("Make leader", moveLeader),
+    hasStarted && button("Defragment", (one) => defragmentMembers([one])),
+    members.length > 1 && button("Remove", remove, "danger"),
+  );
+}
+
+function takeSnapshot(): Promise<void> {
+  const { ownName } = cluster;
+  return confirm({
+    title: "Take a snapshot?",
+    text: [
+      `Your browser downloads a copy of the database of ${ownName}, which keeps serving requests. Restore it with etcdutl snapshot restore.`,
+      "The file is not encrypted. It contains every key and value, and the users' password hashes.",
+    ],
+    button: "Download",
+    async run(_values, running) {
+      const snapshot = await readSnapshot(running);
+      const name = `snapshot-${ownName}-${new Date().toISOString().replaceAll(/[-:]|\.\d+/g, "")}.db`;
+      download(name, [snapshot]);
+      return `Downloaded ${name} (${humanBytes(snapshot.size)}).`;
+    },
+  });
+}
+
+async function compactHistory(): Promise<void> {
+  await cluster.poll(true);
+  const current = currentState().header?.revision ?? "1";
+  return confirm({
+    title: "Compact the history?",
+    text: [
+      "All members permanently discard the versions that were overwritten or deleted before this revision. Current values are kept.",
+      "Reads of earlier revisions will fail, and watchers that are further behind are canceled. The database file shrinks only when you defragment it.",
+    ],
+    fields: [
+      {
+        name: "revision",
+        label: "Revision",
+        value: current,
+        required: true,
+        hint: `The current revision is ${current}.`,
+      },
+    ],
+    button: "Compact",
+    danger: true,
+    async run({ revision = "" }, { report }) {
+      if (!/^[1-9]\d{0,17}$/.test(revision)) throw new Error(`expected a revision from 1 to ${current}`);
+      report("Compacting…");
+      await compact(revision);
+      return `Compacted at revision ${revision}.`;
+    },
+  });
+}
+
+function defragmentMembers(members: readonly Member[]): Promise<void> {
+  const freeBytes = (currentState().members ?? [])
+    .filter(({ member }) => members.some(({ ID }) => ID === member.ID))
+    .reduce((sum, { status }) => sum + Number(status?.dbSize ?? 0) - Number(status?.dbSizeInUse ?? 0), 0);
+  const names = members.map(memberName).join(", ");
+  const subject = members.length === 1 ? `${names} returns` : `One at a time, ${names} return`;
+  return confirm({
+    title: members.length === 1 ? `Defragment ${names}?` : "Defragment all members?",
+    text: `${subject} free database pages to the file system, about ${humanBytes(freeBytes)}. No data is lost, and requests are served meanwhile.`,
+    button: "Defragment",
+    run: (_values, running) => defragment(members, running).then(() => `Defragmented ${names}.`),
+  });
+}
+
+export function remedyNoSpace(): Promise<void> {
+  const names = startedMembers(currentState()).map(memberName).join(", ");
+  const steps = [
+    "Compact at the current revision. All earlier versions of all keys are discarded permanently; current values are kept.",
+    `Defragment ${names}, to shrink the database files.`,
+    "Disarm the alarm if every database is below its quota. The cluster then accepts writes again.",
+  ];
+  return confirm({
+    title: "Reclaim space?",
+    body: h(
+      "ol",
+      {},
+      steps.map((step) => h("li", {}, step)),
+    ),
+    button: "Reclaim space",
+    danger: true,
+    run: (_values, running) =>
+      reclaimSpace(running).then(() => "Space was reclaimed and the alarm is disarmed."),
+  });
+}
+
+function moveLeader(member: Member): Promise<void> {
+  const name = memberName(member);
+  return confirm({
+    title: `Make ${name} the leader?`,
+    text: `The current leader transfers leadership once ${name} has caught up with its log. Writes pause during the transfer, usually for less than a second.`,
+    button: "Make leader",
+    run: () =>
+      call("etclitepb.Explore/TransferLeadership", { targetID: member.ID }).then(
+        () => `${name} is the leader.`,
+      ),
+  });
+}
+
+/** Describes the cluster after its number of voters has changed by `change`. */
+function quorumAfter(change: number): string {
+  const voters = (currentState().members ?? []).filter(({ member }) => !member.isLearner).length + change;
+  const quorum = Math.floor(voters / 2) + 1;
+  const tolerated = voters - quorum;
+  const failures = tolerated === 0 ? "no failure" : tolerated === 1 ? "1 failure" : `${tolerated} failures`;
+  return `The cluster will have ${voters} ${voters === 1 ? "voter" : "voters"}, need ${quorum} for a quorum, and tolerate ${failures}.`;
+}
+
+function addMember(results: HTMLElement): Promise<void> {
+  return confirm({
+    title: "Add a member?",
+    text: "This registers the member with the cluster. You then start it with the flags that are shown next.",
+    fields: [
+      { name: "name", label: "Name", required: true },
+      {
+        name: "urls",
+        label: "Peer URLs",
+        required: true,
+        hint: "Comma-separated, each with its scheme, host and port.",
+      },
+      {
+        name: "role",
+        label: "Role",
+        choices: ["learner", "voter"],
+        hint: `A learner does not vote until you promote it. A voter counts at once, even before it has started. With another voter: ${quorumAfter(1).replace("The", "the")}`,
+      },
+    ],
+    button: "Add",
+    async run({ name = "", urls = "", role }) {
+      if (!/^[\w.-]+$/.test(name))
+        throw new Error("expected a name of letters, digits, dots, hyphens and underscores");
+      if (startedMembers(currentState()).some((member) => member.name === name)) {
+        throw new Error(`expected a new name, but a member is already called ${name}`);
+      }
+      const peerURLs = urls.split(",").map((url) => url.trim());
+      const invalid = peerURLs.find((url) => !/^(https?|unixs?):\/\/[\w.:[\]-]+:\d+$/.test(url));
+      if (invalid !== undefined)
+        throw new Error(`expected a peer URL with a scheme, host and port, but got "${invalid}"`);
+      const request = { peerURLs, isLearner: role === "learner" };
+      const { member, members } = await call<{ member: Member; members: Member[] }>(
+        "Cluster/MemberAdd",
+        request,
+      );
+      showStartCommand(results, { ...member, name }, members);
+      return `Added ${name} as a ${role}.`;
+    },
+  });
+}
+
+function showStartCommand(results: HTMLElement, added: Member, members: readonly Member[]): void {
+  const initialCluster = members
+    .map((member) => (member.ID === added.ID ? added : member))
+    .flatMap((member) => (member.peerURLs ?? []).map((url) => `${memberName(member)}=${url}`));
+  const command = [
+    `etclite --name=${added.name}`,
+    `--initial-advertise-peer-urls=${added.peerURLs?.join(",")}`,
+    `--initial-cluster=${initialCluster.join(",")}`,
+    "--initial-cluster-state=existing",
+  ].join(" \\\n  ");
+  const title = `Start ${added.name}`;
+  const text = "Use an empty data directory, and add the member's listen URLs, client URLs and TLS flags.";
+  results.replaceChildren(
+    h(
+      "section",
+      { class: "card", "aria-label": title },
+      h("h2", {}, title),
+      h("p", {}, text),
+      commandBlock(command),
+    ),
+  );
+  results.scrollIntoView({ block: "nearest" });
+}
+
+function promote(member: Member): Promise<void> {
+  const name = memberName(member);
+  return confirm({
+    title: `Promote ${name}?`,
+    text: `${name} becomes a voter, provided that it has caught up with the leader. ${quorumAfter(1)}`,
+    button: "Promote",
+    run: () => call("Cluster/MemberPromote", { ID: member.ID }).then(() => `${name} is a voter.`),
+  });
+}
+
+function remove(member: Member): Promise<void> {
+  const name = memberName(member);
+  const { leader, header } = currentState();
+  return confirm({
+    title: `Remove ${name}?`,
+    text: [
+      `${name} leaves the cluster and shuts down. It cannot rejoin with its current data directory.`,
+      member.isLearner ? "It is a learner, so the quorum does not change." : quorumAfter(-1),
+      ...(member.ID === leader ? ["It is the leader, so writes pause until another member is elected."] : []),
+      ...(member.ID === header?.memberId
+        ? ["It serves this console. Afterwards, open the console of another member."]
+        : []),
+    ],
+    button: "Remove",
+    danger: true,
+    run: () => call("Cluster/MemberRemove", { ID: member.ID }).then(() => `Removed ${name}.`),
+  });
+}
