@@ -54,6 +54,14 @@ export function replace(parent: Element, ...children: readonly (Child | readonly
   append(parent, children);
 }
 
+/** Replaces the content of `parent` with a card that stays until the user closes it. */
+export function showCard(parent: Element, title: string, content: readonly Child[]): void {
+  const close = h("button", { class: "quiet small", onclick: () => replace(parent) }, "Close");
+  const header = h("header", { class: "row" }, h("h2", { class: "grow" }, title), close);
+  replace(parent, h("section", { class: "card", "aria-label": title }, header, content));
+  parent.scrollIntoView({ block: "nearest" });
+}
+
 /** The notification area at the bottom of the page, announced by screen readers. */
 export const notices = h("div", { class: "notices", role: "status", "aria-live": "polite" });
 

@@ -2,7 +2,7 @@
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
 import { type ClusterState, cluster, type Member } from "../cluster.ts";
-import { action, type DialogOptions, h, notify, type Running, showDialog } from "../dom.ts";
+import { action, type DialogOptions, h, notify, type Running, showCard, showDialog } from "../dom.ts";
 import { commandBlock, download } from "../files.ts";
 import {
   compact,
@@ -220,18 +220,8 @@ function showStartCommand(results: HTMLElement, added: Member, members: readonly
     `--initial-cluster=${initialCluster.join(",")}`,
     "--initial-cluster-state=existing",
   ].join(" \\\n  ");
-  const title = `Start ${added.name}`;
   const text = "Use an empty data directory, and add the member's listen URLs, client URLs and TLS flags.";
-  results.replaceChildren(
-    h(
-      "section",
-      { class: "card", "aria-label": title },
-      h("h2", {}, title),
-      h("p", {}, text),
-      commandBlock(command),
-    ),
-  );
-  results.scrollIntoView({ block: "nearest" });
+  showCard(results, `Start ${added.name}`, [h("p", {}, text), commandBlock(command)]);
 }
 
 function promote(member: Member): Promise<void> {

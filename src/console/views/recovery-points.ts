@@ -2,7 +2,7 @@
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
-import { h, replace, showDialog } from "../dom.ts";
+import { h, showCard, showDialog } from "../dom.ts";
 import { factList } from "../facts.ts";
 import { commandBlock } from "../files.ts";
 import { clockTime } from "../times.ts";
@@ -23,8 +23,6 @@ interface RecoveryPoints {
   readonly problems?: readonly string[];
 }
 
-const title = "Recovery points";
-
 export function showRecoveryPoints(results: HTMLElement): Promise<void> {
   return showDialog({
     title: "List the recovery points?",
@@ -37,11 +35,7 @@ export function showRecoveryPoints(results: HTMLElement): Promise<void> {
         {},
         { isLocal: true, signal },
       );
-      replace(
-        results,
-        h("section", { class: "card", "aria-label": title }, h("h2", {}, title), contentOf(list)),
-      );
-      results.scrollIntoView({ block: "nearest" });
+      showCard(results, "Recovery points", contentOf(list));
     },
   });
 }
