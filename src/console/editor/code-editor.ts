@@ -39,7 +39,9 @@ const colors = HighlightStyle.define([
  */
 const replaceSelection = EditorView.domEventHandlers({
   beforeinput(event, view) {
-    const [range] = event.getTargetRanges();
+    // Only Chromium has `ShadowRoot.getSelection`. The editor's own selection may not have caught up with it yet.
+    const selected = (view.root as Partial<Document>).getSelection?.();
+    const range = selected?.rangeCount ? selected.getRangeAt(0) : undefined;
     if (event.inputType !== "insertText" || event.data === null || !range || range.collapsed) return false;
     const from = view.posAtDOM(range.startContainer, range.startOffset);
     const to = view.posAtDOM(range.endContainer, range.endOffset);

@@ -40,11 +40,11 @@ function everyKind(): void {
   const verified = new Set<string>();
   for (const name of readdirSync(dir).filter((file) => file.endsWith(".pb"))) {
     const value = readFileSync(join(dir, name), "latin1");
-    const { apiVersion, kind } = readEnvelope(value)!;
     // Requests and options, such as DeleteOptions, have no metadata and are never stored.
     const yaml = readFileSync(join(dir, name.replace(/pb$/, "yaml")), "utf8");
     if (!/^metadata:\n {2}annotations:/m.test(yaml)) continue;
     assert.equal(kubernetesYaml(value, true), yaml, name);
+    const { apiVersion, kind } = readEnvelope(value)!;
     verified.add(`${apiVersion} ${kind}`);
   }
   assert.ok(verified.has("v1 Pod"));
