@@ -310,7 +310,7 @@ describe("etcdctl", () => {
     assert.deepEqual(await offers("member", "up"), ["update", ":4", ""]);
     assert.deepEqual(await offers("--endpoints", "x", "get", "--key"), ["--keys-only", "--key", ":4", ""]);
     assert.deepEqual(await offers("get", "-w", "j"), ["json", ":4", ""]);
-    assert.deepEqual(await offers("get", "--write-out=f"), ["fields", ":0", ""]);
+    assert.deepEqual(await offers("get", "--write-out=f"), ["fields", ":4", ""]);
     assert.deepEqual(await offers("completion", "z"), ["zsh", ":4", ""]);
   });
 
