@@ -14,6 +14,7 @@ const otherPages: Readonly<Record<string, string>> = {
   "docs/disaster-recovery.md": "the deb suite runs it",
   "docs/kubernetes.md": "its only command needs k3s",
   "docs/recipes.md": "the clients suite runs it",
+  "docs/test-runners.md": "the package suite runs it",
 };
 
 it("lists every page that has shell commands", () => {

@@ -4,13 +4,14 @@
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { exec, killOnExit, mustExec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { Report } from "../../support/report.ts";
 import { deno, fetchBinary, node } from "../../support/runtimes.ts";
 import { scratchDir } from "../../support/scratch.ts";
+import { checkExamples } from "./examples.ts";
 import { librarySample, typedSample } from "./library.ts";
 
 const dir = scratchDir("package");
@@ -126,10 +127,13 @@ await report.check(
   },
 );
 
+await checkExamples(dir, report);
+
 await report.check("the type declarations compile", async () => {
   // A TypeScript project provides @types/node itself.
   const link = join(modules, "@types", "node");
   mkdirSync(dirname(link), { recursive: true });
+  rmSync(link, { recursive: true, force: true });
   symlinkSync(join(repository, "node_modules", "@types", "node"), link);
   const tsc = join(repository, "node_modules", ".bin", "tsc");
   const flags =
