@@ -4,8 +4,11 @@ import { join } from "node:path";
 import { exec, mustExec } from "./exec.ts";
 import { repository, toolsDir } from "./paths.ts";
 
-/** The commit of each version, used if its tag (such as "v0.1.0") does not exist. */
-const commits = { "0.1.0": "53d7a32eda019aa12a7f828ac5ec25ac1a421992" } as const;
+/** The commit of each version, used if its tag (such as "v0.1.0") does not exist. "pre-release" has database format 1. */
+const commits = {
+  "pre-release": "53d7a32eda019aa12a7f828ac5ec25ac1a421992",
+  "0.1.0": "20de2a62b6aa042a3e5944bbea77698c3c0180b9",
+} as const;
 
 export type Released = keyof typeof commits;
 
