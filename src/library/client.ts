@@ -19,7 +19,7 @@ export * from "../client/api/exports.ts";
 /** Servers close connections that ping more often than every 5 s without receiving responses. */
 const pingIntervalMs = 10_000;
 /** With several endpoints, a connection that is silent for 1 s after a request and ignores a ping is closed. */
-const failoverKeepAlive = { timeMs: pingIntervalMs, timeoutMs: 3_000, probeAfterMs: 1_000 };
+const failoverKeepAlive = { timeMs: pingIntervalMs, timeoutMs: 5_000, probeAfterMs: 1_000 };
 const singleKeepAlive = { timeMs: pingIntervalMs, timeoutMs: 10_000 };
 
 /**

@@ -13,6 +13,7 @@ import {
   frameHeaders,
   frameWindowUpdate,
   settingInitialWindowSize,
+  settingMaxConcurrentStreams,
 } from "../../transport/http2/protocol.ts";
 import { ClientConnection } from "./connection.ts";
 
@@ -86,6 +87,22 @@ async function connected(): Promise<{ wire: Wire; connection: ClientConnection }
 }
 
 describe("ClientConnection", () => {
+  it("starts queued streams when the server raises its stream limit", async () => {
+    const { wire, connection } = await connected();
+    const setLimit = async (limit: number) => {
+      wire.receive((frames) => frames.settings([[settingMaxConcurrentStreams, limit]]));
+      await nextTurn();
+    };
+    await setLimit(1);
+    const streams = [1, 2, 3].map(() => connection.open(headerBlock, noopListener));
+    await setLimit(2);
+    assert.deepEqual(
+      streams.map(({ id }) => id),
+      [1, 3, 0],
+    );
+    connection.close();
+  });
+
   it("batches the output of one event-loop iteration into one write", async () => {
     const { wire, connection } = await connected();
     const before = wire.writes.length;

@@ -1,12 +1,12 @@
 /**
- * The channel for browsers. A page cannot see connections, so probe requests take their place: an endpoint
+ * The channel for browsers. A page cannot see connections, so it uses probe requests instead: an endpoint
  * receives calls only after it has responded to one, and loses its calls when it fails to respond.
  */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "../call-channel.ts";
 import { ConnectionClosingError } from "../client-error.ts";
-import { memberList } from "../methods/cluster.ts";
+import { range } from "../methods/kv.ts";
 import { watch } from "../methods/watch.ts";
 import { pause, remainingMs, timerMsMax } from "../waiting.ts";
 import { grpcWebResponses, NetworkError, type WebRequest } from "./grpc-web.ts";
@@ -15,13 +15,15 @@ import { WatchSocket } from "./watch-socket.ts";
 /** An endpoint is probed after this much silence: following a request, or with only watches open. */
 const probeAfterMs = { request: 1_000, idle: 5_000 } as const;
 /** The time limit of a probe. Without another endpoint to fail over to, it is better to keep waiting. */
-const probeTimeoutMs = { several: 3_000, single: 10_000 } as const;
+const probeTimeoutMs = { several: 5_000, single: 10_000 } as const;
 const pollIntervalMs = 500;
 
 class WebEndpoint {
   readonly url: string;
   readonly calls = new Set<WebCall>();
   isReady = false;
+  /** Whether the endpoint has been silent and its probe has had no response yet. */
+  isSuspect = false;
   lastError: string | undefined;
   #lastReadMs = 0;
   /** When the first request since the last response was sent. */
@@ -56,17 +58,20 @@ class WebEndpoint {
         now - (this.#unansweredSinceMs ?? now) >= probeAfterMs.request ||
         (this.calls.size > 0 && now - this.#lastReadMs >= probeAfterMs.idle);
       if (!this.isReady || isSilent) {
+        this.isSuspect = true;
         await this.#probe(timeoutMs, closed);
+        this.isSuspect = false;
         if (this.isReady) onReady();
       }
       await pause(pollIntervalMs, closed);
     }
   }
 
+  /** Sends a Range without a key, which a member with a leader rejects before it checks any credentials. */
   async #probe(timeoutMs: number, signal: AbortSignal): Promise<void> {
     const startedMs = performance.now();
     const headers = [["hasleader", "true"]] as const;
-    const request = { url: this.url, path: memberList.path, headers, timeoutMs, signal };
+    const request = { url: this.url, path: range.path, headers, timeoutMs, signal };
     let error: EtcdError | undefined;
     try {
       for await (const _ of grpcWebResponses(request, new Uint8Array(0)));
@@ -211,7 +216,9 @@ export class WebChannel implements CallChannel {
     if (remainingMs(options.deadlineMs) <= 0) throw errors.contextDeadlineExceeded();
     const ready = this.#members.filter(({ isReady }) => isReady);
     if (ready.length === 0) return undefined;
-    return new WebCall(ready[this.#nextIndex++ % ready.length]!, path, listener, options);
+    const responsive = ready.filter(({ isSuspect }) => !isSuspect);
+    const candidates = responsive.length > 0 ? responsive : ready;
+    return new WebCall(candidates[this.#nextIndex++ % candidates.length]!, path, listener, options);
   }
 
   setEndpoints(): void {

@@ -1,0 +1,79 @@
+/**
+ * Compares "etclite/client" with npm's etcd3 on one server: `bun bench/client.ts [options]`. Each measurement is a
+ * new client process, whose CPU time is divided by the requests that it completed. etcd3 is installed on demand.
+ */
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { mustExec } from "../test/support/exec.ts";
+import { repository, toolsDir } from "../test/support/paths.ts";
+import { fetchBinary, node } from "../test/support/runtimes.ts";
+import { commonOptions, scratchDir, serverBinary } from "../test/support/scratch.ts";
+import { ServerProcess } from "../test/support/server-process.ts";
+import { type Cell, printTable } from "../test/support/table.ts";
+import { prepareOnce } from "../test/support/tools.ts";
+import type { LoadResult } from "./client-load.ts";
+
+const { values: options } = parseArgs({
+  options: {
+    ...commonOptions,
+    runtimes: { type: "string", default: "node,bun" },
+    workloads: { type: "string", default: "get:64,put:64,get:1,put:1" },
+    seconds: { type: "string", default: "5" },
+  },
+});
+
+const etcd3 = "etcd3@1.1.2";
+const etcd3Dir = join(toolsDir, etcd3.replace("@", "-"));
+await prepareOnce(etcd3, etcd3Dir, async () => {
+  const flags = ["--no-audit", "--no-fund", "--ignore-scripts", "--loglevel=error"];
+  await mustExec("npm", ["install", "--prefix", etcd3Dir, ...flags, etcd3], { timeoutMs: 300_000 });
+});
+
+const dir = scratchDir("bench-client", options);
+// Bundled, as in the npm package.
+const bun = join(repository, "node_modules", ".bin", "bun");
+const script = join(dir, "load.mjs");
+await mustExec(bun, [
+  "build",
+  "--target=node",
+  `--outfile=${script}`,
+  join(import.meta.dirname, "client-load.ts"),
+]);
+const server = await ServerProcess.ready({ binary: serverBinary(options.server), dir });
+
+const rows: Cell[][] = [];
+for (const runtime of options.runtimes.split(",")) {
+  const binary = runtime === "bun" ? bun : await fetchBinary(node);
+  for (const workload of options.workloads.split(",")) {
+    const measure = async (...library: string[]): Promise<LoadResult> => {
+      const args = [script, server.url, ...workload.split(":"), options.seconds, ...library];
+      return JSON.parse((await mustExec(binary, args, { timeoutMs: 600_000 })).stdout);
+    };
+    const [theirs, own] = [await measure(etcd3Dir), await measure()];
+    const rates = [
+      Math.round(own.perSecond),
+      Math.round(theirs.perSecond),
+      (own.perSecond / theirs.perSecond).toFixed(2),
+    ];
+    const cpu = [
+      own.cpuMicros.toFixed(1),
+      theirs.cpuMicros.toFixed(1),
+      (own.cpuMicros / theirs.cpuMicros).toFixed(2),
+    ];
+    rows.push([runtime, workload, ...rates, ...cpu]);
+  }
+}
+await server.kill();
+printTable(
+  [
+    "runtime",
+    "request:concurrency",
+    "req/s",
+    "etcd3",
+    "ratio (goal 2)",
+    "CPU us/req",
+    "etcd3",
+    "ratio (goal 0.5)",
+  ],
+  rows,
+);

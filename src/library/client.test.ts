@@ -1,0 +1,366 @@
+/** "etclite/client" on a network that fails. The contract that all transports share is in test/e2e/typed-client. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { type AddressInfo, createConnection, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { promisify } from "node:util";
+import { gzipSync } from "node:zlib";
+import { Queue, QueueEntry } from "../client/concurrency/queue.ts";
+import { Session } from "../client/concurrency/session.ts";
+import { decode, encode } from "../codec/messages.ts";
+import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import { errors } from "../errors/table.ts";
+import * as wire from "../gen/tables/etcdserverpb/rpc.ts";
+import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
+import { TestServer } from "../transport/testing/test-server.ts";
+import { waitFor } from "../transport/testing/wait-for.ts";
+import {
+  ConnectionError,
+  connect,
+  EtcdClient,
+  LeaseLostError,
+  OutcomeUnknownError,
+  TimeoutError,
+} from "./client.ts";
+import { Etcd } from "./index.ts";
+
+const timeout = 60_000;
+const root = join(import.meta.dirname, "..", "..");
+const bun = join(root, "node_modules", ".bin", "bun");
+const run = promisify(execFile);
+const connectTo = (...endpoints: string[]) =>
+  connect({ endpoints, connectTimeoutMs: timeout, timeoutMs: timeout });
+
+type OnMessage = (call: GrpcCall, message: Uint8Array) => void;
+
+/** A server that responds to `connect` and has one handler for each of `methods`, such as "KV/Put". */
+async function scripted(methods: Readonly<Record<string, OnMessage>>) {
+  const all = { "Cluster/MemberList": (call: GrpcCall) => call.respond(new Uint8Array(0)), ...methods };
+  const routes = Object.entries(all).map(([name, onMessage]): [string, GrpcHandler] => [
+    `/etcdserverpb.${name}`,
+    /Watch|KeepAlive/.test(name)
+      ? {
+          kind: "stream",
+          open: (call) => ({ onMessage: (message) => onMessage(call, message), onHalfClose() {} }),
+        }
+      : { kind: "single", onRequest: onMessage },
+  ]);
+  const server = await TestServer.start({ routes: new Map(routes) });
+  return {
+    url: `http://127.0.0.1:${server.port}`,
+    [Symbol.asyncDispose]: () => server.stop().then(() => {}),
+  };
+}
+
+/** A TCP proxy. `filter` sees each chunk with its direction, and drops it by returning false. */
+async function proxyTo(url: string) {
+  const sockets = new Set<Socket>();
+  const server = createServer((client) => {
+    const upstream = createConnection(Number(new URL(url).port), "127.0.0.1");
+    for (const [from, to] of [
+      [client, upstream],
+      [upstream, client],
+    ] as const) {
+      sockets.add(from.setNoDelay());
+      from.on("data", (chunk: Buffer) => proxy.filter(chunk, from === client) && to.write(chunk));
+      from.on("error", () => {}).on("close", () => to.destroy());
+    }
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const proxy = {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    filter: (_chunk: Buffer, _isRequest: boolean): boolean => true,
+    disconnect(): void {
+      for (const socket of sockets) socket.destroy();
+    },
+    /** Forwards the next request that contains `text`, and calls `action` instead of forwarding its response. */
+    afterRequest(text: string, action: () => void): void {
+      let isSent = false;
+      proxy.filter = (chunk, isRequest) => {
+        isSent ||= isRequest && chunk.includes(text);
+        if (isRequest || !isSent || !chunk.includes(text)) return true;
+        proxy.filter = () => true;
+        action();
+        return false;
+      };
+    },
+    [Symbol.dispose](): void {
+      proxy.disconnect();
+      server.close();
+    },
+  };
+  return proxy;
+}
+
+describe("connect", () => {
+  it("returns the class of the embedded client", { timeout }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    await using client = await connectTo("127.0.0.1:1", etcd.endpoint);
+    await client.kv.put("k", "v");
+    assert.equal((await etcd.client.kv.get("k"))?.value, "v");
+    assert.ok(client instanceof EtcdClient && etcd.client instanceof EtcdClient);
+  });
+
+  it("names what was expected of invalid options and of an unreachable endpoint", { timeout }, async () => {
+    for (const [options, message] of [
+      ["localhost", /expected an endpoint such as .* got "localhost"/],
+      [{ endpoints: [] }, /non-empty array/],
+      [{ hosts: "a:1" }, /options.hosts is unknown; expected one of endpoints/],
+      [{ endpoints: "a:1", tls: { ca: "ca.crt" } }, /options.tls.ca must be PEM contents/],
+      [{ endpoints: "http://a:1", tls: {} }, /an https:\/\/ endpoint was expected/],
+      [{ endpoints: "a:1", user: { name: "a" } }, /password must be a string/],
+    ] as const) {
+      await assert.rejects(connect(options as never), { name: "TypeError", message });
+    }
+    const unreachable = connect({ endpoints: "127.0.0.1:1", connectTimeoutMs: 50 });
+    await assert.rejects(unreachable, ConnectionError);
+    await assert.rejects(
+      unreachable,
+      /cannot connect to http:\/\/127.0.0.1:1 within 50 ms.*expected the client port/,
+    );
+  });
+
+  it("lets the process exit after close, with a watch, a lock and a silent endpoint", {
+    timeout,
+  }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    using silent = await proxyTo(etcd.endpoint);
+    silent.filter = () => false;
+    // Closing must end the 20 s wait for the silent endpoint's preface, and the 600 s of the lock's timers.
+    const script = `
+      const client = await (await import("./src/library/client.ts")).connect({ connectTimeoutMs: ${timeout} });
+      await Promise.all([client.watch("k"), client.lock("l", { ttlSeconds: 600 }), new Promise((resolve) => setTimeout(resolve, 260))]);
+      client.close();
+      setTimeout(() => process.exit(1), 15_000).unref();`;
+    const args = process.versions["deno"] ? ["eval", script] : ["--input-type=module", "-e", script];
+    const env = { ...process.env, ETCDCTL_ENDPOINTS: `${silent.url},${etcd.endpoint}` };
+    await run(process.execPath, args, { cwd: root, env });
+  });
+});
+
+describe("a write", () => {
+  it("is sent once, and its error tells whether it may have been applied", { timeout }, async () => {
+    let [puts, respond] = [0, (_call: GrpcCall): void => {}];
+    await using server = await scripted({
+      "KV/Put": (call) => {
+        puts++;
+        respond(call);
+      },
+    });
+    await using client = await connectTo(server.url);
+    for (const [error, name] of [
+      [errors.permissionDenied(), "ClientError"],
+      [errors.tooManyRequests(), "ClientError"],
+      [errors.timeout(), "OutcomeUnknownError"],
+      [errors.leaderChanged(), "OutcomeUnknownError"],
+      [errors.canceled(), "OutcomeUnknownError"],
+      [errors.noSpace(), "OutcomeUnknownError"],
+    ] as const) {
+      [puts, respond] = [0, (call) => call.fail(error)];
+      await assert.rejects(client.kv.put("k", "v"), { name, reason: error.reason });
+      assert.equal(puts, 1);
+    }
+    const stop = new AbortController();
+    respond = () => stop.abort();
+    await assert.rejects(client.kv.put("k", "v", { signal: stop.signal }), OutcomeUnknownError);
+  });
+
+  it("is retried while there is no leader, and times out unsent without a connection", {
+    timeout,
+  }, async () => {
+    let puts = 0;
+    await using server = await scripted({
+      "KV/Put": (call) => {
+        if (++puts < 3 && call.metadata.get("hasleader") === "true") call.fail(errors.noLeader());
+        else call.respond(encode(wire.PutResponseSchema, { header: { revision: BigInt(puts) } }));
+      },
+    });
+    using proxy = await proxyTo(server.url);
+    await using client = await connectTo(proxy.url);
+    assert.equal(await client.kv.put("k", "v"), 3n);
+    proxy[Symbol.dispose]();
+    await waitFor("a connection error", () => client.raw.channel.connectError !== undefined);
+    await assert.rejects(client.kv.put("k", "v", { timeoutMs: 20 }), TimeoutError);
+  });
+
+  it("is not repeated by update when its response is lost", { timeout }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    using proxy = await proxyTo(etcd.endpoint);
+    await using client = await connectTo(proxy.url);
+    proxy.afterRequest("new-value", proxy.disconnect);
+    await assert.rejects(
+      client.kv.update("k", () => "new-value"),
+      OutcomeUnknownError,
+    );
+    assert.equal((await client.kv.get("k"))?.version, 1n);
+  });
+
+  it("shares one token request with concurrent calls", { timeout }, async () => {
+    await using server = await scripted({
+      "KV/Put": (call) => {
+        if (call.metadata.get("token") === "1") call.fail(errors.invalidAuthToken());
+        else call.respond(encode(wire.PutResponseSchema, { header: {} }));
+      },
+    });
+    let tokens = 0;
+    await using client = await connect({
+      endpoints: server.url,
+      token: () => String(++tokens),
+      connectTimeoutMs: timeout,
+    });
+    await Promise.all(Array.from({ length: 50 }, () => client.kv.put("k", "v")));
+    assert.equal(tokens, 2);
+  });
+});
+
+describe("a watch", () => {
+  it("resumes after its last event or progress (npm-etcd3-watcher-skips-events-after-reconnect)", {
+    timeout,
+  }, async () => {
+    const header = { revision: 900n };
+    const event = (key: string, mod_revision: bigint) => ({ kv: { key: Buffer.from(key), mod_revision } });
+    /** What each stream sends between the create response and its failure. */
+    const streams = [
+      [],
+      [{ header, events: [event("a", 8n), event("b", 8n)] }],
+      [{ header: { revision: 20n } }],
+      [{ header, events: [event("c", 21n)] }],
+    ];
+    const starts: bigint[] = [];
+    await using server = await scripted({
+      "KV/Range": (call) => call.respond(encode(wire.RangeResponseSchema, { header: { revision: 5n } })),
+      "Watch/Watch": (call, message) => {
+        const responses =
+          streams[starts.push(decode(wire.WatchRequestSchema, message).create_request!.start_revision) - 1]!;
+        for (const response of [{ header, created: true }, ...responses])
+          call.write(encode(wire.WatchResponseSchema, response));
+        if (starts.length < streams.length)
+          call.fail(starts.length === 1 ? errors.noLeader() : new EtcdError(GrpcCode.unavailable, "EOF"));
+      },
+    });
+    await using client = await connectTo(server.url);
+    const keys: string[] = [];
+    for await (const { kv } of await client.watch("", { prefix: true })) if (keys.push(kv.key) === 3) break;
+    assert.deepEqual(
+      [keys, starts],
+      [
+        ["a", "b", "c"],
+        [6n, 6n, 9n, 21n],
+      ],
+    );
+  });
+
+  it("stops receiving while it is not read", { timeout }, async () => {
+    let sent = 0;
+    await using server = await scripted({
+      "KV/Range": (call) => call.respond(encode(wire.RangeResponseSchema, {})),
+      "Watch/Watch": (call) => {
+        call.write(encode(wire.WatchResponseSchema, { created: true }));
+        const response = encode(wire.WatchResponseSchema, {
+          events: [{ kv: { value: new Uint8Array(100_000) } }],
+        });
+        const flood = (): void => {
+          while (++sent < 1_000 && call.write(response));
+        };
+        call.onDrain(flood);
+        flood();
+      },
+    });
+    await using client = await connectTo(server.url);
+    await client.watch("k", { startRevision: 1n });
+    // Each round trip would let an unbounded reader receive another window of 1 MiB.
+    for (let count = 0; count < 30; count++) await client.kv.get("k");
+    assert.ok(sent < 80, `the server sent ${sent} responses of 100 kB`);
+  });
+});
+
+describe("a lease", () => {
+  it("is lost a TTL after its renewal was sent, however late the response was", { timeout }, async () => {
+    let receivedMs: number | undefined;
+    await using server = await scripted({
+      "Lease/LeaseGrant": (call) => call.respond(encode(wire.LeaseGrantResponseSchema, { ID: 7n, TTL: 1n })),
+      "Lease/LeaseKeepAlive": (call) => {
+        if (receivedMs !== undefined) return;
+        receivedMs = performance.now();
+        setTimeout(() => call.write(encode(wire.LeaseKeepAliveResponseSchema, { ID: 7n, TTL: 1n })), 400);
+      },
+    });
+    await using client = await connectTo(server.url);
+    const lease = await client.lease.hold(1);
+    await waitFor("the server could expire the lease", () =>
+      receivedMs === undefined ? lease.signal.aborted : performance.now() >= receivedMs + 1_000,
+    );
+    assert.ok(lease.signal.reason instanceof LeaseLostError);
+  });
+});
+
+describe("a lock", () => {
+  it("is acquired with one key when the response to its write is lost", { timeout }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    using proxy = await proxyTo(etcd.endpoint);
+    await using client = await connectTo(proxy.url);
+    proxy.afterRequest("the-lock/", proxy.disconnect);
+    await using lock = await client.lock("the-lock");
+    const keys = await etcd.client.kv.list("", { prefix: true });
+    assert.deepEqual(
+      keys.map(({ key, version }) => [key, version]),
+      [[lock.key, 1n]],
+    );
+  });
+
+  it("leaves no key when it is aborted while the outcome of its write is unknown", { timeout }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    using proxy = await proxyTo(etcd.endpoint);
+    await using client = await connectTo(proxy.url);
+    const stop = new AbortController();
+    const watcher = await etcd.client.watch("", { prefix: true });
+    proxy.afterRequest("the-lock/", () => {
+      stop.abort();
+      proxy.disconnect();
+    });
+    await assert.rejects(client.lock("the-lock", { signal: stop.signal, ttlSeconds: 600 }), {
+      name: "AbortError",
+    });
+    const types: string[] = [];
+    for await (const { type } of watcher) if (types.push(type) === 2) break;
+    assert.deepEqual(types, ["put", "delete"]);
+  });
+
+  it("updates the value when a session campaigns again", { timeout }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    const { raw } = etcd.client;
+    const queue = new Queue(raw, Buffer.from("e"), { includesNested: true });
+    const session = await Session.open(raw, 60);
+    for (const value of ["old", "new"]) await new QueueEntry(queue, session).acquire(Buffer.from(value), {});
+    assert.equal((await etcd.client.election("e").leader())?.value, "new");
+  });
+});
+
+describe("the builds", () => {
+  it("keep the browser's under 40 kB without Node's APIs, and the server out of both", {
+    timeout,
+  }, async () => {
+    const dir = mkdtempSync(join(tmpdir(), "etclite-client-"));
+    try {
+      const [browser, metafile] = [join(dir, "browser.js"), join(dir, "node.json")];
+      await run(bun, ["scripts/browser-client.ts", browser], { cwd: root });
+      const code = readFileSync(browser, "utf8");
+      assert.ok(gzipSync(code).length <= 40_000, `${gzipSync(code).length} bytes gzipped`);
+      assert.equal(/"node:\w+|\bBuffer\b|\bprocess\.\w+|\bsetImmediate\b/.exec(code)?.[0], undefined);
+      const flags = ["--target=node", `--outdir=${dir}`, `--metafile=${metafile}`];
+      await run(bun, ["build", ...flags, "src/library/client.ts"], { cwd: root });
+      const inputs = Object.keys(JSON.parse(readFileSync(metafile, "utf8")).inputs);
+      const shared = /^src.(library.client\.ts|(client|codec|errors|gen|lib|runtime|transport)\b)/;
+      assert.deepEqual(
+        inputs.filter((path) => !shared.test(path)),
+        [],
+      );
+    } finally {
+      rmSync(dir, { recursive: true, force: true });
+    }
+  });
+});
