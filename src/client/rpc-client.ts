@@ -69,6 +69,7 @@ const maxAttempts = 100;
 /** A call fails after this many rejected tokens. */
 const tokenRetriesMax = 10;
 const backoff = { firstMs: 25, failoverMaxMs: 250, jitter: 0.1 } as const;
+const firstAttemptMsMin = 3_000;
 const apiVersion = "3.7";
 const authenticatePath = "/etcdserverpb.Auth/Authenticate";
 const anonymous = metadataFor(undefined);
@@ -123,7 +124,9 @@ export class RpcClient {
     for (let number = 0; ; number++) {
       if (hasToken && this.#isTokenStale) await this.#renewToken(options);
       const metadata = hasToken ? this.#metadata : anonymous;
-      const result = await this.#attempt(method.path, message, callOptionsOf(options, metadata));
+      const deadlineMs =
+        number === 0 && method.isRepeatable ? this.#firstDeadline(options) : options.deadlineMs;
+      const result = await this.#attempt(method.path, message, callOptionsOf(options, metadata, deadlineMs));
       if (!("isSent" in result)) return decode(method.response, result);
       const { error, isSent } = result;
       await this.#report(method.path, number, error);
@@ -136,6 +139,16 @@ export class RpcClient {
       previous = error;
       await this.#backOff(number + 1, options, error);
     }
+  }
+
+  /**
+   * The deadline of a repeatable call's first attempt. A member that has just been partitioned accepts a read
+   * and holds it for up to 14 s, so two thirds of the time are kept for another member.
+   */
+  #firstDeadline({ deadlineMs, failsOver }: RequestOptions): number | undefined {
+    if (deadlineMs === undefined || !failsOver || this.endpoints.length === 1) return deadlineMs;
+    const now = performance.now();
+    return Math.min(deadlineMs, now + Math.max(firstAttemptMsMin, (deadlineMs - now) / 3));
   }
 
   async #backOff(attempt: number, options: RequestOptions, previous: EtcdError): Promise<void> {
@@ -320,10 +333,14 @@ function metadataFor(token: string | undefined): { readonly any: Metadata; reado
   return { any, leader: [...any, ["hasleader", "true"]] };
 }
 
-function callOptionsOf(options: RequestOptions, { any, leader }: typeof anonymous): CallOptions {
+function callOptionsOf(
+  options: RequestOptions,
+  { any, leader }: typeof anonymous,
+  deadlineMs = options.deadlineMs,
+): CallOptions {
   return {
     metadata: options.requireLeader ? leader : any,
-    deadlineMs: options.deadlineMs,
+    deadlineMs,
     signal: options.signal,
   };
 }

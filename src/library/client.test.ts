@@ -39,7 +39,7 @@ type OnMessage = (call: GrpcCall, message: Uint8Array) => void;
 
 /** A server that responds to `connect` and has one handler for each of `methods`, such as "KV/Put". */
 async function scripted(methods: Readonly<Record<string, OnMessage>>) {
-  const all = { "Cluster/MemberList": (call: GrpcCall) => call.respond(new Uint8Array(0)), ...methods };
+  const all: typeof methods = { "Cluster/MemberList": (call) => call.respond(new Uint8Array(0)), ...methods };
   const routes = Object.entries(all).map(([name, onMessage]): [string, GrpcHandler] => [
     `/etcdserverpb.${name}`,
     /Watch|KeepAlive/.test(name)
@@ -214,6 +214,20 @@ describe("a write", () => {
     });
     await Promise.all(Array.from({ length: 50 }, () => client.kv.put("k", "v")));
     assert.equal(tokens, 2);
+  });
+});
+
+describe("a read", () => {
+  it("keeps most of its time for a second member", { timeout }, async () => {
+    const limitsMs: number[] = [];
+    const range: OnMessage = (call) => {
+      if (limitsMs.push(call.timeoutMs!) === 1) call.fail(errors.contextDeadlineExceeded());
+      else call.respond(encode(wire.RangeResponseSchema, {}));
+    };
+    await using server = await scripted({ "KV/Range": range });
+    await using client = await connectTo(server.url, "127.0.0.1:1");
+    assert.equal(await client.kv.get("k"), undefined);
+    assert.ok(limitsMs[0]! <= timeout / 2 && limitsMs[1]! > timeout / 2, `the attempts had ${limitsMs} ms`);
   });
 });
 

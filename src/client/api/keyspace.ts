@@ -32,7 +32,7 @@ export interface KeyRange {
 export const callRules: Rules = { timeoutMs: rule.milliseconds, signal: rule.signal };
 export const rangeRules: Rules = { prefix: rule.boolean, end: rule.bytes };
 
-/** Longer than the server's request timeout of 7 s, so that a read on a stuck member is retried elsewhere. */
+/** Longer than the server's request timeout of 7 s, so that a write usually ends with the server's own error. */
 const defaultTimeoutMs = 15_000;
 const noBytes: Uint8Array = new Uint8Array(0);
 
