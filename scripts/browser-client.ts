@@ -1,6 +1,6 @@
 /**
  * `bun scripts/browser-client.ts OUTFILE [ENTRY]` bundles the browser build of "etclite/client" into one ES module.
- * The browser tests pass an ENTRY that imports it.
+ * ENTRY selects another module, such as a test page that imports it.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -48,7 +48,10 @@ run(
 );
 const browserClient = join(out, "library", "client-browser.js");
 run(process.execPath, "scripts/browser-client.ts", browserClient);
-const metafiles = [metafile, `${browserClient}.meta.json`];
+// The chunks above import node:module, so browsers need their own build of the descriptors too.
+const browserMethods = join(out, "library", "methods-browser.js");
+run(process.execPath, "scripts/browser-client.ts", browserMethods, "src/library/methods.ts");
+const metafiles = [metafile, `${browserClient}.meta.json`, `${browserMethods}.meta.json`];
 writeFileSync(join(out, "THIRD-PARTY-LICENSES.txt"), licences(bundledPackages(...metafiles)));
 for (const path of metafiles) rmSync(path);
 
