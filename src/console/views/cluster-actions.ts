@@ -1,7 +1,7 @@
 /** The buttons of the cluster view. Each opens a confirmation that states the consequences. */
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
-import { type ClusterState, cluster, type Member } from "../cluster.ts";
+import { type ClusterState, cluster, type Member, type MemberState } from "../cluster.ts";
 import { action, type DialogOptions, h, notify, type Running, showCard, showDialog } from "../dom.ts";
 import { commandBlock, download } from "../files.ts";
 import {
@@ -43,7 +43,11 @@ export function clusterActions(results: HTMLElement): HTMLElement {
   );
 }
 
-export function memberActions(member: Member, { leader, members = [] }: ClusterState): HTMLElement {
+/** A member that does not respond can only be removed. */
+export function memberActions(
+  { member, status }: MemberState,
+  { leader = "0", members = [] }: ClusterState,
+): HTMLElement {
   const button = (text: string, run: (member: Member) => Promise<void>, kind = "") =>
     h(
       "button",
@@ -54,13 +58,13 @@ export function memberActions(member: Member, { leader, members = [] }: ClusterS
       },
       text,
     );
-  const hasStarted = Boolean(member.name);
+  const isUp = status !== undefined && Boolean(member.name);
   return h(
     "footer",
     { class: "row wrap" },
-    hasStarted && member.isLearner && button("Promote", promote),
-    hasStarted && !member.isLearner && member.ID !== leader && button("Make leader", moveLeader),
-    hasStarted && button("Defragment", (one) => defragmentMembers([one])),
+    isUp && member.isLearner && button("Promote", promote),
+    isUp && !member.isLearner && leader !== "0" && member.ID !== leader && button("Make leader", moveLeader),
+    isUp && button("Defragment", (one) => defragmentMembers([one])),
     members.length > 1 && button("Remove", remove, "danger"),
   );
 }

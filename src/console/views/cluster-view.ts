@@ -234,7 +234,7 @@ function cardOf(state: MemberState, all: ClusterState): HTMLElement {
     member.ID === header?.memberId && h("p", { class: "dim" }, "This member serves the console."),
     problems.map((text) => h("p", { class: "problem" }, text)),
     status && memberFacts(state, members),
-    memberActions(member, all),
+    memberActions(state, all),
   );
 }
 
