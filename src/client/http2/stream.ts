@@ -174,7 +174,7 @@ export class ClientStream {
         this.#abandon(new EtcdError(GrpcCode.resourceExhausted, text));
         return;
       }
-      if (!deframer.hasMessage) return;
+      if (!deframer.hasMessage) break;
       if (deframer.messageFlag !== 0) {
         this.#abandon(
           new EtcdError(
@@ -188,7 +188,10 @@ export class ClientStream {
       const { buffer, byteOffset, length } = deframer.take();
       this.#isPaused = !this.#listener.onMessage(new Uint8Array(buffer, byteOffset, length));
     }
-    if (this.#status !== undefined && !this.#isPaused && !deframer.hasMessage) this.#notifyEnd(this.#status);
+    if (this.#status === undefined || this.#isPaused) return;
+    // The rest of a partial message will never arrive, so the call cannot have succeeded.
+    const { error = deframer.heldBytes > 0 ? truncatedError() : undefined, isUnprocessed } = this.#status;
+    this.#notifyEnd({ error, isUnprocessed });
   }
 
   #status: { readonly error: EtcdError | undefined; readonly isUnprocessed: boolean } | undefined;
@@ -249,6 +252,8 @@ export class ClientStream {
     this.#end({ error, isUnprocessed });
   }
 }
+
+const truncatedError = () => new EtcdError(GrpcCode.internal, "unexpected EOF");
 
 function codeFrom(text: string): GrpcCode {
   const number = Number(text);
