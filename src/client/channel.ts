@@ -10,7 +10,7 @@ import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-channel.ts";
-import { ConnectionClosingError } from "./client-error.ts";
+import { ConnectionClosingError, SendLimitError } from "./client-error.ts";
 import { type Endpoint, parseEndpoint } from "./endpoint.ts";
 import { ClientConnection, type KeepAlive } from "./http2/connection.ts";
 import { dial } from "./http2/dial.ts";
@@ -258,14 +258,8 @@ export class Channel implements CallChannel {
     return {
       send: (message, isLast) => {
         const limit = this.#options.maxSendBytes ?? 2 * 1024 * 1024;
-        if (message.length > limit) {
-          abort(
-            new EtcdError(
-              GrpcCode.resourceExhausted,
-              `trying to send message larger than max (${message.length} vs. ${limit})`,
-            ),
-          );
-        } else stream.send(message, isLast);
+        if (message.length > limit) abort(new SendLimitError(message.length, limit));
+        else stream.send(message, isLast);
       },
       halfClose: () => stream.halfClose(),
       cancel: () => {

@@ -36,14 +36,17 @@ export class OutcomeUnknownError extends ClientError {
   override name = "OutcomeUnknownError";
 }
 
-/** A read or watch needs a revision that has been compacted. Read the current keys and continue from there. */
+/**
+ * A read or watch needs a revision that has been compacted, or that a restore has discarded. Read the current keys
+ * and continue from there.
+ */
 export class CompactedError extends ClientError {
   override name = "CompactedError";
   /** The oldest revision that is still available. The server reports it only to watches. */
   readonly compactRevision: bigint | undefined;
 
-  constructor(compactRevision?: bigint) {
-    super(errors.compacted());
+  constructor(compactRevision?: bigint, message?: string) {
+    super(errors.compacted(), message);
     this.compactRevision = compactRevision;
   }
 }
@@ -78,6 +81,13 @@ export class LeaseLostError extends ClientError {
 /** The server reset the stream. Unlike a gRPC status, its code does not show whether the handler ran. */
 export class StreamResetError extends EtcdError {}
 
+/** The client did not send the request, because it exceeds the client's size limit. */
+export class SendLimitError extends EtcdError {
+  constructor(bytes: number, bytesMax: number) {
+    super(GrpcCode.resourceExhausted, `trying to send message larger than max (${bytes} vs. ${bytesMax})`);
+  }
+}
+
 /** The call failed because its own client closed the connection. */
 export class ConnectionClosingError extends EtcdError {
   constructor() {
@@ -99,12 +109,12 @@ export function clientError(error: unknown, isContextDone: boolean, isSentWrite 
   return new Type(error);
 }
 
+/** ResourceExhausted is absent, because gRPC and proxies also report an oversized response with it. */
 const rejectionCodes: readonly GrpcCode[] = [
   GrpcCode.invalidArgument,
   GrpcCode.notFound,
   GrpcCode.alreadyExists,
   GrpcCode.permissionDenied,
-  GrpcCode.resourceExhausted,
   GrpcCode.failedPrecondition,
   GrpcCode.outOfRange,
   GrpcCode.unimplemented,
@@ -116,5 +126,6 @@ function isRejection(error: EtcdError): boolean {
   const { code, reason } = error;
   // The write that exceeds the quota is applied and still fails: etcd's quotaApplierV3.
   if (reason === "noSpace" || error instanceof StreamResetError) return false;
+  if (error instanceof SendLimitError) return true;
   return reason === "noLeader" || reason === "tooManyRequests" || rejectionCodes.includes(code);
 }

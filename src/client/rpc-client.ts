@@ -6,10 +6,10 @@ import type { ErrorReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
 import { quorumOf } from "../lib/quorum.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-channel.ts";
-import { ClientError, clientError } from "./client-error.ts";
+import { ClientError, ConnectionClosingError, clientError } from "./client-error.ts";
 import { MessageStream } from "./message-stream.ts";
 import type { Method } from "./methods/method.ts";
-import { pause, remainingMs } from "./waiting.ts";
+import { childController, pause, remainingMs } from "./waiting.ts";
 
 export interface User {
   readonly name: string;
@@ -270,14 +270,7 @@ export class RpcClient {
 
   async #fetchToken(options: RequestOptions): Promise<string | undefined> {
     const { user, token } = this.#options;
-    if (typeof token === "function") {
-      const provided = Promise.resolve(token());
-      await pause(remainingMs(options.deadlineMs), options.signal, provided);
-      throwIfContextDone(options);
-      const text: unknown = await provided;
-      if (typeof text === "string") return text;
-      throw new TypeError(`the token function must return a string, got ${typeof text}`);
-    }
+    if (typeof token === "function") return this.#callTokenFunction(token, options);
     const { authenticate } = await import("./methods/auth.ts");
     try {
       return (await this.unary(authenticate, { name: user?.name, password: user?.password }, options)).token;
@@ -285,6 +278,17 @@ export class RpcClient {
       if (hasReason(error, "authNotEnabled")) return undefined;
       throw error;
     }
+  }
+
+  /** The application's function may never return, so the wait also ends with the call and with the client. */
+  async #callTokenFunction(token: () => unknown, options: RequestOptions): Promise<string> {
+    const provided = Promise.resolve(this.closed.aborted ? undefined : token());
+    const wait = childController(options.signal, this.closed);
+    await pause(remainingMs(options.deadlineMs), wait.signal, provided);
+    wait.abort();
+    throwIfContextDone(options);
+    if (this.closed.aborted) throw new ClientError(new ConnectionClosingError());
+    return checkToken("the result of the token function", await provided);
   }
 
   /**
@@ -325,6 +329,13 @@ export class RpcClient {
       throw clientError(error, isContextDone(options));
     }
   }
+}
+
+/** @throws TypeError, without quoting the token, if it is not a valid header value. */
+export function checkToken(name: string, token: unknown): string {
+  if (typeof token !== "string") throw new TypeError(`${name} must be a string, got ${typeof token}`);
+  if (/^[ -~]*$/.test(token) && token === token.trim()) return token;
+  throw new TypeError(`${name} must be printable ASCII, without a line break or surrounding spaces`);
 }
 
 /** The request headers for a token, without and with the header that requires a leader. */

@@ -3,9 +3,11 @@
 /** The longest delay that `setTimeout` supports. */
 export const timerMsMax = 2 ** 31 - 1;
 
-/** Resolves after `delayMs`, when `signal` aborts or when `early` settles, whichever is first. Never rejects. */
+/**
+ * Resolves after `delayMs`, when `signal` aborts or when `early` settles, whichever is first. Never rejects, and
+ * always handles a rejection of `early`.
+ */
 export function pause(delayMs: number, signal?: AbortSignal, early?: Promise<unknown>): Promise<void> {
-  if (signal?.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const done = (): void => {
       clearTimeout(timer);
@@ -15,6 +17,7 @@ export function pause(delayMs: number, signal?: AbortSignal, early?: Promise<unk
     const timer = setTimeout(done, Math.min(Math.max(0, delayMs), timerMsMax));
     signal?.addEventListener("abort", done);
     early?.then(done, done);
+    if (signal?.aborted) done();
   });
 }
 

@@ -17,6 +17,7 @@ import type {
 import type { Event } from "../gen/tables/mvccpb/kv.ts";
 import { ClientError, CompactedError } from "./client-error.ts";
 import type { MessageStream } from "./message-stream.ts";
+import { range as rangeMethod } from "./methods/kv.ts";
 import { watch as watchMethod } from "./methods/watch.ts";
 import type { RpcClient } from "./rpc-client.ts";
 import { childController, pause } from "./waiting.ts";
@@ -49,6 +50,11 @@ export interface WatchRange {
   readonly rangeEnd?: Uint8Array | undefined;
   /** 0 starts after the current revision. */
   readonly startRevision?: bigint;
+  /**
+   * A revision that the cluster is known to have reached; may be 0. If set, the watch fails with a `CompactedError`
+   * when the cluster is rolled back. By default it waits for its revision to be reached again, as in clientv3.
+   */
+  readonly knownRevision?: bigint;
   readonly prevKv?: boolean;
   readonly progressNotify?: boolean;
 }
@@ -80,6 +86,8 @@ export class Watch implements AsyncIterable<WatchEvent> {
    * The revision to resume from. Without a start revision, it is 0 until the server has created the watch.
    */
   nextRevision: bigint;
+  /** The latest existing revision that the consumer depends on. Undefined if rollbacks are not detected. */
+  knownRevision: bigint | undefined;
   id: bigint | undefined;
   /** Whether the server has created the watch at least once. */
   isCreated = false;
@@ -96,9 +104,11 @@ export class Watch implements AsyncIterable<WatchEvent> {
     const { key, rangeEnd, startRevision = 0n, prevKv = false, progressNotify = false } = range;
     this.#cancel = cancel;
     this.nextRevision = startRevision;
+    this.knownRevision = range.knownRevision;
+    // The keys are sent again on every resumption, and the caller may reuse its arrays.
     this.request = {
-      key,
-      range_end: rangeEnd ?? new Uint8Array(0),
+      key: new Uint8Array(key),
+      range_end: new Uint8Array(rangeEnd ?? []),
       start_revision: startRevision,
       progress_notify: progressNotify,
       filters: [],
@@ -119,7 +129,12 @@ export class Watch implements AsyncIterable<WatchEvent> {
     this.id = id;
     this.isCreated = true;
     if (this.nextRevision === 0n) this.nextRevision = revision + 1n;
+    this.onReached(revision < this.nextRevision ? revision : this.nextRevision - 1n);
     this.#created.resolve();
+  }
+
+  onReached(revision: bigint): void {
+    if (this.knownRevision !== undefined && revision > this.knownRevision) this.knownRevision = revision;
   }
 
   get isFull(): boolean {
@@ -242,6 +257,7 @@ export class Watcher {
           tokenRetries = 0;
           waitMs = 0;
           this.#onResponse(stream, response);
+          if (response.created) await this.#detectRollback(response);
           for (const watch of this.#watches) while (watch.isFull) await watch.nextRead();
         }
       } catch (error) {
@@ -295,7 +311,10 @@ export class Watcher {
       if (watch.id === undefined || !(progressForAll || watch.id === response.watch_id)) continue;
       // The header has the store's revision, which is ahead of the events while history is replayed.
       const last = response.events.at(-1)?.kv?.mod_revision ?? response.header?.revision ?? 0n;
-      if (!response.canceled && last >= watch.nextRevision) watch.nextRevision = last + 1n;
+      if (!response.canceled && last >= watch.nextRevision) {
+        watch.nextRevision = last + 1n;
+        watch.onReached(last);
+      }
       if (response.canceled) this.#watches.delete(watch);
       watch.push(eventFrom(response));
     }
@@ -312,6 +331,23 @@ export class Watcher {
     } else {
       watch.onCreated(response.watch_id, response.header?.revision ?? 0n);
     }
+  }
+
+  /**
+   * Fails a watch that was just created in a cluster that has been restored or reset. The server accepts a future
+   * revision, and would skip all changes before it. A linearizable read rules out a member that only lags.
+   */
+  async #detectRollback({ watch_id, header }: WatchResponse): Promise<void> {
+    const watch = [...this.#watches].find(({ id }) => id === watch_id);
+    const known = watch?.knownRevision;
+    if (watch === undefined || known === undefined || (header?.revision ?? 0n) >= known) return;
+    const request = { key: watch.request.key, count_only: true };
+    const options = { signal: this.#closed.signal, requireLeader: true, failsOver: true };
+    const { revision } = (await this.#client.unary(rangeMethod, request, options)).header!;
+    if (revision >= known) return;
+    const message = `the cluster was rolled back to revision ${revision}, but the watch had reached ${known}`;
+    watch.push(canceledEvent(message, new CompactedError(undefined, message)));
+    this.#remove(watch);
   }
 
   #endAll(error: Error): void {

@@ -19,6 +19,7 @@ import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { waitFor } from "../transport/testing/wait-for.ts";
 import {
+  CompactedError,
   ConnectionError,
   connect,
   EtcdClient,
@@ -60,22 +61,36 @@ async function scripted(methods: Readonly<Record<string, OnMessage>>) {
 async function proxyTo(url: string) {
   const sockets = new Set<Socket>();
   const server = createServer((client) => {
-    const upstream = createConnection(Number(new URL(url).port), "127.0.0.1");
+    const upstream = createConnection(Number(new URL(proxy.target).port), "127.0.0.1");
     for (const [from, to] of [
       [client, upstream],
       [upstream, client],
     ] as const) {
       sockets.add(from.setNoDelay());
-      from.on("data", (chunk: Buffer) => proxy.filter(chunk, from === client) && to.write(chunk));
+      from.on("data", (chunk: Buffer) => proxy.filter(chunk, from === client, to) && to.write(chunk));
       from.on("error", () => {}).on("close", () => to.destroy());
     }
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   const proxy = {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    filter: (_chunk: Buffer, _isRequest: boolean): boolean => true,
+    target: url,
+    filter: (_chunk: Buffer, _isRequest: boolean, _to: Socket): boolean => true,
     disconnect(): void {
       for (const socket of sockets) socket.destroy();
+    },
+    /** Closes the connection after forwarding `count` more bytes of responses. */
+    truncateAfter(count: number): void {
+      proxy.filter = (chunk, isRequest, to) => {
+        if (isRequest) return true;
+        if (chunk.length > count) {
+          to.end(chunk.subarray(0, count));
+          proxy.filter = (_chunk, _isRequest, other) => other !== to;
+          return false;
+        }
+        count -= chunk.length;
+        return true;
+      };
     },
     /** Forwards the next request that contains `text`, and calls `action` instead of forwarding its response. */
     afterRequest(text: string, action: () => void): void {
@@ -112,6 +127,8 @@ describe("connect", () => {
       [{ hosts: "a:1" }, /options.hosts is unknown; expected one of endpoints/],
       [{ endpoints: "a:1", tls: { ca: "ca.crt" } }, /options.tls.ca must be PEM contents/],
       [{ endpoints: "http://a:1", tls: {} }, /an https:\/\/ endpoint was expected/],
+      [{ endpoints: "a:1", token: "abc\n" }, /options.token must be printable ASCII/],
+      [{ endpoints: "a:1", token: () => "abc\n" }, /token function must be printable ASCII/],
       [{ endpoints: "a:1", user: { name: "a" } }, /password must be a string/],
     ] as const) {
       await assert.rejects(connect(options as never), { name: "TypeError", message });
@@ -159,11 +176,13 @@ describe("a write", () => {
       [errors.leaderChanged(), "OutcomeUnknownError"],
       [errors.canceled(), "OutcomeUnknownError"],
       [errors.noSpace(), "OutcomeUnknownError"],
+      [new EtcdError(GrpcCode.resourceExhausted, "a proxy's response limit"), "OutcomeUnknownError"],
     ] as const) {
       [puts, respond] = [0, (call) => call.fail(error)];
       await assert.rejects(client.kv.put("k", "v"), { name, reason: error.reason });
       assert.equal(puts, 1);
     }
+    await assert.rejects(client.kv.put("k", new Uint8Array(3_000_000)), { name: "ClientError" });
     const stop = new AbortController();
     respond = () => stop.abort();
     await assert.rejects(client.kv.put("k", "v", { signal: stop.signal }), OutcomeUnknownError);
@@ -217,7 +236,35 @@ describe("a write", () => {
   });
 });
 
+describe("a token function", () => {
+  it("does not delay close, and may reject after its call was aborted", { timeout }, async () => {
+    await using server = await scripted({});
+    let token = async (): Promise<string> => "first";
+    await using client = await connect({
+      endpoints: server.url,
+      token: () => token(),
+      connectTimeoutMs: timeout,
+    });
+    client.raw.discardToken();
+    token = () => Promise.reject(new Error("the test runner reports this if it is unhandled"));
+    await assert.rejects(client.kv.get("k", { signal: AbortSignal.abort() }), { name: "AbortError" });
+    token = () => new Promise(() => {});
+    const calls = ["a", "b"].map((key) => client.kv.get(key, { timeoutMs: Number.POSITIVE_INFINITY }));
+    client.close();
+    await Promise.all(calls.map((call) => assert.rejects(call, /connection is closing/)));
+  });
+});
+
 describe("a read", () => {
+  it("is retried when the connection breaks in the middle of its response", { timeout }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    using proxy = await proxyTo(etcd.endpoint);
+    await using client = await connectTo(proxy.url);
+    await etcd.client.kv.put("k", new Uint8Array(100_000));
+    proxy.truncateAfter(40_000);
+    assert.equal((await client.kv.get("k"))?.valueBytes.length, 100_000);
+  });
+
   it("keeps most of its time for a second member", { timeout }, async () => {
     const limitsMs: number[] = [];
     const range: OnMessage = (call) => {
@@ -266,6 +313,55 @@ describe("a watch", () => {
         [6n, 6n, 9n, 21n],
       ],
     );
+  });
+
+  it("resumes with its own key when the connection breaks in the middle of an event", {
+    timeout,
+  }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    using proxy = await proxyTo(etcd.endpoint);
+    await using client = await connectTo(proxy.url);
+    const key = Buffer.from("k");
+    const watcher = await client.watch(key);
+    key.write("x");
+    const next = watcher[Symbol.asyncIterator]().next();
+    await assert.rejects(watcher[Symbol.asyncIterator]().next(), /one loop per watcher/);
+    proxy.truncateAfter(40_000);
+    await etcd.client.kv.put("k", new Uint8Array(100_000));
+    assert.equal((await next).value?.kv.valueBytes.length, 100_000);
+  });
+
+  it("fails after a rollback, from which an observer recovers", { timeout }, async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    await using reset = await Etcd.start({ memory: true });
+    using proxy = await proxyTo(etcd.endpoint);
+    await using client = await connectTo(proxy.url);
+    for (const value of ["1", "2", "3"]) await client.kv.put("k", value);
+    const watchers = [await client.watch("k"), await client.watch("k", { startRevision: 5n })];
+    const leaders = client.election("e").observe();
+    await leaders.next();
+    await reset.client.election("e").campaign("new");
+    proxy.target = reset.endpoint;
+    proxy.disconnect();
+    for (const watcher of watchers) {
+      const failure = watcher[Symbol.asyncIterator]().next();
+      await assert.rejects(failure, CompactedError);
+      await assert.rejects(failure, /rolled back to revision 2, but the watch had reached 4/);
+    }
+    assert.equal((await leaders.next()).value?.value, "new");
+  });
+
+  it("continues on a member that only lags", { timeout }, async () => {
+    await using server = await scripted({
+      "KV/Range": (call) => call.respond(encode(wire.RangeResponseSchema, { header: { revision: 5n } })),
+      "Watch/Watch": (call) => {
+        call.write(encode(wire.WatchResponseSchema, { header: { revision: 3n }, created: true }));
+        call.write(encode(wire.WatchResponseSchema, { events: [{ kv: { mod_revision: 6n } }] }));
+      },
+    });
+    await using client = await connectTo(server.url);
+    const { value } = await (await client.watch("k"))[Symbol.asyncIterator]().next();
+    assert.equal(value?.kv.modRevision, 6n);
   });
 
   it("stops receiving while it is not read", { timeout }, async () => {

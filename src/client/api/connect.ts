@@ -3,7 +3,7 @@ import { GrpcCode } from "../../errors/etcd-error.ts";
 import type { CallChannel } from "../call-channel.ts";
 import { ClientError, ConnectionError } from "../client-error.ts";
 import { memberList } from "../methods/cluster.ts";
-import { RpcClient, type User } from "../rpc-client.ts";
+import { checkToken, RpcClient, type User } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
 import { check, checkOptions, type Rule, type Rules, rule } from "./arguments.ts";
 import { EtcdClient } from "./etcd-client.ts";
@@ -63,6 +63,7 @@ export function connectOptionsOf(target: ConnectOptions | string | readonly stri
   const options = (isEndpoints ? { endpoints: target } : target) as ConnectOptions;
   checkOptions(options, connectRules);
   const { user, token } = options;
+  if (typeof token === "string") checkToken("options.token", token);
   if (user === undefined) return options;
   if (token !== undefined) throw new TypeError("expected either options.user or options.token, got both");
   check("options.user.name", user.name, rule.string);

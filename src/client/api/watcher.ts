@@ -45,6 +45,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   readonly #signal: AbortSignal | undefined;
   readonly #closed: AbortController;
   readonly #watch: Watch;
+  #hasLoop = false;
 
   private constructor(
     space: Keyspace,
@@ -60,6 +61,8 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
       key: keys.key,
       rangeEnd: keys.range_end,
       startRevision: revision + 1n,
+      // The caller's start revision may be in the future.
+      knownRevision: options.startRevision ? 0n : revision,
       prevKv: options.previous ?? false,
       progressNotify: true,
     });
@@ -100,12 +103,16 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
 
   /**
    * Yields each event in order.
-   * @throws CompactedError if the next events have been compacted.
+   * @throws CompactedError if the next events have been compacted, or the cluster has been rolled back.
+   * @throws TypeError if another loop is reading this watcher.
    * @throws ClientError if the server cancels the watch for another reason, such as a revoked permission.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void, undefined> {
     const { signal: closed } = this.#closed;
     const space = this.#space;
+    if (this.#hasLoop && !closed.aborted)
+      throw new TypeError("expected one loop per watcher, got a second one");
+    this.#hasLoop = true;
     try {
       for await (const { events, failure } of this.#watch) {
         if (failure !== undefined && !closed.aborted) throw failure;

@@ -6,7 +6,7 @@ import type { PlainInit } from "../../codec/message-table.ts";
 import { errors } from "../../errors/table.ts";
 import type { RangeRequest, RangeResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Event, KeyValue } from "../../gen/tables/mvccpb/kv.ts";
-import { ClientError, LeaseLostError } from "../client-error.ts";
+import { ClientError, CompactedError, LeaseLostError } from "../client-error.ts";
 import { range, txn } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";
 import { prefixEnd } from "../prefix-end.ts";
@@ -57,8 +57,7 @@ export class Queue {
       if (modRevision !== reported) yield head;
       reported = modRevision;
       const keys = first ? { key: first.key } : { key: this.prefix, rangeEnd: prefixEnd(this.prefix) };
-      const startRevision = head.header!.revision + 1n;
-      const event = await this.nextEvent({ ...keys, startRevision }, options, ({ kv }) => this.has(kv!));
+      const event = await this.nextEvent(keys, head.header!.revision, options, ({ kv }) => this.has(kv!));
       if (event === undefined || event.type === deleted) head = await this.head(options);
       else {
         const header = { ...head.header!, revision: event.kv!.mod_revision };
@@ -68,18 +67,20 @@ export class Queue {
   }
 
   /**
-   * Waits for the first event that `matches`. Returns undefined if the history has been compacted, in which
-   * case the caller must read the current state.
+   * Waits for the first event after `revision` that `matches`. Returns undefined if the history has been compacted
+   * or rolled back, in which case the caller must read the current state.
    */
   async nextEvent(
-    keys: WatchRange,
+    keys: Pick<WatchRange, "key" | "rangeEnd">,
+    revision: bigint,
     { signal, requireLeader = false }: RequestOptions,
     matches: (event: Event) => boolean,
   ): Promise<Event | undefined> {
     const watcher = new Watcher(this.client, { requireLeader, signal });
     try {
-      for await (const { events, failure, compactRevision } of watcher.watch(keys)) {
-        if (compactRevision !== 0n) return undefined;
+      const watch = watcher.watch({ ...keys, startRevision: revision + 1n, knownRevision: revision });
+      for await (const { events, failure } of watch) {
+        if (failure instanceof CompactedError) return undefined;
         if (failure !== undefined) throw failure;
         const event = events.find(matches);
         if (event !== undefined) return event;
@@ -124,11 +125,7 @@ export class QueueEntry {
       }
       if (!waits) return false;
       // Watching only the immediate predecessor wakes one waiter per release.
-      await this.#queue.nextEvent(
-        { key: predecessor.key, startRevision: revision + 1n },
-        options,
-        isDeletion,
-      );
+      await this.#queue.nextEvent({ key: predecessor.key }, revision, options, isDeletion);
     }
   }
 
@@ -183,7 +180,7 @@ export class QueueEntry {
   async waitForDeletion(options: RequestOptions): Promise<void> {
     const { key } = this;
     for (let { revision } = this; ; ) {
-      if (await this.#queue.nextEvent({ key, startRevision: revision + 1n }, options, isDeletion)) return;
+      if (await this.#queue.nextEvent({ key }, revision, options, isDeletion)) return;
       throwIfContextDone(options);
       const { kvs, header } = await this.#queue.client.unary(range, { key }, options);
       if (kvs[0]?.create_revision !== this.createRevision) return;
