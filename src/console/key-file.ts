@@ -28,6 +28,10 @@ interface Line {
   readonly encoding?: "base64";
 }
 
+const lineFields = ["key", "value", "encoding"];
+/** The fields of etcd's `KeyValue`. Only the key and the value are imported. */
+const printedFields = ["key", "value", "create_revision", "mod_revision", "version", "lease"];
+
 /** Returns one JSON array element per key. */
 export function fileLines(keys: readonly KeyAndValue[]): string[] {
   return keys.map(({ key, value }) => {
@@ -69,8 +73,17 @@ export function keysOf(parsed: unknown): KeyAndValue[] {
   const isPrinted = lines === printed;
   const seen = new Set<string>();
   return lines.map((line: Partial<Line> | null, i) => {
-    const invalid = (field: keyof Line, problem: string) =>
+    const invalid = (field: string, problem: string) =>
       new KeyFileError(`entry ${i + 1} ${problem}`, [...(isPrinted ? ["kvs"] : []), i, field]);
+    const fields = isPrinted ? printedFields : lineFields;
+    const isObject = typeof line === "object" && line !== null && !Array.isArray(line);
+    const unknown = Object.keys(isObject ? line : {}).find((field) => !fields.includes(field));
+    if (unknown !== undefined) {
+      throw invalid(
+        unknown,
+        `has the unknown field ${JSON.stringify(unknown)}, expected only ${fields.join(", ")}`,
+      );
+    }
     const found = keyIn(line, isPrinted, invalid);
     if (seen.has(found.key)) throw invalid("key", "has a duplicate key, expected each key once");
     seen.add(found.key);

@@ -41,6 +41,11 @@ describe("a seed file", () => {
       ['[\n{"key": "a", "value": ""},\n{"key": "b"}\n]', ':3:1: entry 2 needs a "key" and a "value"'],
       ['[\n{"key": "a", "value": ""},\n{"key": "a", "value": ""}\n]', ":3:9: entry 2 has a duplicate key"],
       ['[\n{"key": "a", "value": ""}\n{"key": "b", "value": ""}\n]', ":3:1: expected YAML or JSON"],
+      [
+        "- key: a\n  value: Yg==\n  encodng: base64\n",
+        ':3:12: entry 1 has the unknown field "encodng", expected only key, value, encoding',
+      ],
+      ['{"kvs": [\n{"key": "YQ==", "lease": 1, "ttl": 5}]}', ':2:36: entry 1 has the unknown field "ttl"'],
       ['{"kvs": [\n{"key": "?"}]}', ":2:9: entry 1 is not valid base64"],
       [Buffer.from("- key: a\n  value: \xff\n", "latin1"), ":2: expected UTF-8"],
     ] as const) {
