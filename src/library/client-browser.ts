@@ -23,5 +23,5 @@ export async function connect(target: ConnectOptions | string | readonly string[
     return origin + pathname.replace(/\/$/, "");
   });
   const expected = "a server that offers gRPC-web, such as etclite, and allows this page's origin (--cors)";
-  return openClient(new WebChannel(urls), options, expected);
+  return openClient(new WebChannel(urls), options, () => expected);
 }

@@ -186,6 +186,12 @@ describe("a write", () => {
     const stop = new AbortController();
     respond = () => stop.abort();
     await assert.rejects(client.kv.put("k", "v", { signal: stop.signal }), OutcomeUnknownError);
+    respond = (call) => call.fail(errors.timeout());
+    await assert.rejects(client.kv.put("k", "v"), /request timed out; the write may have been applied$/);
+    await assert.rejects(
+      client.kv.putJson("k", { n: 1n }),
+      /must be serializable as JSON, without .*bigints/,
+    );
   });
 
   it("is retried while there is no leader, and times out unsent without a connection", {

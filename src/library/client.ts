@@ -40,9 +40,8 @@ export async function connect(target: ConnectOptions | string | readonly string[
   const given = connectOptionsOf(target);
   const options = given.endpoints === undefined ? await withEnvironment(given) : given;
   const tls = options.tls && (await tlsOf(options.tls));
-  const endpoints = splitEndpoints(options.endpoints!).map((endpoint) =>
-    normalize(endpoint, tls !== undefined),
-  );
+  const tlsSource = tls && (given.tls ? "options.tls" : `ETCDCTL_${tls.ca ? "CACERT" : "CERT"}`);
+  const endpoints = splitEndpoints(options.endpoints!).map((endpoint) => normalize(endpoint, tlsSource));
   const channel = new Channel(endpoints, {
     tls,
     keepAlive: endpoints.length > 1 ? failoverKeepAlive : singleKeepAlive,
@@ -50,15 +49,35 @@ export async function connect(target: ConnectOptions | string | readonly string[
     maxRetryMs: 2_000,
     ...(options.maxRequestBytes !== undefined && { maxSendBytes: options.maxRequestBytes }),
   });
-  const security = tls || endpoints[0]!.startsWith("https:") ? "with" : "without";
-  return openClient(channel, options, `the client port of a running etcd or etclite, ${security} TLS`);
+  const isSecure = tls !== undefined || endpoints[0]!.startsWith("https:");
+  const server = `the client port of a running etcd or etclite, ${isSecure ? "with" : "without"} TLS`;
+  return openClient(channel, options, (problem) => (isSecure && expectedOfTls(problem, tls)) || server);
 }
 
-function normalize(endpoint: string, hasTls: boolean): string {
+/** Names the TLS option that can fix a connection error, which has Go's text. */
+function expectedOfTls(problem: string, tls: ConnectionOptions | undefined): string | undefined {
+  if (problem.includes("signed by unknown authority"))
+    return "tls.ca (or ETCDCTL_CACERT) to contain the CA that signed the server's certificate";
+  if (
+    /x509: (certificate is (not )?valid for|cannot validate certificate for|certificate relies)/.test(problem)
+  )
+    return "the endpoint's host, or tls.serverName, to be a name in the server's certificate";
+  if (problem.includes("failed to verify certificate"))
+    return "a valid server certificate, signed by a CA in tls.ca (or ETCDCTL_CACERT)";
+  // In TLS 1.3, the server rejects a client certificate after the handshake, and not always with an alert.
+  if (!/reading server preface|alert.*(certificate|unknown.?ca)/i.test(problem)) return undefined;
+  return tls?.cert === undefined
+    ? "tls.cert and tls.key (or ETCDCTL_CERT and ETCDCTL_KEY), if the server requires a client certificate"
+    : "tls.cert (or ETCDCTL_CERT) to be a valid certificate from a CA that the server trusts";
+}
+
+/** @param tlsSource The option or variable that enables TLS, if any. */
+function normalize(endpoint: string, tlsSource: string | undefined): string {
+  const hasTls = tlsSource !== undefined;
   if (/^unixs?:./.test(endpoint)) return endpoint;
   const { protocol, hostname, port } = endpointUrl(endpoint, hasTls ? "https:" : "http:");
   if (hasTls && protocol === "http:") {
-    throw new TypeError(`TLS options are set, so an https:// endpoint was expected, got "${endpoint}"`);
+    throw new TypeError(`${tlsSource} is set, so an https:// endpoint was expected, got "${endpoint}"`);
   }
   return `${protocol}//${hostname}:${port || (protocol === "http:" ? 80 : 443)}`;
 }

@@ -76,7 +76,14 @@ export function int64Of(name: string, value: bigint | number, kind: Rule = rule.
 
 /** @throws TypeError if JSON cannot represent `value`. */
 export function jsonOf(value: unknown): string {
-  const text: string | undefined = JSON.stringify(value);
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(value);
+  } catch (cause) {
+    if (!(cause instanceof TypeError)) throw cause;
+    const expected = "serializable as JSON, without cycles or bigints (convert a bigint with String())";
+    throw new TypeError(`value must be ${expected}: ${cause.message}`, { cause });
+  }
   if (text === undefined) throw new TypeError(`value must be serializable as JSON, got ${describe(value)}`);
   return text;
 }

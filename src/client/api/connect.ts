@@ -88,12 +88,12 @@ export function endpointUrl(endpoint: string, defaultScheme: string): URL {
 
 /**
  * Returns a client once one endpoint has responded and accepted the credentials. Closes the channel on failure.
- * @param expected Describes the server that the channel needs, for the error message.
+ * @param expected Describes what the channel needs, given the connection error, for the error message.
  */
 export async function openClient(
   channel: CallChannel,
   options: ConnectOptions,
-  expected: string,
+  expected: (problem: string) => string,
 ): Promise<EtcdClient> {
   const { user, token, timeoutMs, connectTimeoutMs = defaultConnectTimeoutMs, signal } = options;
   const rpc = new RpcClient(channel, { user, token });
@@ -119,6 +119,9 @@ export async function openClient(
     const last = (error.cause as Error | undefined)?.message ?? connectError ?? "no response";
     const problem = isTimeout ? ` within ${connectTimeoutMs} ms: ${last}` : `: ${error.text}`;
     const endpoints = channel.endpoints.join(", ");
-    throw new ConnectionError(`cannot connect to ${endpoints}${problem}; expected ${expected}`, error);
+    throw new ConnectionError(
+      `cannot connect to ${endpoints}${problem}; expected ${expected(problem)}`,
+      error,
+    );
   }
 }

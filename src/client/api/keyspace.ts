@@ -1,6 +1,6 @@
 /** What all parts of the public API share: the connection, the namespace prefix and the default timeout. */
 import type { PlainInit } from "../../codec/message-table.ts";
-import { GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { KeyValue as KeyValueFields } from "../../gen/tables/mvccpb/kv.ts";
 import { ClientError, OutcomeUnknownError, TimeoutError } from "../client-error.ts";
@@ -99,7 +99,13 @@ export class Keyspace {
 
   /** Converts the error of a canceled or expired call to the form that the public API documents. */
   failure(error: unknown, { signal, timeoutMs }: RequestOptions): unknown {
-    if (!(error instanceof ClientError) || error instanceof OutcomeUnknownError) return error;
+    if (!(error instanceof ClientError)) return error;
+    if (error instanceof OutcomeUnknownError) {
+      // `ctl` shares the RPC layer and prints etcdctl's text, so only this API extends the message.
+      const { code, text, reason, cause } = error;
+      const status = new EtcdError(code, text, { cause, ...(reason && { reason }) });
+      return new OutcomeUnknownError(status, `${text}; the write may have been applied`);
+    }
     if (error.code === GrpcCode.canceled && signal?.aborted) return signal.reason;
     if (error.code !== GrpcCode.deadlineExceeded || error instanceof TimeoutError) return error;
     const problem =

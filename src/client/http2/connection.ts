@@ -134,7 +134,10 @@ export class ClientConnection {
     );
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
     socket.on("error", (error) => this.#end(readError(error)));
-    socket.on("close", () => this.#end(readError(new Error("EOF"))));
+    const onClose = (): void => this.#end(readError(socket.errored ?? new Error("EOF")));
+    socket.on("close", onClose);
+    // On Deno, a TLS alert that arrives with the end of the handshake has already destroyed the socket.
+    if (socket.destroyed) queueMicrotask(onClose);
     socket.on("drain", () => {
       this.#output.onDrain();
       this.#resumeSending();
@@ -418,7 +421,10 @@ function goawayName(code: number): string {
 
 function readError(error: Error): EtcdError {
   const code = (error as { code?: string }).code;
-  const alert = /ALERT_([A-Z_]+)/.exec(error.message)?.[1];
+  // The formats of BoringSSL (Bun), OpenSSL (Node) and rustls (Deno).
+  const alert = /(?:ALERT_|(?:tls|ssl)\w* alert |fatal alert: )([A-Za-z_ ]+)/
+    .exec(error.message)?.[1]
+    ?.replaceAll(/(?<=[a-z])(?=[A-Z])/g, " ");
   const detail =
     code === "ECONNRESET"
       ? "read: connection reset by peer"

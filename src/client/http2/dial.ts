@@ -69,7 +69,6 @@ function waitForSocket<S extends Socket>(
     };
     const fail = (error: Error): void => {
       cleanUp();
-      socket.on("error", () => {});
       socket.destroy();
       reject(new Error(formatError(error), { cause: error }));
     };
@@ -79,6 +78,8 @@ function waitForSocket<S extends Socket>(
       cleanUp();
       resolve(socket);
     };
+    // An error can follow `event` before the caller has the socket. It is then available as `socket.errored`.
+    socket.on("error", () => {});
     socket.once("error", fail);
     socket.once("close", onClose);
     socket.once(event, onReady);

@@ -1,0 +1,62 @@
+/** The errors of "etclite/client" when TLS is misconfigured. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, before, describe, it } from "node:test";
+import { parseEndpoint } from "../client/endpoint.ts";
+import { ClientConnection } from "../client/http2/connection.ts";
+import { dial } from "../client/http2/dial.ts";
+import { EtcdCluster } from "../embed/local/cluster.ts";
+import { connect, type TlsOptions } from "./client.ts";
+
+describe("a TLS failure", { timeout: 120_000 }, () => {
+  let cluster: EtcdCluster;
+  const pem = (name: string) => readFileSync(cluster.env[`ETCD_${name}`]!, "utf8");
+  before(async () => {
+    cluster = await EtcdCluster.start({ members: 1, tls: true, clientCertAuth: true });
+  });
+  after(() => cluster.close());
+
+  it("names the option to change", async () => {
+    const cases: [TlsOptions, RegExp][] = [
+      [{}, /unknown authority.*; expected tls\.ca /],
+      [{ ca: pem("CACERT"), serverName: "other" }, /; expected .*tls\.serverName/],
+      [{ ca: pem("CACERT") }, /; expected tls\.cert and tls\.key /],
+    ];
+    for (const [tls, expected] of cases) {
+      let message = "no response";
+      // On a loaded host, the timeout can pass before the handshake fails.
+      for (let connectTimeoutMs = 150; message.includes("no response"); connectTimeoutMs *= 2) {
+        message = await connect({ endpoints: cluster.endpoints, tls, connectTimeoutMs }).then(
+          () => "connected",
+          String,
+        );
+      }
+      assert.match(message, expected);
+      assert.doesNotMatch(message, /SSL routines/);
+    }
+  });
+
+  it("is reported in Go's words if the alert precedes the HTTP/2 connection", async () => {
+    const tls = { ca: pem("CACERT"), cert: pem("CERT"), key: pem("KEY") };
+    for (const text of [
+      "received fatal alert: CertificateRequired",
+      "error:0A00045C:SSL routines:ssl3_read_bytes:tlsv13 alert certificate required:file.c:1:SSL alert number 116",
+    ]) {
+      const socket = await dial(parseEndpoint(cluster.endpoints[0]!), { tls, timeoutMs: 60_000 });
+      await new Promise((resolve) => socket.destroy(new Error(text)).once("close", resolve));
+      const { ready } = new ClientConnection(socket, { timeMs: 0, timeoutMs: 0 }, () => {});
+      await assert.rejects(ready, /remote error: tls: certificate required$/);
+    }
+  });
+
+  it("names the variable that conflicts with an http endpoint", async () => {
+    process.env["ETCDCTL_ENDPOINTS"] = "http://127.0.0.1:1";
+    process.env["ETCDCTL_CACERT"] = cluster.env["ETCD_CACERT"];
+    try {
+      await assert.rejects(connect(), /ETCDCTL_CACERT is set, so an https/);
+    } finally {
+      delete process.env["ETCDCTL_ENDPOINTS"];
+      delete process.env["ETCDCTL_CACERT"];
+    }
+  });
+});
