@@ -3,7 +3,7 @@ import { nearMiss } from "../lib/near-miss.ts";
 import { entries, type FieldName, fieldOfFlag, options } from "./config.ts";
 import { type GoFlag, readGoFlags, type UsageError } from "./go-flags.ts";
 import type { Kind } from "./option.ts";
-import { type Plain, parseValue } from "./parse-value.ts";
+import { expectationOf, type Plain, parseValue } from "./parse-value.ts";
 import { adviceFor, ignoredFlags, type LegacySetting, replacementOf } from "./removed-flags.ts";
 
 export interface CommandLine {
@@ -76,7 +76,8 @@ export function adviceOn(error: UsageError, args: readonly string[]): string | u
     return near && `did you mean --${near}?`;
   }
   if (error.flag === "initial-cluster-state" && args.some((arg) => /(^|=)standby$/.test(arg))) return standby;
-  return undefined;
+  const field = fieldOfFlag(error.flag);
+  return expectationOf(field ? options[field].kind : replacementOf(error.flag)?.kind);
 }
 
 /** Lists all removed flags at once, so that the operator does not need one restart per flag. */

@@ -3,7 +3,7 @@ import { goQuote } from "../lib/go-quote.ts";
 import { put } from "./command-line.ts";
 import { ConfigError, entries, type FieldName, fieldOfFlag, type Notice, options } from "./config.ts";
 import { variableOf } from "./option.ts";
-import { type Plain, parseValue } from "./parse-value.ts";
+import { expectationOf, type Plain, parseValue } from "./parse-value.ts";
 import { redacted, redactValue } from "./redact.ts";
 import {
   adviceFor,
@@ -54,14 +54,16 @@ export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<str
     const field = fieldOfFlag(flag);
     const replacement = replacementOf(flag);
     const fields = { "variable-name": variable, "variable-value": redactValue(flag, text) };
+    const kind = field ? options[field].kind : replacement?.kind;
     try {
-      const kind = field ? options[field].kind : replacement?.kind;
       const value = kind && parseValue(kind, text);
       if (field && value !== undefined) put(values, field, value);
       if (replacement && value !== undefined) old.set(variable, { replacement, value });
     } catch (cause) {
       const quoted = goQuote(redactValue(flag, text));
-      errors.push(`invalid value ${quoted} for ${variable}: ${(cause as Error).message}`);
+      const expected = expectationOf(kind);
+      const reason = `${(cause as Error).message}${expected ? `; ${expected}` : ""}`;
+      errors.push(`invalid value ${quoted} for ${variable}: ${reason}`);
       continue;
     }
     given.push(flag);

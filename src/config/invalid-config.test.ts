@@ -287,9 +287,15 @@ describe("invalid values in a file are reported with their location", () => {
 
 describe("an invalid environment variable exits with status 1", () => {
   const cases: [Record<string, string>, string][] = [
-    [{ ETCD_HEARTBEAT_INTERVAL: "abc" }, 'invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: parse error'],
+    [
+      { ETCD_HEARTBEAT_INTERVAL: "abc" },
+      'invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: parse error; expected a whole number of milliseconds, or a duration such as 2s (units: ms, s, m, h, d)',
+    ],
     [{ ETCD_PRE_VOTE: "maybe" }, 'invalid value "maybe" for ETCD_PRE_VOTE: parse error'],
-    [{ ETCD_CORRUPT_CHECK_TIME: "5" }, 'invalid value "5" for ETCD_CORRUPT_CHECK_TIME: parse error'],
+    [
+      { ETCD_CORRUPT_CHECK_TIME: "5" },
+      'invalid value "5" for ETCD_CORRUPT_CHECK_TIME: parse error; expected a duration such as 1m30s (units: ms, s, m, h, d)',
+    ],
     [
       { ETCD_LISTEN_CLIENT_URLS: "http://x" },
       'invalid value "http://x" for ETCD_LISTEN_CLIENT_URLS: URL address does not have the form "host:port": http://x',
@@ -319,6 +325,14 @@ describe("hints added to etcd's errors", () => {
       await advice("--name=a", "--enable-v2=true", "--experimental-max-learners=2", "-debug"),
       "--enable-v2 is not in etcd 3.7: the v2 API was removed; remove it\n" +
         "--debug is not in etcd 3.7: use --log-level=debug",
+    );
+  });
+
+  it("name the expected units", async () => {
+    assert.match((await advice("--quota-backend-bytes", "8gib")) ?? "", /bytes, or a size such as 8GiB/);
+    assert.match(
+      (await advice("--election-timeout", "2sec")) ?? "",
+      /milliseconds, or a duration such as 2s/,
     );
   });
 

@@ -13,7 +13,7 @@ import {
   parseGoInteger,
 } from "../lib/go-number.ts";
 import { goQuote } from "../lib/go-quote.ts";
-import { parseBytes, type Unit } from "../lib/units.ts";
+import { durationExpectation, integerExpectation, parseBytes, type Unit } from "../lib/units.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
 import type { GoInteger, Kind } from "./option.ts";
 
@@ -64,6 +64,12 @@ export function parseValue(kind: Kind, text: string): Plain | undefined {
       parseFeatureGates(text);
       return text;
   }
+}
+
+/** Describes the valid values of `kind`, if Go's error for an invalid one does not. */
+export function expectationOf(kind: Kind | undefined): string | undefined {
+  if (kind?.type === "integer") return integerExpectation(kind.unit);
+  return kind?.type === "duration" ? durationExpectation : undefined;
 }
 
 function parseInteger(go: GoInteger, text: string, unit: Unit | undefined): number {

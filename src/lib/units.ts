@@ -45,3 +45,14 @@ function durationMs(text: string): number {
     return Number.NaN;
   }
 }
+
+/** Describes the valid values of an integer setting that counts `unit`, for an error message. */
+export function integerExpectation(unit: Unit | undefined): string {
+  if (unit === undefined) return "expected an integer";
+  const { kind, example } = units[unit];
+  const suffixes = kind === "size" ? "kB, MB, GB, TB, KiB, MiB, GiB, TiB" : durationSuffixes;
+  return `expected a whole number of ${unit}, or a ${kind} such as ${example} (units: ${suffixes})`;
+}
+
+const durationSuffixes = "ms, s, m, h, d";
+export const durationExpectation = `expected a duration such as 1m30s (units: ${durationSuffixes})`;

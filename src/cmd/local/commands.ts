@@ -69,7 +69,11 @@ export function runLocal(
   output: CommandOutput,
 ): Promise<number> {
   const commandArgs = subcommand === "run" ? insertCommandSeparator(args) : args;
-  return runCommand(localCommands, [subcommand, ...commandArgs], output, { helpFooter: "", isBrief: true });
+  return runCommand(localCommands, [subcommand, ...commandArgs], output, {
+    helpFooter: "",
+    isBrief: true,
+    isNative: true,
+  });
 }
 
 /**

@@ -59,16 +59,17 @@ export const memberHelp = 'MEMBER is a name such as m1, or "leader" or "follower
 
 const nameOf = ({ use }: Control): string => use.split(" ", 1)[0]!;
 
+/** Returns the error message for a command that does not exist. */
+export const unknownControl = (name: string | undefined): string =>
+  `unknown command ${JSON.stringify(name)}, expected ${controls.map(nameOf).join(", ")}`;
+
 /**
  * Runs a command and resolves to its output.
  * @throws ConfigError if the command is invalid or does not apply to the cluster.
  */
 export async function runControl(cluster: EtcdCluster, [name, ...args]: readonly string[]): Promise<string> {
   const control = controls.find((known) => nameOf(known) === name);
-  if (control === undefined)
-    throw new ConfigError(
-      `unknown command ${JSON.stringify(name)}, expected ${controls.map(nameOf).join(", ")}`,
-    );
+  if (control === undefined) throw new ConfigError(unknownControl(name));
   const parameters = control.use.split(" ").slice(1);
   const required = parameters.filter((parameter) => !parameter.startsWith("["));
   if (args.length < required.length || args.length > parameters.length)

@@ -6,7 +6,7 @@ import { silentLogger } from "../../lib/logger.ts";
 import { untilStopped } from "../until-stopped.ts";
 import { advertise } from "./control-client.ts";
 import { openControlServer } from "./control-server.ts";
-import { exportCommands } from "./controls.ts";
+import { exportCommands, unknownControl } from "./controls.ts";
 import { clusterOptions, describeError } from "./settings.ts";
 import { readCommands } from "./terminal.ts";
 
@@ -21,7 +21,8 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
     output.err(`etclite dev: ${message}\n`);
     return 1;
   };
-  if (args.length > 0) return fail(`unexpected argument: ${args[0]} (use etclite run to run a command)`);
+  if (args.length > 0)
+    return fail(`${unknownControl(args[0])} (Ctrl+C stops the cluster; etclite run runs other commands)`);
   const stop = untilStopped(silentLogger);
   const onFatal = (error: Error) => {
     fail(`a member failed: ${error.message}`);

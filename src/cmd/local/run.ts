@@ -11,6 +11,10 @@ import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn
  */
 const internalFailureStatus = 125;
 
+/** Inherited values of these variables describe another cluster, and would keep the command from connecting. */
+const clientVariable =
+  /^ETCD(CTL)?_(CACERT|CERT|KEY|USER|USERNAME|PASSWORD|ROOT_PASSWORD)$|^ETCDCTL_DISCOVERY_SRV$/;
+
 export async function runWithServer({ flags, args, output }: CommandCall): Promise<number> {
   const fail = (message: string, status: number): number => {
     output.err(`etclite run: ${message}\n`);
@@ -35,7 +39,8 @@ export async function runWithServer({ flags, args, output }: CommandCall): Promi
   }
   try {
     if (signals.early) return statusOfSignal(signals.early);
-    const env = { ...process.env, ...cluster.env };
+    const inherited = Object.entries(process.env).filter(([name]) => !clientVariable.test(name));
+    const env = { ...Object.fromEntries(inherited), ...cluster.env };
     const status = await spawnCommand(args, env, signals);
     return isBroken && status === 0 ? internalFailureStatus : status;
   } catch (error) {

@@ -1,6 +1,6 @@
 /** The flags of `etclite run` and `etclite dev`. */
 import { resolve } from "node:path";
-import { readCommandLine } from "../../config/command-line.ts";
+import { adviceOn, readCommandLine } from "../../config/command-line.ts";
 import { ConfigError, entries } from "../../config/config.ts";
 import type { SettingsInput } from "../../config/from-object.ts";
 import { UsageError } from "../../config/go-flags.ts";
@@ -123,7 +123,12 @@ function serverSettings(flags: FlagValues): Omit<SettingsInput, "logLevel"> {
     .flatMap(({ name, kind }) =>
       (kind === "bool" ? [flags.text(name)] : flags.strings(name)).map((value) => `--${name}=${value}`),
     );
-  return Object.fromEntries(readCommandLine(args).values);
+  try {
+    return Object.fromEntries(readCommandLine(args).values);
+  } catch (error) {
+    const advice = error instanceof UsageError && adviceOn(error, args);
+    throw advice ? new ConfigError(`${error.message}; ${advice}`) : error;
+  }
 }
 
 function parseUsers(users: readonly string[], grants: readonly string[]): ClusterUser[] {

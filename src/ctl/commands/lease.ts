@@ -1,6 +1,6 @@
 /** `lease grant`, `revoke`, `timetolive`, `list` and `keep-alive`. */
 import * as methods from "../../client/methods/lease.ts";
-import { parseQuantity } from "../../lib/units.ts";
+import { integerExpectation, parseQuantity } from "../../lib/units.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, ExitCode, orExit } from "../exit.ts";
 import { parseInteger, parseLeaseId } from "../words.ts";
@@ -13,7 +13,9 @@ export async function grant(call: CtlCall): Promise<undefined> {
   try {
     TTL = parseQuantity(arg, "seconds") ?? parseInteger(arg, 10);
   } catch (error) {
-    return badArguments(`bad TTL (${(error as Error).message})`);
+    // For an argument that is not even a quantity, the output equals etcdctl's.
+    const hint = /^\d/.test(arg) ? `; ${integerExpectation("seconds")}` : "";
+    return badArguments(`bad TTL (${(error as Error).message})${hint}`);
   }
   const client = await call.client();
   const response = await orExit(

@@ -40,6 +40,8 @@ export interface CommandStyle {
   readonly helpFooter?: string;
   /** Prints usage errors once instead of twice. */
   readonly isBrief?: boolean;
+  /** The tool has no counterpart in etcd: it rejects abbreviated commands, and adds hints to flag errors. */
+  readonly isNative?: boolean;
 }
 
 export interface CommandCall {
@@ -70,7 +72,7 @@ export async function runCommand(
   output: CommandOutput,
   style: CommandStyle = {},
 ): Promise<number> {
-  const { path, rest } = find(root, argv);
+  const { path, rest } = find(root, argv, style.isNative);
   const command = path.at(-1)!;
   const known = [...flagsOf(path), helpFlag(nameOf(command))];
   const hasHelpFlag = rest.includes("-h") || rest.includes("--help");
@@ -86,7 +88,8 @@ export async function runCommand(
     parsed = parseArgv(rest, known);
   } catch (error) {
     if (!(error instanceof FlagError)) throw error;
-    return reject(error.message, path, output, style);
+    const hint = style.isNative && error.hint ? `; ${error.hint}` : "";
+    return reject(error.message + hint, path, output, style);
   }
   const { values, args } = parsed;
   if (values.bool("help") || command.run === undefined) {
@@ -181,7 +184,7 @@ function suggestCommands(arg: string, root: Command): string[] {
 }
 
 /** Resolves the subcommand path, skipping flags and their values. */
-function find(root: Command, argv: readonly string[]): { path: Path; rest: string[] } {
+function find(root: Command, argv: readonly string[], isExact = false): { path: Path; rest: string[] } {
   let path: Path = [root];
   const rest: string[] = [];
   for (let i = 0; i < argv.length; i++) {
@@ -192,7 +195,7 @@ function find(root: Command, argv: readonly string[]): { path: Path; rest: strin
       if (takesNext(arg, flagsOf(path)) && i + 1 < argv.length) rest.push(argv[++i]!);
       continue;
     }
-    const next = childOf(path.at(-1)!, arg);
+    const next = childOf(path.at(-1)!, arg, isExact);
     if (next === undefined) return { path, rest: [...rest, ...argv.slice(i)] };
     path = [...path, next];
   }
@@ -210,11 +213,11 @@ function takesNext(arg: string, flags: readonly Flag[]): boolean {
   return flag === undefined || flag.kind !== "bool";
 }
 
-/** Returns the subcommand that `arg` names, either in full or by a unique prefix. */
-function childOf(command: Command, arg: string): Command | undefined {
+/** Returns the subcommand that `arg` names, in full or, unless `isExact`, by a unique prefix. */
+function childOf(command: Command, arg: string, isExact: boolean): Command | undefined {
   const commands = command.commands ?? [];
   const named = commands.find((child) => nameOf(child) === arg);
-  if (named !== undefined) return named;
+  if (named !== undefined || isExact) return named;
   const matches = commands.filter((child) => !child.isHidden && nameOf(child).startsWith(arg));
   return matches.length === 1 ? matches[0] : undefined;
 }

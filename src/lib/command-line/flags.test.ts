@@ -86,7 +86,8 @@ describe("flags", () => {
       [["--timeout", "5"], 'invalid argument "5" for "--timeout" flag: time: missing unit in duration "5"'],
     ];
     for (const [argv, message] of cases) {
-      assert.throws(() => parsed(...argv), new FlagError(message), argv.join(" "));
+      assert.throws(() => parsed(...argv), FlagError, argv.join(" "));
+      assert.throws(() => parsed(...argv), { message }, argv.join(" "));
     }
   });
 

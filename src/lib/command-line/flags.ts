@@ -6,7 +6,8 @@
 import { formatGoDuration, parseGoDuration } from "../go-duration.ts";
 import { goInt64, goUint64, parseGoBool, parseGoInteger } from "../go-number.ts";
 import { goQuote } from "../go-quote.ts";
-import type { Unit } from "../units.ts";
+import { nearMiss } from "../near-miss.ts";
+import { integerExpectation, type Unit } from "../units.ts";
 
 interface FlagBase {
   readonly name: string;
@@ -38,7 +39,15 @@ export type Flag = FlagBase &
   );
 
 /** An invalid command line. The message matches pflag's. */
-export class FlagError extends Error {}
+export class FlagError extends Error {
+  /** What was expected instead, which pflag does not report. */
+  readonly hint: string | undefined;
+
+  constructor(message: string, hint?: string) {
+    super(message);
+    this.hint = hint;
+  }
+}
 
 type FlagValue = string | boolean | bigint | number | readonly string[];
 
@@ -130,7 +139,13 @@ function parseLong(arg: string, rest: string[], flags: readonly Flag[], values: 
   if (name === "" || name.startsWith("-") || name.startsWith("="))
     throw new FlagError(`bad flag syntax: ${arg}`);
   const flag = flags.find((known) => known.name === name);
-  if (flag === undefined) throw new FlagError(`unknown flag: --${name}`);
+  if (flag === undefined) {
+    const near = nearMiss(
+      name,
+      flags.map((known) => known.name),
+    );
+    throw new FlagError(`unknown flag: --${name}`, near && `did you mean --${near}?`);
+  }
   values.set(
     flag,
     equals < 0 ? nextValue(flag, rest, `flag needs an argument: --${name}`) : arg.slice(equals + 1),
@@ -189,7 +204,12 @@ function valueFrom(flag: Flag, text: string): FlagValue {
       if (typeof value === "bigint") return value;
       const reason = value === "syntax" ? "invalid syntax" : "value out of range";
       const parser = flag.kind === "int" ? "ParseInt" : "ParseUint";
-      return reject(flag, text, `strconv.${parser}: parsing ${goQuote(text)}: ${reason}`);
+      return reject(
+        flag,
+        text,
+        `strconv.${parser}: parsing ${goQuote(text)}: ${reason}`,
+        integerExpectation(flag.unit),
+      );
     }
     case "duration":
       try {
@@ -200,9 +220,9 @@ function valueFrom(flag: Flag, text: string): FlagValue {
   }
 }
 
-function reject(flag: Flag, text: string, reason: string): never {
+function reject(flag: Flag, text: string, reason: string, hint?: string): never {
   const name = flag.short === undefined ? `--${flag.name}` : `-${flag.short}, --${flag.name}`;
-  throw new FlagError(`invalid argument ${goQuote(text)} for ${goQuote(name)} flag: ${reason}`);
+  throw new FlagError(`invalid argument ${goQuote(text)} for ${goQuote(name)} flag: ${reason}`, hint);
 }
 
 /** Formats the flag section of a usage text, sorted by name. */

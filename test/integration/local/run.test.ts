@@ -51,6 +51,12 @@ describe("etclite run", () => {
     }
   });
 
+  it("does not pass on the credentials of another cluster", { timeout: 120_000 }, async () => {
+    const stale = ["ETCDCTL_CACERT=a", "ETCDCTL_USER=b", "ETCD_KEY=c", "ETCD_PASSWORD=d", "OTHER=kept"];
+    const script = 'echo "$ETCDCTL_CACERT$ETCDCTL_USER$ETCD_KEY$ETCD_PASSWORD$OTHER"';
+    assert.equal((await exec("env", [...stale, ...main, "run", "sh", "-c", script])).stdout, "kept\n");
+  });
+
   it("forwards signals", { timeout: 120_000 }, async () => {
     const script = "trap 'exit 3' TERM; echo up; while :; do sleep 0.02; done";
     const child = spawn(binary, [...leadingArgs, "run", "sh", "-c", script], {
