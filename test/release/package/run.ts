@@ -38,6 +38,11 @@ await report.check("installs offline as a single package without install scripts
   for (const name of ["preinstall", "install", "postinstall"]) assert.equal(scripts[name], undefined);
 });
 
+await report.check("contains the pages that its README links to", async () => {
+  const read = (path: string) => readFileSync(join(modules, "etclite", path), "utf8");
+  for (const [page] of read("README.md").matchAll(/(?<=\]\()docs\/[^)#]+\.md/g)) assert.ok(read(page));
+});
+
 interface Runtime {
   readonly name: string;
   /** Command that runs a module. */
