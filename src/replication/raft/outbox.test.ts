@@ -197,13 +197,13 @@ describe("the outbox", () => {
     assert.deepEqual(world.cost, { sends: 6, syncs: 3 });
   });
 
-  it("replicates sustained writes to a quorum at once, and to the other members in batches", () => {
+  it("sends sustained writes to every follower at once, with the commit index of the previous write", () => {
     for (const size of [3, 5]) {
       const world = new World(size);
       const { worstMs, sends, syncs } = world.serial((_, done) => world.members[0]!.write(done));
       atMost(worstMs, leaderWriteMs);
-      atMost(sends, 1.25 * (size - 1));
-      atMost(syncs, 0.75 * size);
+      atMost(sends, 2.05 * (size - 1));
+      atMost(syncs, size + 0.01);
       atMost(
         world.until(() => isApplied(world)),
         holdMs + leaderWriteMs,
@@ -211,11 +211,11 @@ describe("the outbox", () => {
     }
   });
 
-  it("delays a write through a follower only while that follower has an append in flight", () => {
+  it("does not delay a write through a follower", () => {
     const world = new World();
     const { worstMs, sends } = world.serial((i, done) => world.members[i % 3]!.write(done));
-    atMost(worstMs, followerWriteMs + diskMs);
-    atMost(sends, 3.6);
+    atMost(worstMs, followerWriteMs);
+    atMost(sends, 5.4);
   });
 
   it("does not wait for a learner or count it toward the quorum", () => {
@@ -244,7 +244,7 @@ describe("the outbox", () => {
     }
   });
 
-  it("sends held entries to a follower whose read needs them", () => {
+  it("sends the commit index to a follower whose read needs it", () => {
     const world = new World();
     world.serial((_, done) => world.members[0]!.write(done));
     for (const follower of [1, 2, 2, 1]) {
@@ -264,19 +264,19 @@ describe("the outbox", () => {
   });
 
   for (const kind of ["read", "write"] as const) {
-    it(`delays one ${kind} when a follower fails, and no later one`, () => {
+    it(`delays ${kind === "read" ? "only one" : "no"} ${kind} when a follower fails`, () => {
       for (const failed of [2n, 3n]) {
         const world = new World();
         const run = () => world.time((done) => world.members[0]![kind](done));
         world.serial((_, done) => world.members[0]![kind](done));
         world.isLost = ({ to }) => to === failed;
-        atMost(run(), holdMs + leaderWriteMs);
+        atMost(run(), (kind === "read" ? holdMs : 0) + leaderWriteMs);
         for (let i = 0; i < 300; i++) atMost(run(), leaderWriteMs);
       }
     });
   }
 
-  it("moves to the follower with the faster disk", () => {
+  it("does not wait for the follower with the slower disk", () => {
     for (const slow of [1, 2]) {
       const world = new World();
       world.serial((_, done) => world.members[0]!.write(done));

@@ -77,12 +77,9 @@ export class Outbox {
   readonly #options: OutboxOptions;
   readonly #writes = new Load();
   readonly #reads = new Load();
-  /** Ordered by acknowledged index, and then by the time of the acknowledgment. */
   #links: Link[] = [];
   /** The voters that responded first to the latest heartbeat that went to all of them. */
   #readQuorum: MemberId[] = [];
-  /** Whether the next entries go to all peers, which shows whose disk and network are the fastest. */
-  #racesNextAppend = false;
   #lastAck: Message | undefined;
   #lastIndex = 0;
   #term = 0;
@@ -143,7 +140,6 @@ export class Outbox {
   /** Call before each Raft tick. Its heartbeats then reach every peer, and a lost acknowledgment can be repeated. */
   tick(): void {
     this.#readQuorum = [];
-    this.#racesNextAppend = true;
     this.#lastAck = undefined;
   }
 
@@ -185,12 +181,7 @@ export class Outbox {
     const link = this.#find(from);
     if (link === undefined) return;
     link.mayHaveWatchers = context.length !== 1 || context[0] !== noWatchers[0];
-    if (index <= link.ackedIndex) return;
-    link.ackedIndex = index;
-    const links = this.#links;
-    let at = links.indexOf(link);
-    for (; at > 0 && links[at - 1]!.ackedIndex < index; at--) links[at] = links[at - 1]!;
-    links[at] = link;
+    link.ackedIndex = Math.max(link.ackedIndex, index);
   }
 
   #addAppend(message: Message, nowMs: number): void {
@@ -266,34 +257,16 @@ export class Outbox {
     for (const entry of message.entries) link.heldBytes += entry.data.length;
   }
 
-  /** Releases the appends that a client or watcher of the peer waits for, and then those that a quorum needs. */
+  /** Releases entries to a peer without an append in flight, and a commit index to a peer whose clients wait for it. */
   #releaseDueAppends(): void {
-    const { lastIndex, confState, hasPendingReads } = this.#options.node;
-    const races = this.#racesNextAppend;
-    let isHolding = false;
+    const { hasPendingReads } = this.#options.node;
     for (const link of this.#links) {
       if (!hasPendingReads) link.heartbeat = undefined;
-      if (link.held.length === 0) continue;
       const { mayHaveWatchers, awaitedIndex, sentIndex, sentCommit } = link;
-      const hasEntries = link.offeredIndex > sentIndex;
-      const needsEntries = hasEntries && (races || mayHaveWatchers || awaitedIndex > sentIndex);
+      const canWriteMore = link.offeredIndex > sentIndex && link.ackedIndex >= sentIndex;
       const canApplyMore = Math.min(link.offeredCommit, sentIndex) > sentCommit;
-      if (hasEntries) this.#racesNextAppend = false;
-      if (needsEntries && link.ackedIndex >= sentIndex) this.#release(link);
-      else if (canApplyMore && (mayHaveWatchers || awaitedIndex > sentCommit)) this.#release(link);
-      else isHolding ||= hasEntries;
-    }
-    if (!isHolding) return;
-    let missing = this.#peersInQuorum;
-    for (const { id, sentIndex } of this.#links) {
-      if (sentIndex >= lastIndex && confState.voters.includes(id)) missing--;
-    }
-    for (const link of this.#links) {
-      if (missing <= 0) return;
-      if (link.held.length === 0 || link.offeredIndex <= link.sentIndex) continue;
-      // A peer with an append in flight gets these entries when it acknowledges that append.
-      if (link.ackedIndex >= link.sentIndex) this.#release(link);
-      if (confState.voters.includes(link.id)) missing--;
+      if (canWriteMore || (canApplyMore && (mayHaveWatchers || awaitedIndex > sentCommit)))
+        this.#release(link);
     }
   }
 
