@@ -13,7 +13,7 @@ const output = {
   },
 };
 
-ignoreHarmlessSignals();
+void ignoreHarmlessSignals();
 const argv = process.argv.slice(2);
 /**
  * Archive formats without links ship an `etclite` launcher, which runs `etcd` with "etclite" as its first
