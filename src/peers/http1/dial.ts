@@ -56,8 +56,6 @@ function connected(
     };
     const fail = (error: Error): void => {
       cleanUp();
-      // A socket may emit further errors while it is destroyed.
-      socket.on("error", () => {});
       socket.destroy();
       reject(error);
     };
@@ -78,6 +76,8 @@ function connected(
       resolve(socket);
     };
     const timer = clock.after(timeoutMs, () => fail(new Error(`dial ${describeAddress(url)}: i/o timeout`)));
+    // A socket can emit errors while it is destroyed, and before the caller has added its own listener.
+    socket.on("error", () => {});
     socket.once("error", onError);
     socket.once("close", onClose);
     socket.once(ready, onReady);
