@@ -14,7 +14,12 @@ import { withProxy } from "./with-proxy.ts";
 describe("watches of different users through the proxy", () => {
   it("end for the user that is deleted and continue for the other", { timeout: 120_000 }, () =>
     withProxy([], async ({ etcd, proxy }) => {
-      const admin = (...args: string[]) => ctl([...args, "--user=root:pw", "--endpoints", etcd.endpoint]);
+      // Password hashing can exceed the default timeouts on a busy host.
+      const flags = ["--user=root:pw", "--dial-timeout=60s", "--command-timeout=60s"];
+      const admin = async (...args: string[]) => {
+        const { status, err } = await ctl([...args, ...flags, "--endpoints", etcd.endpoint]);
+        assert.equal(status, 0, err);
+      };
       for (const name of ["root", "alice"]) {
         await admin("user", "add", `${name}:pw`);
         await admin("user", "grant-role", name, "root");
