@@ -10,7 +10,8 @@ describe("a call to the server in this process", () => {
     const routes = new Map([["/etcdserverpb.KV/Put", stopped]]);
     const cause = new Error("disk I/O error");
     const client = inProcessClient({ routes, failure: () => cause }, undefined);
-    await assert.rejects(client.kv.put("a", "1"), { message: "etcdserver: server stopped", cause });
+    const message = "etcdserver: server stopped; the write may have been applied";
+    await assert.rejects(client.kv.put("a", "1"), { message, cause });
     client.close();
   });
 });
