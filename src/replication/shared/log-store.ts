@@ -1,0 +1,107 @@
+/** The external storage of a shared log. postgres/ implements it, and the simulation has another implementation. See DESIGN.md. */
+
+import type { LogPosition } from "../../codec/raftpb/entry.ts";
+import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
+
+/** Consecutive entries of one term: the unit in which the log is appended, read and trimmed. */
+export interface LogRecord {
+  readonly firstIndex: RaftIndex;
+  readonly lastIndex: RaftIndex;
+  readonly term: Term;
+  /** Opaque to the store. About 1 MiB at most, unless it holds a single larger entry. */
+  readonly data: Uint8Array;
+}
+
+export interface LogRead {
+  /** The cluster to which the log belongs now. It differs if someone has replaced the log. */
+  readonly clusterId: ClusterId;
+  /**
+   * Consecutive durable records. The first one holds the requested index; if the log ends before that index, it is the last
+   * record. Empty only if the requested index has been trimmed.
+   */
+  readonly records: readonly LogRecord[];
+  /** The log's last entry. It covers every append that was acknowledged before the call. */
+  readonly end: LogPosition;
+}
+
+/** A snapshot to store: the state at `position`. */
+export interface NewSnapshot {
+  readonly position: LogPosition;
+  /** At least one part, each opaque to the store and about 1 MiB at most. An error from it is passed through. */
+  readonly parts: AsyncIterable<Uint8Array>;
+}
+
+export interface StoredSnapshot {
+  readonly position: LogPosition;
+  /** The total size of its parts. */
+  readonly bytes: number;
+  /** Time since it was published, on the store's clock. */
+  readonly ageMs: number;
+  /** Yields the parts in order. Throws a transient LogStoreError if the snapshot has been deleted in the meantime. */
+  parts(): AsyncIterable<Uint8Array>;
+}
+
+export interface LogSummary {
+  readonly clusterId: ClusterId;
+  /** Undefined until the first snapshot is published. */
+  readonly newestSnapshot: StoredSnapshot | undefined;
+  /** Approximate storage of the records that follow `newestSnapshot`, or of all records if there is none. */
+  readonly bytesAfterSnapshot: number;
+}
+
+/**
+ * One connection to the store. Calls may overlap; the store then runs their statements one at a time, in order. Every method
+ * settles within a bounded time per statement, and rejects with LogStoreError. After a rejection the outcome of a write is
+ * unknown: it may even take effect later. The next call reconnects.
+ */
+export interface LogStore {
+  /** Identifies the store in messages. Contains no password. */
+  readonly displayName: string;
+
+  /**
+   * Resolves to undefined if no log exists. Changes nothing.
+   * @throws LogStoreError, permanent, if the location holds foreign data or a newer format, or if privileges are missing.
+   */
+  inspect(): Promise<LogSummary | undefined>;
+
+  /**
+   * Atomically creates the log with its first record and, optionally, a snapshot at that record's last index. Resolves to
+   * false, and changes nothing, if a log exists already. Several processes may try at the same time.
+   */
+  create(clusterId: ClusterId, first: LogRecord, snapshot?: NewSnapshot): Promise<boolean>;
+
+  /**
+   * Appends `record` if the log ends at `record.firstIndex - 1` in `previousTerm`. True: the record is durable. False: this
+   * call did not append it.
+   */
+  append(record: LogRecord, previousTerm: Term): Promise<boolean>;
+
+  /** Reads from `index`, which is at least 1, and stops after the record that reaches `bytesMax`. */
+  read(index: RaftIndex, bytesMax: number): Promise<LogRead>;
+
+  /**
+   * Uploads and publishes a snapshot. Resolves to false, without publishing it, unless all parts are stored, the log has that
+   * term at that index, and no snapshot at that index exists.
+   */
+  putSnapshot(snapshot: NewSnapshot): Promise<boolean>;
+
+  /**
+   * Deletes the records before the one that holds the index of the second-newest snapshot, oldest first, and then the
+   * snapshots and unpublished parts below that index. Does nothing while there are fewer than two snapshots.
+   */
+  trim(): Promise<void>;
+
+  /** Closes the connection and rejects pending and later calls. Never rejects. */
+  close(): Promise<void>;
+}
+
+/** The message names the store, the problem and, where there is one, the remedy. It contains no password. */
+export class LogStoreError extends Error {
+  /** True if a retry cannot succeed until an operator acts, as with a wrong password. False for an outage. */
+  readonly isPermanent: boolean;
+
+  constructor(message: string, options: ErrorOptions & { readonly isPermanent: boolean }) {
+    super(message, options);
+    this.isPermanent = options.isPermanent;
+  }
+}
