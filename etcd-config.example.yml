@@ -163,6 +163,13 @@ replace-damaged-data: true
 # confused.
 initial-cluster-token: 'etcd-cluster'
 
+# Keep the replicated log in PostgreSQL instead of running Raft: postgres://USER@HOST[,HOST]/DATABASE?schema=NAME.
+# (etclite only)
+shared-log: ''
+
+# File that contains the password for --shared-log. It is read again for each new connection. (etclite only)
+shared-log-password-file: ''
+
 # Client URLs of this member to advertise to clients. Required if --listen-client-urls is set.
 advertise-client-urls: 'http://localhost:2379'
 

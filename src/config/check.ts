@@ -17,6 +17,7 @@ import {
 } from "./config.ts";
 import { formatMebibytes, memoryLimitBytesMin } from "./memory-budget.ts";
 import { toSafe } from "./parse-value.ts";
+import { parseSharedLogUrl } from "./shared-log-url.ts";
 
 const electionTimeoutMsMax = 50_000;
 const recommendedRequestBytes = 10 * 1024 * 1024;
@@ -40,6 +41,7 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
   const warn = (message: string, fields?: Notice["fields"]) =>
     notices.push({ level: "warn", message, ...(fields && { fields }) });
   checkUrls(settings);
+  checkSharedLog(settings);
   checkBootstrapSources(settings);
   checkTimes(settings);
   if (settings.advertiseClientUrls.length === 0) {
@@ -87,6 +89,37 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
 export class UnsetAdvertiseClientUrls extends ConfigError {}
 
 type Warn = (message: string, fields?: Notice["fields"]) => void;
+
+function checkSharedLog(settings: Settings): void {
+  const configError = (message: string, field: FieldName) => new ConfigError(message, { settings: [field] });
+  const hasPasswordFile = settings.sharedLogPasswordFile !== "";
+  if (settings.sharedLog === "") {
+    if (!hasPasswordFile) return;
+    throw configError("--shared-log-password-file needs --shared-log", "sharedLogPasswordFile");
+  }
+  let password: string;
+  try {
+    ({ password } = parseSharedLogUrl(settings.sharedLog));
+  } catch (cause) {
+    throw configError(`--shared-log: ${(cause as Error).message}`, "sharedLog");
+  }
+  const joins = "members find each other through the shared log";
+  const conflicts: readonly (readonly [FieldName, boolean, string])[] = [
+    ["sharedLogPasswordFile", hasPasswordFile && password !== "", "the URL already contains a password"],
+    ["initialClusterState", settings.initialClusterState === "auto", joins],
+    ["discoveryEndpoints", settings.discoveryEndpoints.length > 0, joins],
+    ["discoveryToken", settings.discoveryToken !== "", joins],
+    ["discoverySrv", settings.discoverySrv !== "", joins],
+    ["discoverySrvName", settings.discoverySrvName !== "", joins],
+    ["forceNewCluster", settings.forceNewCluster, "a single member can already serve without the others"],
+    ["walDir", settings.walDir !== "", "the member has no WAL"],
+  ];
+  for (const [field, isSet, why] of conflicts) {
+    if (!isSet) continue;
+    const flag = `--${options[field].flag}${field === "initialClusterState" ? " auto" : ""}`;
+    throw configError(`${flag} cannot be combined with --shared-log: ${why}`, field);
+  }
+}
 
 function checkBootstrapSources(settings: Settings): void {
   const sources = [

@@ -6,6 +6,12 @@ import { fieldOfFlag, options } from "./config.ts";
 export const redacted = "...";
 
 const urlCredentials = /(:\/\/)[^/@,\s]*:[^@,\s]*@/g;
+/** A database URL is redacted up to its last "@", because a password is often pasted without percent-encoding. */
+const databaseCredentials = /(postgres(?:ql)?:\/\/)[^:]*:.*@/gis;
+/** The same for `--shared-log`, whose value may have any scheme or none. */
+const leadingCredentials = /^(\w+:\/\/|(?!\w+:\/\/))[^:]*:.*@/s;
+/** libpq's other ways to give a password. They are rejected, but only after the command line has been logged. */
+const passwordParameter = /((?:^|[?&\s])(?:ssl)?password\s*=).*/is;
 
 function isSecret(flag: string): boolean {
   const field = fieldOfFlag(flag);
@@ -17,7 +23,11 @@ function isSecret(flag: string): boolean {
  * URLs.
  */
 export function redactValue(flag: string, value: string): string {
-  return isSecret(flag) && value !== "" ? redacted : value.replace(urlCredentials, `$1${redacted}@`);
+  if (isSecret(flag) && value !== "") return redacted;
+  return value
+    .replace(passwordParameter, `$1${redacted}`)
+    .replace(flag === options.sharedLog.flag ? leadingCredentials : databaseCredentials, `$1${redacted}@`)
+    .replace(urlCredentials, `$1${redacted}@`);
 }
 
 /**
@@ -31,7 +41,9 @@ export function redactArgs(args: readonly string[]): string[] {
     // Also matches `--auth-token= TOKEN`, with a stray space.
     const previous = /^-+([^=]+)=?$/.exec(args[at - 1] ?? "")?.[1] ?? "";
     const isValue = !args[at - 1]?.endsWith("=") || !arg.startsWith("-");
-    if (isSecret(previous) && isValue) return redactValue(previous, arg);
+    const hasCredentials =
+      isSecret(previous) || (previous === options.sharedLog.flag && !arg.startsWith("-"));
+    if (hasCredentials && isValue) return redactValue(previous, arg);
     return flag === undefined ? redactValue("", arg) : prefix + redactValue(flag, value!);
   });
 }

@@ -35,6 +35,7 @@ const listSample = (text: string, value: readonly string[]): Sample => ({
 
 /** Samples for settings that accept only specific values. */
 const special: Partial<Record<FieldName, Sample>> = {
+  sharedLog: same("postgres://etcd@a,b:5433/etcd?schema=one"),
   heartbeatIntervalMs: number(150),
   electionTimeoutMs: number(1_500),
   raftReadTimeoutMs: { text: "6s", yaml: "6000000000", plain: 6_000, value: 6_000 },
@@ -60,6 +61,7 @@ const prerequisites: Partial<Record<FieldName, SettingsInput>> = {
   listenClientUrls: { advertiseClientUrls: ["http://localhost:2379"] },
   enableLogRotation: { logOutputs: ["a.log"] },
   rootPasswordFile: { enableAuthorization: true },
+  sharedLogPasswordFile: { sharedLog: "postgres://db/etcd" },
   initialCluster: {},
 };
 

@@ -89,6 +89,7 @@ const clusterFields = (config: Config) => ({
   "initial-cluster": config.initialCluster,
   "initial-cluster-state": config.initialClusterState,
   "initial-cluster-token": config.initialClusterToken,
+  "shared-log": redactValue("shared-log", config.sharedLog) || undefined,
 });
 
 const limitFields = (config: Config) => ({

@@ -37,6 +37,17 @@ export const clusteringOptions = {
     default: "etcd-cluster",
     help: "Cluster token for bootstrapping. A unique token per cluster prevents members of different clusters from being confused.",
   }),
+  /** Empty selects Raft. Parsed by `parseSharedLogUrl`. It may contain a password: display it with `redactValue`. */
+  sharedLog: text("shared-log", {
+    default: "",
+    isExtension: true,
+    help: "Keep the replicated log in PostgreSQL instead of running Raft: postgres://USER@HOST[,HOST]/DATABASE?schema=NAME.",
+  }),
+  sharedLogPasswordFile: text("shared-log-password-file", {
+    default: "",
+    isExtension: true,
+    help: "File that contains the password for --shared-log. It is read again for each new connection.",
+  }),
   advertiseClientUrls: urls("advertise-client-urls", {
     default: "http://localhost:2379",
     help: "Client URLs of this member to advertise to clients. Required if --listen-client-urls is set.",

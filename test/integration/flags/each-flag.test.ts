@@ -21,6 +21,8 @@ const elsewhere: Readonly<Record<string, string>> = {
   "discovery-endpoints": "test/integration/processes/discovery.test.ts",
   "discovery-srv": "src/embed/dns-discovery.test.ts",
   "discovery-srv-name": "src/embed/dns-discovery.test.ts",
+  "shared-log": "the suite postgres",
+  "shared-log-password-file": "the suite postgres",
   "discovery-fallback": "only its default value is accepted",
 };
 
