@@ -76,7 +76,7 @@ export interface LogStore {
    */
   append(record: LogRecord, previousTerm: Term): Promise<boolean>;
 
-  /** Reads from `index`, which is at least 1, and stops after the record that reaches `bytesMax`. */
+  /** Reads from `index`, which is at least 1, and stops after the record that reaches `bytesMax`, or after 1,000 records or more. */
   read(index: RaftIndex, bytesMax: number): Promise<LogRead>;
 
   /**

@@ -1,0 +1,70 @@
+/** Determines what a schema holds and whether the user may use it, without changing anything. */
+
+import { permanent } from "./failures.ts";
+import type { Query } from "./primary-connection.ts";
+import { describeSchema, format, schemaStatements, tableNames } from "./statements.ts";
+
+interface Description {
+  /** `role` and `database` are quoted for SQL. */
+  readonly role: string;
+  readonly database: string;
+  readonly has_schema: boolean;
+  readonly may_create_schema: boolean;
+  readonly may_use: boolean;
+  readonly may_create: boolean;
+  readonly tables: readonly string[];
+  /** The tables on which a privilege is missing. */
+  readonly denied: readonly string[];
+  readonly has_log: boolean;
+}
+
+export type SchemaState = "missing" | "empty" | "log";
+
+/**
+ * Returns the state of a schema that the store can use. Other tables are tolerated only next to an existing log.
+ * @param nameError Adds the store's name to an error.
+ * @throws LogStoreError, permanent, for any other schema.
+ */
+export async function checkSchema(
+  query: Query,
+  schema: string,
+  nameError: (cause: unknown) => Error,
+): Promise<SchemaState> {
+  const found = (await query<Description>(describeSchema, [schema])).rows[0]!;
+  const unusable = (problem: string) => nameError(permanent(problem));
+  const needs = (grant: string) =>
+    unusable(`a privilege is missing; run GRANT ${grant} TO ${found.role} in the database ${found.database}`);
+  if (!found.has_schema) {
+    if (found.may_create_schema) return "missing";
+    throw unusable(
+      `the schema does not exist; run CREATE SCHEMA "${schema}" AUTHORIZATION ${found.role}, ` +
+        `or GRANT CREATE ON DATABASE ${found.database} TO ${found.role}`,
+    );
+  }
+  if (!found.has_log) {
+    if (found.tables.length > 0) {
+      const examples = found.tables.slice(0, 5).join(", ");
+      throw unusable(`the schema has other tables (${examples}); choose an empty schema with ?schema=NAME`);
+    }
+    if (found.may_use && found.may_create) return "empty";
+    throw needs(`USAGE, CREATE ON SCHEMA "${schema}"`);
+  }
+  if (!found.may_use) throw needs(`USAGE ON SCHEMA "${schema}"`);
+  // A row lock needs UPDATE.
+  if (found.denied.some((table) => tableNames.includes(table))) {
+    throw needs(`SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "${schema}"`);
+  }
+  const { rows } = await query<{ format: number }>(schemaStatements(schema).readFormat);
+  const stored = rows[0]?.format;
+  if (stored !== undefined && stored > format) {
+    throw unusable(
+      `the log has format ${stored}, but this version supports only format ${format}; upgrade etclite`,
+    );
+  }
+  if (rows.length !== 1 || stored !== format || tableNames.some((table) => !found.tables.includes(table))) {
+    throw unusable(
+      "the schema does not hold a complete log; restore the database, or choose an empty schema",
+    );
+  }
+  return "log";
+}

@@ -1,0 +1,206 @@
+/** The shared log in a PostgreSQL schema. See DESIGN.md. */
+
+import { randomUUID } from "node:crypto";
+import type { LogPosition } from "../../../codec/raftpb/entry.ts";
+import type { ClusterId, RaftIndex, Term } from "../../../lib/ids.ts";
+import type { LogRead, LogRecord, LogStore, LogSummary, NewSnapshot, StoredSnapshot } from "../log-store.ts";
+import { checkSchema, type SchemaState } from "./check-schema.ts";
+import { permanent, transient } from "./failures.ts";
+import { type ConnectionOptions, type Outcome, PrimaryConnection, type Query } from "./primary-connection.ts";
+import { logStatements, schemaStatements, snapshotStatements, trimStatements } from "./statements.ts";
+
+interface ReadRow {
+  readonly id: string | null;
+  readonly end_index: string;
+  readonly end_term: string;
+  readonly first_index: string;
+  readonly last_index: string;
+  readonly term: string;
+  /** Null, like the record's other columns, if the index has been trimmed. */
+  readonly data: Uint8Array | null;
+}
+
+interface SummaryRow {
+  readonly id: string | null;
+  readonly bytes_after: string;
+  /** Null, like the snapshot's other columns, if there is no snapshot. */
+  readonly upload: string | null;
+  readonly last_index: string;
+  readonly term: string;
+  readonly parts: number;
+  readonly bytes: string;
+  readonly age_ms: string;
+}
+
+/** The snapshot's index and a UUID. Two uploads of the same index never share parts. */
+type Upload = readonly [index: RaftIndex, id: string];
+
+const lockAttemptsMax = 3;
+
+export class PostgresLogStore implements LogStore {
+  readonly displayName: string;
+  readonly #connection: PrimaryConnection;
+  readonly #schema: string;
+  readonly #log: ReturnType<typeof logStatements>;
+  readonly #snapshots: ReturnType<typeof snapshotStatements>;
+  /** The last upload that is certain never to be published. */
+  #abandoned: Upload | undefined;
+
+  constructor(options: ConnectionOptions) {
+    this.#connection = new PrimaryConnection(options);
+    this.displayName = this.#connection.displayName;
+    this.#schema = options.url.schema;
+    this.#log = logStatements(this.#schema);
+    this.#snapshots = snapshotStatements(this.#schema);
+  }
+
+  async inspect(): Promise<LogSummary | undefined> {
+    const query = this.#connection.bulkQuery;
+    if ((await this.#checkSchema(query)) !== "log") return undefined;
+    const [row] = await this.#lockingRead<SummaryRow>(query, this.#log.summarize, []);
+    return {
+      clusterId: this.#clusterId(row),
+      newestSnapshot: row.upload === null ? undefined : this.#storedSnapshot(row, row.upload),
+      bytesAfterSnapshot: Number(row.bytes_after),
+    };
+  }
+
+  create(clusterId: ClusterId, first: LogRecord, snapshot?: NewSnapshot): Promise<boolean> {
+    const statements = schemaStatements(this.#schema);
+    return this.#connection.transaction(statements.begin, async (query) => {
+      const state = await this.#checkSchema(query);
+      if (state === "log") return false;
+      // Even with IF NOT EXISTS, this statement would need a privilege on the database.
+      if (state === "missing") await query(statements.createSchema);
+      await query(statements.createTables);
+      await query(statements.insertFirst, [...columnsOf(first), clusterId]);
+      if (snapshot === undefined) return true;
+      const upload: Upload = [snapshot.position.index, randomUUID()];
+      const parts = await this.#putParts(query, upload, snapshot);
+      if (await this.#publish(query, upload, snapshot, parts)) return true;
+      throw this.#connection.error(permanent("the first record does not hold the snapshot's index and term"));
+    });
+  }
+
+  async append(record: LogRecord, previousTerm: Term): Promise<boolean> {
+    return this.#inserted(
+      await this.#connection.query(this.#log.append, [...columnsOf(record), previousTerm]),
+    );
+  }
+
+  async read(index: RaftIndex, bytesMax: number): Promise<LogRead> {
+    const values = [index, Math.ceil(Math.min(bytesMax, Number.MAX_SAFE_INTEGER))];
+    const rows = await this.#lockingRead<ReadRow>(this.#connection.query, this.#log.read, values);
+    const end = positionOf(rows[0].end_index, rows[0].end_term);
+    const records = rows[0].data === null ? [] : rows.map(recordOf);
+    if (records[0] !== undefined && records[0].lastIndex < Math.min(index, end.index)) {
+      throw this.#connection.error(permanent(`entry ${index} is missing from the log; restore the database`));
+    }
+    return { clusterId: this.#clusterId(rows[0]), records, end };
+  }
+
+  async putSnapshot(snapshot: NewSnapshot): Promise<boolean> {
+    const query = this.#connection.bulkQuery;
+    // Only a published snapshot lets `trim` advance, so a series of failed uploads would otherwise fill the database.
+    if (this.#abandoned !== undefined)
+      await this.#deleteAll(this.#snapshots.discardParts, [...this.#abandoned]);
+    this.#abandoned = undefined;
+    const upload: Upload = [snapshot.position.index, randomUUID()];
+    const parts = await this.#putParts(query, upload, snapshot).catch((cause) => {
+      this.#abandoned = upload;
+      throw cause;
+    });
+    const isPublished = await this.#publish(query, upload, snapshot, parts);
+    if (!isPublished) this.#abandoned = upload;
+    return isPublished;
+  }
+
+  async trim(): Promise<void> {
+    for (const statement of trimStatements(this.#schema)) await this.#deleteAll(statement, []);
+  }
+
+  close(): Promise<void> {
+    return this.#connection.close();
+  }
+
+  #checkSchema(query: Query): Promise<SchemaState> {
+    return checkSchema(query, this.#schema, (cause) => this.#connection.error(cause));
+  }
+
+  /**
+   * Runs a statement that returns rows only if it has locked the last record. It finds none to lock if that record was
+   * followed by others and trimmed after the statement had started.
+   */
+  async #lockingRead<Row>(query: Query, text: string, values: unknown[]): Promise<readonly [Row, ...Row[]]> {
+    for (let attempt = 0; attempt < lockAttemptsMax; attempt++) {
+      const { rows } = await query<Row>(text, values);
+      if (rows.length > 0) return rows as [Row, ...Row[]];
+    }
+    throw this.#connection.error(permanent("the table log is empty; restore the database"));
+  }
+
+  #clusterId({ id }: { readonly id: string | null }): ClusterId {
+    if (id !== null) return BigInt(id) as ClusterId;
+    throw this.#connection.error(permanent("the table cluster is empty; restore the database"));
+  }
+
+  /** The result of a conditional INSERT. A repeated one may have been refused because of its own first attempt. */
+  #inserted({ count, wasRepeated }: Outcome<unknown>): boolean {
+    if (count === 0 && wasRepeated)
+      throw this.#connection.error(transient("the connection was lost during a write"));
+    return count > 0;
+  }
+
+  /** Returns the number of parts. */
+  async #putParts(query: Query, upload: Upload, { parts }: NewSnapshot): Promise<number> {
+    let count = 0;
+    for await (const part of parts) await query(this.#snapshots.putPart, [...upload, count++, part]);
+    return count;
+  }
+
+  async #publish(query: Query, upload: Upload, { position }: NewSnapshot, parts: number): Promise<boolean> {
+    return this.#inserted(await query(this.#snapshots.publish, [...upload, position.term, parts]));
+  }
+
+  /** Repeats a statement that deletes one chunk until nothing is left. */
+  async #deleteAll(text: string, values: unknown[]): Promise<void> {
+    while ((await this.#connection.bulkQuery(text, values)).count > 0);
+  }
+
+  #storedSnapshot(row: SummaryRow, id: string): StoredSnapshot {
+    const position = positionOf(row.last_index, row.term);
+    const parts = () => this.#getParts([position.index, id], row.parts);
+    return { position, bytes: Number(row.bytes), ageMs: Number(row.age_ms), parts };
+  }
+
+  async *#getParts(upload: Upload, count: number): AsyncIterable<Uint8Array> {
+    for (let n = 0; n < count; n++) {
+      const { rows } = await this.#connection.bulkQuery<{ data: Uint8Array }>(this.#snapshots.getPart, [
+        ...upload,
+        n,
+      ]);
+      if (rows[0] === undefined)
+        throw this.#connection.error(transient(`snapshot ${upload[0]} has been deleted`));
+      yield plainBytes(rows[0].data);
+    }
+  }
+}
+
+/** pg sends bytes in binary. It receives them in hex, because its binary result mode decodes them as UTF-8. */
+const columnsOf = ({ firstIndex, lastIndex, term, data }: LogRecord) => [firstIndex, lastIndex, term, data];
+
+const positionOf = (index: string, term: string): LogPosition => ({
+  index: Number(index) as RaftIndex,
+  term: Number(term) as Term,
+});
+
+const recordOf = (row: ReadRow): LogRecord => ({
+  firstIndex: Number(row.first_index) as RaftIndex,
+  lastIndex: Number(row.last_index) as RaftIndex,
+  term: Number(row.term) as Term,
+  data: plainBytes(row.data!),
+});
+
+/** pg returns Buffers, whose `slice` does not copy. */
+const plainBytes = ({ buffer, byteOffset, length }: Uint8Array): Uint8Array =>
+  new Uint8Array(buffer, byteOffset, length);

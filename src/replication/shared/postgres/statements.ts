@@ -1,0 +1,145 @@
+/** All SQL of the store. DESIGN.md explains the locks. Schema names need no escaping: see `PostgresUrl.schema`. */
+
+/** The version of the tables' layout. */
+export const format = 1;
+export const tableNames = ["cluster", "log", "part", "snapshot"];
+
+/** Limits the time of a read of small records. */
+const readRecordsMax = 2_000;
+const trimRecordsMax = 5_000;
+const trimBytesMax = 16 * 1024 * 1024;
+const trimPartsMax = 16;
+/** A row's header, fixed columns and index entry. */
+const rowOverheadBytes = 80;
+
+export const isReadOnly = "SELECT current_setting('transaction_read_only')::boolean AS read_only";
+
+/** $1: application_name, $2: milliseconds. A long transaction that keeps sending statements is not stuck. */
+export const terminateStuck = `
+  SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+  WHERE application_name = $1 AND datname = current_database() AND pg_has_role(usesysid, 'USAGE')
+    AND pid <> pg_backend_pid() AND xact_start IS NOT NULL
+    AND query_start < clock_timestamp() - $2::float8 * interval '1 millisecond'`;
+
+/** $1: schema. Needs no privileges. Returns one row. */
+export const describeSchema = `
+  SELECT quote_ident(current_user) AS role, quote_ident(current_database()) AS database, n.oid IS NOT NULL AS has_schema,
+    has_database_privilege(current_database(), 'CREATE') AS may_create_schema,
+    has_schema_privilege(n.oid, 'USAGE') AS may_use, has_schema_privilege(n.oid, 'CREATE') AS may_create,
+    ARRAY(SELECT relname::text FROM pg_class WHERE relnamespace = n.oid AND relkind IN ('r', 'p', 'v', 'm', 'f')
+      ORDER BY 1) AS tables,
+    ARRAY(SELECT relname::text FROM pg_class c, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege
+      WHERE relnamespace = n.oid AND CASE WHEN relkind = 'r' THEN NOT has_table_privilege(c.oid, privilege) END) AS denied,
+    (SELECT count(*) = 2 FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
+      WHERE relnamespace = n.oid AND relname = 'cluster' AND attname IN ('id', 'format')) AS has_log
+  FROM (SELECT) one LEFT JOIN pg_namespace n ON nspname = $1`;
+
+/** Overrides the defaults of the server and the role until the commit, which must be durable and must deliver warnings. */
+const durably =
+  "set_config('synchronous_commit', 'on', true) a, set_config('client_min_messages', 'warning', true) b";
+
+/** The statements on a schema's log. */
+export function logStatements(schema: string) {
+  const log = `"${schema}".log`;
+  const tail = `tail AS (SELECT last_index, term, ${durably} FROM ${log} ORDER BY first_index DESC LIMIT 1 FOR KEY SHARE)`;
+  return {
+    /** $1: first index, $2: last index, $3: term, $4: data, $5: previous term. */
+    append: `
+      WITH ${tail} INSERT INTO ${log} SELECT $1::bigint, $2::bigint, $3::bigint, $4::bytea FROM tail
+      WHERE last_index = $1::bigint - 1 AND term = $5::bigint ON CONFLICT DO NOTHING`,
+
+    /**
+     * $1: index, $2: bytes. Follows the records by primary key, so the cost does not depend on the length of the log. Returns
+     * no row if nothing was locked, and one without a record if the index has been trimmed.
+     */
+    read: `
+      WITH RECURSIVE ${tail}, found AS (
+        (SELECT first_index, last_index, term, data, octet_length(data)::bigint AS bytes, 1 AS n FROM ${log}
+          WHERE first_index <= $1::bigint ORDER BY first_index DESC LIMIT 1)
+        UNION ALL
+        SELECT next.*, bytes + octet_length(next.data), n + 1 FROM found,
+          LATERAL (SELECT first_index, last_index, term, data FROM ${log} WHERE first_index = found.last_index + 1 LIMIT 1) next
+        WHERE bytes < $2::bigint AND n < ${readRecordsMax})
+      SELECT (SELECT id FROM "${schema}".cluster) AS id, tail.last_index AS end_index, tail.term AS end_term,
+        found.first_index, found.last_index, found.term, found.data
+      FROM tail LEFT JOIN found ON true ORDER BY found.first_index`,
+
+    /** Returns no row if nothing was locked. */
+    summarize: `
+      WITH ${tail}, newest AS (SELECT * FROM "${schema}".snapshot ORDER BY last_index DESC LIMIT 1)
+      SELECT (SELECT id FROM "${schema}".cluster) AS id, newest.last_index, newest.term, upload, parts, bytes,
+        greatest(0, extract(epoch FROM clock_timestamp() - published) * 1000) AS age_ms,
+        (SELECT coalesce(sum(octet_length(data) + ${rowOverheadBytes}), 0) FROM ${log}
+          WHERE first_index > coalesce(newest.last_index, -1) AND first_index <= tail.last_index) AS bytes_after
+      FROM tail LEFT JOIN newest ON true`,
+  };
+}
+
+/** The statements on a schema's snapshots. In each, $1 is the snapshot's index and $2 identifies the upload. */
+export function snapshotStatements(schema: string) {
+  const part = `"${schema}".part`;
+  return {
+    /** $3: number, from 0, $4: data. */
+    putPart: `INSERT INTO ${part} VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING`,
+    /** $3: number. */
+    getPart: `SELECT data FROM ${part} WHERE last_index = $1 AND upload = $2 AND n = $3`,
+    /** Deletes one chunk. */
+    discardParts: deleteParts(schema, "last_index = $1 AND upload = $2"),
+    /** $3: term, $4: number of parts. */
+    publish: `
+      WITH holder AS (SELECT last_index, term, ${durably} FROM "${schema}".log
+          WHERE first_index <= $1::bigint ORDER BY first_index DESC LIMIT 1 FOR KEY SHARE),
+        stored AS (SELECT count(*) AS parts, sum(octet_length(data)) AS bytes FROM ${part}
+          WHERE last_index = $1::bigint AND upload = $2::uuid)
+      INSERT INTO "${schema}".snapshot SELECT $1::bigint, term, $2::uuid, parts, bytes, clock_timestamp() FROM holder, stored
+      WHERE last_index >= $1::bigint AND term = $3::bigint AND parts = $4::bigint ON CONFLICT DO NOTHING`,
+  };
+}
+
+const deleteParts = (schema: string, condition: string): string => `
+  DELETE FROM "${schema}".part WHERE (last_index, upload, n) IN
+    (SELECT last_index, upload, n FROM "${schema}".part WHERE ${condition} LIMIT ${trimPartsMax})`;
+
+/**
+ * The steps of a trim, in order. Each deletes one chunk and computes the bound itself, because a bound from an earlier
+ * statement may come from before a failover.
+ */
+export function trimStatements(schema: string): string[] {
+  const log = `"${schema}".log`;
+  const bound = `(SELECT last_index FROM "${schema}".snapshot ORDER BY last_index DESC OFFSET 1 LIMIT 1)`;
+  const records = `
+    WITH oldest AS (SELECT first_index, octet_length(data) AS bytes FROM ${log}
+      WHERE first_index < (SELECT max(first_index) FROM ${log} WHERE first_index <= ${bound})
+      ORDER BY first_index LIMIT ${trimRecordsMax})
+    DELETE FROM ${log} WHERE first_index = ANY (ARRAY(
+      SELECT first_index FROM (SELECT first_index, sum(bytes) OVER (ORDER BY first_index) - bytes AS before FROM oldest) sized
+      WHERE before < ${trimBytesMax}))`;
+  const snapshots = `DELETE FROM "${schema}".snapshot WHERE last_index < ${bound}`;
+  return [records, snapshots, deleteParts(schema, `last_index < ${bound}`)];
+}
+
+/** The statements that create a schema's log, and that identify it. */
+export function schemaStatements(schema: string) {
+  const name = `"${schema}"`;
+  return {
+    /** The lock serializes creators. At this isolation level, the next statement sees what the previous creator did. */
+    begin: `BEGIN ISOLATION LEVEL READ COMMITTED;
+      SELECT ${durably}, pg_advisory_xact_lock(hashtext('etclite'), hashtext('${schema}'))`,
+    createSchema: `CREATE SCHEMA ${name}`,
+    /** EXTERNAL turns compression off, which would cost more time than the append itself. */
+    createTables: `
+      CREATE TABLE ${name}.cluster (id numeric(20) PRIMARY KEY, format integer NOT NULL);
+      CREATE TABLE ${name}.log (first_index bigint PRIMARY KEY, last_index bigint NOT NULL, term bigint NOT NULL,
+        data bytea NOT NULL);
+      CREATE TABLE ${name}.snapshot (last_index bigint PRIMARY KEY, term bigint NOT NULL, upload uuid NOT NULL,
+        parts integer NOT NULL, bytes bigint NOT NULL, published timestamptz NOT NULL);
+      CREATE TABLE ${name}.part (last_index bigint, upload uuid, n integer, data bytea NOT NULL,
+        PRIMARY KEY (last_index, upload, n));
+      ALTER TABLE ${name}.log ALTER data SET STORAGE EXTERNAL;
+      ALTER TABLE ${name}.part ALTER data SET STORAGE EXTERNAL`,
+    /** $1 to $4: as for `append`, $5: cluster ID. */
+    insertFirst: `
+      WITH created AS (INSERT INTO ${name}.cluster VALUES ($5, ${format})) INSERT INTO ${name}.log VALUES ($1, $2, $3, $4)`,
+    readFormat: `SELECT format FROM ${name}.cluster`,
+  };
+}
