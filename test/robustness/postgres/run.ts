@@ -1,0 +1,60 @@
+/** `npm run suite -- postgres`: tests the shared log against PostgreSQL servers that the suite starts itself. */
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { killAllPostgres } from "../../support/postgres.ts";
+import { seedFrom } from "../../support/random.ts";
+import { Report } from "../../support/report.ts";
+import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
+import type { Part } from "./part.ts";
+import { contractOverTls, contractThroughPgBouncer, plainContract } from "./store-contract.ts";
+
+/** `--only a` selects the part `a` and every part `a/b`. */
+const parts: Readonly<Record<string, Part>> = {
+  "store/contract": plainContract,
+  "store/tls": contractOverTls,
+  "store/pgbouncer": contractThroughPgBouncer,
+};
+
+const { values: options } = parseArgs({
+  options: {
+    ...commonOptions,
+    only: { type: "string", default: Object.keys(parts).join() },
+    match: { type: "string" },
+    seed: { type: "string" },
+    help: { type: "boolean", short: "h", default: false },
+  },
+});
+const wanted = options.only.split(",");
+const selects = (choice: string, name: string) => `${name}/`.startsWith(`${choice}/`);
+const unknown = wanted.find((choice) => !Object.keys(parts).some((name) => selects(choice, name)));
+if (options.help || unknown !== undefined) {
+  if (unknown !== undefined) console.log(`unknown part "${unknown}"`);
+  console.log(`usage: npm run suite -- postgres [options]
+${commonHelp}
+  --only LIST     parts, or their names up to a slash: ${Object.keys(parts).join(", ")}
+  --match REGEXP  run only the checks whose names match
+  --seed S        repeat the random choices of a run, but not its timing`);
+  process.exit(options.help ? 0 : 2);
+}
+
+const root = scratchDir("postgres-suite", options);
+const seed = seedFrom(options.seed);
+const filter = options.match === undefined ? undefined : new RegExp(options.match);
+const total = new Report();
+console.log(`seed ${seed}`);
+for (const [name, part] of Object.entries(parts)) {
+  if (!wanted.some((choice) => selects(choice, name))) continue;
+  const report = new Report({ prefix: name, filter });
+  const dir = join(root, name);
+  mkdirSync(dir, { recursive: true });
+  try {
+    await part({ report, binary: () => serverBinary(options.server), dir, seed });
+  } catch (cause) {
+    report.fail("setup", (cause as Error).stack ?? String(cause));
+  }
+  await killAllPostgres();
+  total.addAll([report]);
+}
+total.finish();
+process.exit();
