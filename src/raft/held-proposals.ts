@@ -6,7 +6,7 @@
  */
 import type { Message } from "../codec/raftpb/message.ts";
 
-/** Buffer limits, sized for the proposal windows of two followers (replication/raft/proposal-window.ts). */
+/** Buffer limits, sized for the proposal windows of two followers (replication/proposal-window.ts). */
 const messagesMax = 4096;
 const bytesMax = 72 * 1024 * 1024;
 

@@ -24,6 +24,7 @@ import { missingEntries } from "../../wal/missing-entries.ts";
 import type { Wal, WalBatch, WalContents } from "../../wal/wal.ts";
 import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../initial-members.ts";
 import { type LogFactory, requestTimeoutMs } from "../log.ts";
+import { windowBytesMax } from "../proposal-window.ts";
 import { type LocalState, localStateOf } from "./auto/validate-local-state.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 import type { Identity } from "./identity.ts";
@@ -35,7 +36,6 @@ import {
   wasBootstrapped,
 } from "./join-cluster.ts";
 import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
-import { windowBytesMax } from "./proposal-window.ts";
 import { RaftLog } from "./raft-log.ts";
 
 export interface OpenedWal {

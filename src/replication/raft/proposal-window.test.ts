@@ -13,7 +13,7 @@ import { RawNode } from "../../raft/raw-node.ts";
 import { type Proposal, Proposals } from "../../state/apply/proposal.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { Wal } from "../../wal/wal.ts";
-import { windowBytesMax } from "./proposal-window.ts";
+import { windowBytesMax } from "../proposal-window.ts";
 import { RaftLoop } from "./raft-loop.ts";
 
 const MiB = 1024 * 1024;

@@ -21,6 +21,7 @@ import {
   requestTimeoutMs,
   type TailOptions,
 } from "../log.ts";
+import { PeerSet } from "../peer-set.ts";
 import { Admission, MembershipReconciler } from "./auto/membership.ts";
 import { type Joined, statusHeader } from "./auto/protocol.ts";
 import { Departure } from "./departure.ts";
@@ -30,7 +31,6 @@ import { LinearizableReads } from "./linearizable-reads.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
 import { MemberChanges } from "./member-changes.ts";
 import type { RaftEnvironment, RaftPeers } from "./options.ts";
-import { PeerSet } from "./peer-set.ts";
 import { RaftLoop } from "./raft-loop.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "./receive-snapshot.ts";
 import { SnapshotSender } from "./send-snapshot.ts";

@@ -13,9 +13,10 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { Wal } from "../../wal/wal.ts";
+import { ProposalQueue } from "../proposal-queue.ts";
+import { windowBytesMax } from "../proposal-window.ts";
 import { LogReads } from "./log-reads.ts";
 import { Outbox } from "./outbox.ts";
-import { ProposalWindow, windowBytesMax } from "./proposal-window.ts";
 import { Staleness } from "./staleness.ts";
 
 export interface RaftLoopOptions {
@@ -45,9 +46,6 @@ export interface RaftLoopOptions {
   readonly onFatal: (error: Error) => void;
 }
 
-/** Delay before throttled proposals are retried. */
-const paceMs = 5;
-
 export class RaftLoop {
   readonly staleness: Staleness;
   readonly #options: RaftLoopOptions;
@@ -55,13 +53,8 @@ export class RaftLoop {
   readonly #outbox: Outbox;
   /** Readys whose WAL write waits for the outbox, oldest first. */
   readonly #unsaved: Ready[] = [];
-  #batch: Entry[] = [];
-  readonly #window: ProposalWindow;
-  /** Whether the queued entries are waiting for a leader or for earlier proposals to complete. */
-  #isBlocked = false;
+  readonly #queue: ProposalQueue;
   #turnScheduled = false;
-  /** Retries throttled proposals. */
-  #paceTimer: Timer | undefined;
   #processing = false;
   #needsRerun = false;
   #timer: Timer | undefined;
@@ -78,7 +71,11 @@ export class RaftLoop {
   constructor(options: RaftLoopOptions) {
     this.#options = options;
     this.staleness = new Staleness(options);
-    this.#window = new ProposalWindow(options.machine.proposals, options.proposalBytesMax);
+    this.#queue = new ProposalQueue({
+      ...options,
+      submit: (batch) => this.#submit(batch),
+      onPace: () => this.flush(),
+    });
     this.#logReads = new LogReads(options.wal, options.logger);
     this.#outbox = new Outbox({
       ...options,
@@ -96,14 +93,14 @@ export class RaftLoop {
     if (!this.#stopped) for (const ready of this.#unsaved.splice(0)) this.#save(ready);
     this.#stopped = true;
     this.#timer?.cancel();
-    this.#paceTimer?.cancel();
+    this.#queue.stop();
     this.#outbox.reset();
   }
 
   /** Adds an entry to the batch of this event-loop iteration. */
   propose(entry: Entry): void {
-    this.#batch.push(entry);
-    if (!this.#isBlocked) this.#runSoon();
+    this.#queue.add(entry);
+    if (!this.#queue.isBlocked) this.#runSoon();
   }
 
   /**
@@ -130,7 +127,7 @@ export class RaftLoop {
 
   /** Reports that messages to member `id` were lost. */
   reportUnreachable(id: MemberId): void {
-    if (id === this.#options.node.leader) this.#window.reset();
+    if (id === this.#options.node.leader) this.#queue.resetWindow();
     this.withNode((node) => node.reportUnreachable(id));
   }
 
@@ -156,7 +153,7 @@ export class RaftLoop {
 
   /** Number of entries waiting to be proposed. */
   get waiting(): number {
-    return this.#batch.length;
+    return this.#queue.length;
   }
 
   /** Proposes the queued entries, as far as flow control allows, and processes the resulting work. */
@@ -164,7 +161,7 @@ export class RaftLoop {
     this.#turnScheduled = false;
     if (this.#stopped) return;
     try {
-      if (this.#batch.length > 0) this.#proposeAdmitted();
+      this.#queue.flush();
     } catch (error) {
       this.#fail(error);
       return;
@@ -172,44 +169,13 @@ export class RaftLoop {
     this.process();
   }
 
-  /** Proposes queued entries in batches until the window, the store or Raft accepts no more. The rest stay queued. */
-  #proposeAdmitted(): void {
-    if (this.#paceTimer !== undefined) return;
+  #submit(batch: Entry[]): boolean {
     const { node, machine, onRejected } = this.#options;
-    const { proposals } = machine;
-    const queued = this.#batch;
-    this.#batch = [];
-    this.#isBlocked = false;
-    // Proposals expire in order. An expired one must not be proposed: its client may have retried.
-    let start = 0;
-    while (start < queued.length && !proposals.isWanted(queued[start]!)) start++;
-    while (start < queued.length && this.#paceTimer === undefined) {
-      const length = this.#window.nextBatchLength(queued, start);
-      this.#isBlocked = length === 0;
-      if (this.#isBlocked) break;
-      const batch = queued.slice(start, start + length);
-      batch.length = machine.admit(batch);
-      if (batch.length < length) this.#flushAfterPace();
-      const dropReason = node.propose(batch);
-      this.#isBlocked = dropReason !== undefined && dropReason !== "removed";
-      if (this.#isBlocked) break;
-      start += batch.length;
-      if (dropReason === undefined) {
-        proposals.sent(batch, node.term);
-        this.#window.add(batch);
-      } else onRejected(batch);
-    }
-    if (start === queued.length) return;
-    // `onRejected` runs callbacks, which may have queued more.
-    queued.splice(0, start);
-    this.#batch = this.#batch.length === 0 ? queued : queued.concat(this.#batch);
-  }
-
-  #flushAfterPace(): void {
-    this.#paceTimer = this.#options.clock.after(paceMs, () => {
-      this.#paceTimer = undefined;
-      this.flush();
-    });
+    const dropReason = node.propose(batch);
+    if (dropReason === undefined) machine.proposals.sent(batch, node.term);
+    else if (dropReason === "removed") onRejected(batch);
+    else return false;
+    return true;
   }
 
   /** Handles every pending Ready. Call after any input to the Raft node. */
@@ -261,9 +227,9 @@ export class RaftLoop {
     const ready = node.ready();
     if (ready.softState) {
       onSoftState(ready.softState);
-      this.#window.reset();
+      this.#queue.resetWindow();
       this.#outbox.reset();
-      if (this.#isBlocked) this.#runSoon();
+      if (this.#queue.isBlocked) this.#runSoon();
     }
     this.#outbox.send(ready.messages);
     if (ready.snapshot) {
@@ -355,7 +321,7 @@ export class RaftLoop {
       this.#fail(error);
       return;
     }
-    if (this.#isBlocked) this.#runSoon();
+    if (this.#queue.isBlocked) this.#runSoon();
     this.process();
   }
 
@@ -374,7 +340,7 @@ export class RaftLoop {
         return;
       }
       // A leader may have been elected, or blocked proposals may have expired.
-      if (this.#isBlocked) this.flush();
+      if (this.#queue.isBlocked) this.flush();
       else this.process();
       this.#scheduleTick();
     });

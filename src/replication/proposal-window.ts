@@ -3,8 +3,8 @@
  * and every queue between them drops messages on overflow. Each member therefore keeps its proposed but
  * unapplied entries below the capacity of those queues. Further proposals wait on the proposing member.
  */
-import type { Entry } from "../../codec/raftpb/entry.ts";
-import { Proposal, type Proposals } from "../../state/apply/proposal.ts";
+import type { Entry } from "../codec/raftpb/entry.ts";
+import { Proposal, type Proposals } from "../state/apply/proposal.ts";
 
 /** Maximum size of one batch, which a follower sends as one MsgProp. A larger entry is a batch by itself. */
 const batchBytesMax = 1024 * 1024;

@@ -1,13 +1,13 @@
 /** Keeps the transport's peers in sync with the cluster membership. */
-import type { Clock } from "../../lib/clock.ts";
-import type { MemberId } from "../../lib/ids.ts";
-import type { Cluster } from "../../membership/cluster.ts";
-import type { Member } from "../../membership/member.ts";
-import type { RaftPeers } from "./options.ts";
+import type { Clock } from "../lib/clock.ts";
+import type { MemberId } from "../lib/ids.ts";
+import type { Cluster } from "../membership/cluster.ts";
+import type { Member } from "../membership/member.ts";
 
 export interface PeerSetOptions {
   readonly cluster: Cluster;
-  readonly peers: Pick<RaftPeers, "add" | "remove">;
+  /** `add` connects to a member, or updates its URLs. */
+  readonly peers: { add(member: Member): void; remove(id: MemberId): void };
   readonly clock: Clock;
   /**
    * Additional peer URLs by member name. An address may have changed while there was no leader to record it.

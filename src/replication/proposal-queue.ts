@@ -1,0 +1,89 @@
+/** The local proposals that wait for a leader, for space in the proposal window, or for the state machine's admission. */
+import type { Entry } from "../codec/raftpb/entry.ts";
+import type { Clock, Timer } from "../lib/clock.ts";
+import type { StateMachine } from "../state/state-machine.ts";
+import { ProposalWindow } from "./proposal-window.ts";
+
+/** Delay before throttled proposals are retried. */
+const paceMs = 5;
+
+export interface ProposalQueueOptions {
+  readonly machine: Pick<StateMachine, "proposals" | "admit">;
+  readonly clock: Pick<Clock, "after">;
+  /** The size of the proposal window. */
+  readonly proposalBytesMax?: number | undefined;
+  /** Passes a batch to the log. Returns false if the log cannot take it now. */
+  readonly submit: (batch: Entry[]) => boolean;
+  /** Called when throttled proposals are due for another `flush`. */
+  readonly onPace: () => void;
+}
+
+export class ProposalQueue {
+  readonly #options: ProposalQueueOptions;
+  readonly #window: ProposalWindow;
+  #entries: Entry[] = [];
+  #isBlocked = false;
+  #paceTimer: Timer | undefined;
+
+  constructor(options: ProposalQueueOptions) {
+    this.#options = options;
+    this.#window = new ProposalWindow(options.machine.proposals, options.proposalBytesMax);
+  }
+
+  get length(): number {
+    return this.#entries.length;
+  }
+
+  /** Whether the last `flush` left entries that wait for a leader or for earlier proposals to complete. */
+  get isBlocked(): boolean {
+    return this.#isBlocked;
+  }
+
+  add(entry: Entry): void {
+    this.#entries.push(entry);
+  }
+
+  /** Submits entries in batches until the window, the state machine or the log accepts no more. The rest stay queued. */
+  flush(): void {
+    if (this.#entries.length === 0 || this.#paceTimer !== undefined) return;
+    const { machine, submit } = this.#options;
+    const queued = this.#entries;
+    this.#entries = [];
+    this.#isBlocked = false;
+    // Proposals expire in order. An expired one must not be proposed: its client may have retried.
+    let start = 0;
+    while (start < queued.length && !machine.proposals.isWanted(queued[start]!)) start++;
+    while (start < queued.length && this.#paceTimer === undefined) {
+      const length = this.#window.nextBatchLength(queued, start);
+      this.#isBlocked = length === 0;
+      if (this.#isBlocked) break;
+      const batch = queued.slice(start, start + length);
+      batch.length = machine.admit(batch);
+      if (batch.length < length) this.#pace();
+      this.#isBlocked = !submit(batch);
+      if (this.#isBlocked) break;
+      start += batch.length;
+      this.#window.add(batch);
+    }
+    if (start === queued.length) return;
+    // `submit` may run callbacks, which may have queued more.
+    queued.splice(0, start);
+    this.#entries = this.#entries.length === 0 ? queued : queued.concat(this.#entries);
+  }
+
+  /** Call when submitted batches may have been lost. */
+  resetWindow(): void {
+    this.#window.reset();
+  }
+
+  stop(): void {
+    this.#paceTimer?.cancel();
+  }
+
+  #pace(): void {
+    this.#paceTimer = this.#options.clock.after(paceMs, () => {
+      this.#paceTimer = undefined;
+      this.#options.onPace();
+    });
+  }
+}
