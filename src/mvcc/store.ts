@@ -316,6 +316,11 @@ export class MvccStore implements KeyValueStore {
     layers.history.compact(revision);
   }
 
+  applyRevisionJump(revision: Revision, index: RaftIndex, term: Term): void {
+    this.#layers.revision = revision;
+    this.applyCompaction(revision, index, term);
+  }
+
   applyMeta(changes: readonly MetaChange[], index: RaftIndex, term: Term): void {
     this.applyNothing(index, term);
     for (const change of changes) this.#layers.active.setMeta(change);

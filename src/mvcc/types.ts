@@ -213,6 +213,8 @@ export interface KeyValueStore {
    * @throws EtcdError ErrCompacted or ErrFutureRev.
    */
   applyCompaction(revision: Revision, index: RaftIndex, term: Term): void;
+  /** Raises the revision to `revision`, which must be higher, and compacts there. No key changes. */
+  applyRevisionJump(revision: Revision, index: RaftIndex, term: Term): void;
   /** Writes other modules' metadata rows. They go into the same generation as the keys of the same entry. */
   applyMeta(changes: readonly MetaChange[], index: RaftIndex, term: Term): void;
   /** Advances the applied index for an entry that has no effect on the store. */

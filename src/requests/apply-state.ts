@@ -37,6 +37,8 @@ export interface ApplyState extends MembershipState {
   readonly hasSpaceFor: (bytes: number) => boolean;
   /** Called when a compaction is applied, before the compacted versions are physically deleted. */
   readonly onCompaction: (revision: Revision, previous: Revision) => void;
+  /** Called when the revision has jumped past all history, so that no watcher can continue. */
+  readonly onRevisionJump: () => void;
   readonly onLeaseRevoked: (id: LeaseId) => void;
 }
 

@@ -184,6 +184,7 @@ export class StateMachine {
       onCompaction: (revision, previous) => {
         if (!settings.isOffline) this.#storage.hashes.scheduled(revision, previous);
       },
+      onRevisionJump: () => this.watchHub.restore(this.#storage.store),
       onApplied: (proposed, error, result) => {
         if (!error) proposed.kind.count(metrics, proposed.request, result);
         timer.add(proposed, error);
