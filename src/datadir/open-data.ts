@@ -25,6 +25,7 @@ import { dataDisksOf } from "./data-disks.ts";
 import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
 import { databaseIn, isBeingAdopted, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
+import { checkLogKind, convertToRaft } from "./shared-log-marker.ts";
 import { rejectIncomplete } from "./staging.ts";
 import { openStoreSlots } from "./store-slots.ts";
 import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
@@ -70,10 +71,10 @@ export async function openData(config: Config, logger: Logger, volume?: MemoryVo
   // Identifies the WAL's user: names are not unique across clusters, nor paths across containers.
   const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
   const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
+  const marker = await checkLogKind(config);
   const { paths, release } = await lockDataDir(dir, walDir, user, logger);
   let started: DiskSpaceMonitor | undefined;
   try {
-    const hasWal = await walExists(paths.log);
     await writeGuardFileOrWarn(join(dir, "member"), logger);
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
@@ -93,11 +94,18 @@ export async function openData(config: Config, logger: Logger, volume?: MemoryVo
         isBulkLoad,
       }),
     );
+    const memberDir = join(dir, "member");
+    if (marker && config.sharedLog === "") {
+      await convertToRaft({ memberDir, walDir: paths.log }, marker, stores.current).catch(async (error) => {
+        await closeStores(stores);
+        throw error;
+      });
+    }
     return {
       stores,
       diskMonitor,
-      memberDir: join(dir, "member"),
-      hasWal,
+      memberDir,
+      hasWal: await walExists(paths.log),
       walDir: paths.log,
       snapshotDir: join(paths.stores, "snapshots"),
       fixturesDir: join(dir, "fixtures"),

@@ -25,6 +25,7 @@ import { systemMemory } from "../runtime/system-memory.ts";
 import { noPeers } from "../server/peers.ts";
 import type { RaftServer, RaftServerOptions } from "../server/raft-server.ts";
 import { createRaftServer } from "../server/raft-server.ts";
+import type { SharedServer } from "../server/shared-server.ts";
 import type { GrpcRoutes } from "../transport/grpc.ts";
 import { announceMemoryLimit, announceServing, announceStart } from "./announce-start.ts";
 import { openAuthentication } from "./authentication.ts";
@@ -38,6 +39,7 @@ import { localAddressOf } from "./local-address.ts";
 import { openPeerPortWarning } from "./open-peer-port-warning.ts";
 import type { PeerPort } from "./peer-port.ts";
 import { memoryBudgetOf, settingsOf } from "./settings.ts";
+import type { SharedStart } from "./shared-host.ts";
 import { Shutdown } from "./shutdown.ts";
 import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
 import { openTls, type ServerTls } from "./tls.ts";
@@ -57,9 +59,9 @@ export interface MemberOptions {
   readonly logger: Logger;
   /** Whether the cluster has, or will have, other members. If so, the peer listener is opened. */
   readonly peers: boolean;
-  /** With `--initial-cluster-state auto`: aborts the wait for other members. */
+  /** Aborts the wait for other members with `--initial-cluster-state auto`, and for the store of a shared log. */
   readonly signal?: AbortSignal | undefined;
-  /** With `--initial-cluster-state auto`: why the existing data must be replaced, if that is already known. */
+  /** With `--initial-cluster-state auto` or `--shared-log`: the error that stopped this member's previous run. */
   readonly lost?: Error | undefined;
   /** Set only for a member of a local cluster with fault injection. See local/DESIGN.md. */
   readonly faults?: FaultHooks | undefined;
@@ -77,7 +79,7 @@ export interface FaultHooks {
 }
 
 export interface RunningMember {
-  readonly server: RaftServer;
+  readonly server: RaftServer | SharedServer;
   readonly routes: GrpcRoutes;
   readonly metrics: Metrics;
   /** The bound client ports, including those that the OS chose for port 0. */
@@ -107,16 +109,25 @@ export interface RunningMember {
  */
 export async function startMember(options: MemberOptions): Promise<RunningMember> {
   const { config, logger } = options;
+  if (config.sharedLog !== "") {
+    const shared = await (await import("./shared-host.ts")).prepareShared(options);
+    return startOn(options, shared.data, { shared });
+  }
   if (config.initialClusterState !== "auto")
     return startOn(options, await openData(config, logger, options.faults?.volume));
   const { startAuto } = await import("./auto/auto-host.ts");
-  return startAuto(options, (data, auto) => startOn(options, data, auto));
+  return startAuto(options, (data, auto) => startOn(options, data, { auto }));
+}
+
+/** At most one of the two is set. */
+interface StartMode {
+  readonly auto?: AutoStart;
+  readonly shared?: SharedStart;
 }
 
 /** The state shared by all steps of one startup. */
-interface Startup extends MemberOptions {
+interface Startup extends MemberOptions, StartMode {
   readonly data: DataDir;
-  readonly auto: AutoStart | undefined;
   readonly metrics: Metrics;
   readonly shutdown: Shutdown;
   readonly onFatal: (error: Error) => void;
@@ -124,7 +135,7 @@ interface Startup extends MemberOptions {
 }
 
 /** Takes ownership of `data`, even if it rejects. */
-async function startOn(options: MemberOptions, data: DataDir, auto?: AutoStart): Promise<RunningMember> {
+async function startOn(options: MemberOptions, data: DataDir, mode: StartMode = {}): Promise<RunningMember> {
   const shutdown = new Shutdown();
   shutdown.defer(() => data.close());
   const [failed, removed] = [Promise.withResolvers<Error>(), Promise.withResolvers<void>()];
@@ -136,8 +147,8 @@ async function startOn(options: MemberOptions, data: DataDir, auto?: AutoStart):
   try {
     const startup = {
       ...options,
+      ...mode,
       data,
-      auto,
       metrics: new Metrics(),
       shutdown,
       onFatal,
@@ -178,7 +189,8 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
 
   const clientUrls = config.advertiseClientUrls.map(({ href }) => href);
   const options = serverOptions(startup, clientUrls, peerPort, backups);
-  const server = await createRaftServer({ ...options, authentication, audit: audit?.log });
+  const createServer = startup.shared?.createServer ?? createRaftServer;
+  const server = await createServer({ ...options, authentication, audit: audit?.log });
   shutdown.defer((graceMs) => server.stop({ stepsDown: graceMs > 0 }));
   if (data.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   const backupWriter = await backups?.start({ ...startup, server, peerPort });
@@ -246,7 +258,7 @@ async function createPeerPort(
 
 function startMonitor(
   { auto, logger, onFatal }: Startup,
-  server: RaftServer,
+  server: RunningMember["server"],
   peerPort: PeerPort | undefined,
 ): SplitBrainMonitor | undefined {
   if (auto === undefined || peerPort === undefined) return undefined;
@@ -334,7 +346,7 @@ const noPeerFinder: ClusterFinder = {
   difference: async (a, b) => (a.toSorted().join() === b.toSorted().join() ? undefined : "other URLs"),
 };
 
-async function checkInitialHash(server: RaftServer, logger: Logger): Promise<void> {
+async function checkInitialHash(server: RunningMember["server"], logger: Logger): Promise<void> {
   try {
     await server.checkInitialHash();
   } catch (error) {

@@ -7,6 +7,7 @@ import type { Metrics } from "../lib/metrics.ts";
 import type { Member } from "../membership/member.ts";
 import type { Redirect } from "../peers/http1/dial.ts";
 import { defaultPeerLimits } from "../peers/limits.ts";
+import type { LocalMember } from "../peers/local-member.ts";
 import { PeerServer } from "../peers/peer-server.ts";
 import { PeerTransport } from "../peers/peer-transport.ts";
 import { clusterFinder } from "../peers/requests/cluster-finder.ts";
@@ -17,7 +18,6 @@ import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { lookupHost } from "../runtime/lookup-host.ts";
 import { systemClock } from "../runtime/system-clock.ts";
-import type { RaftServer } from "../server/raft-server.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
 import { memoryBudgetOf } from "./settings.ts";
 
@@ -103,7 +103,7 @@ export class PeerPort {
   }
 
   /** Starts listening for peers of `server`. Rejects with a system error if a port cannot be bound. */
-  async open(server: RaftServer, backupCheckpoint?: () => string): Promise<void> {
+  async open(server: LocalMember, backupCheckpoint?: () => string): Promise<void> {
     const { config, logger, tls } = this.#options;
     const transport = this.#transport!;
     transport.serve(server);

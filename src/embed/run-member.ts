@@ -4,6 +4,7 @@ import type { Config } from "../config/config.ts";
 import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
+import { RestartError } from "../replication/shared/restart-error.ts";
 import { releaseExecutablePages } from "../runtime/executable-pages.ts";
 import { collectUnderPressure, processMemory } from "../runtime/memory-pressure.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
@@ -58,7 +59,9 @@ export async function runMember(options: RunOptions): Promise<void> {
 }
 
 const isReplaceable = (config: Config, error: unknown): error is Error =>
-  config.initialClusterState === "auto" && config.replaceDamagedData && isLostData(error);
+  config.sharedLog === ""
+    ? config.initialClusterState === "auto" && config.replaceDamagedData && isLostData(error)
+    : error instanceof RestartError || isLostData(error);
 
 /**
  * Runs the member until it ends, and always stops it before settling. Rejects if the member fails to become

@@ -27,6 +27,7 @@ export type Component =
   | "bootstrap"
   | "raft"
   | "wal"
+  | "shared-log"
   | "peer"
   | "mvcc"
   | "lease"

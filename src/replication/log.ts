@@ -1,11 +1,11 @@
 /**
  * The interface between a server and the log that it replicates. raft/ implements it with etcd's Raft protocol,
- * and memory/ for several members in one process. See DESIGN.md.
+ * shared/ on an external database, and memory/ for several members in one process. See DESIGN.md.
  */
 
 import type { EntryRun } from "../codec/entry-record.ts";
 import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
-import type { EtcdError } from "../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
 import type { StateMachine } from "../state/state-machine.ts";
@@ -142,6 +142,10 @@ export interface Reconfiguration {
   /** `token` is the caller's auth token, which a follower forwards to the leader. */
   promote(id: MemberId, token?: string): Promise<Member[]>;
 }
+
+/** The error of an RPC that has no meaning on a shared log. */
+export const notOnSharedLog = (what: string, hint: string): EtcdError =>
+  new EtcdError(GrpcCode.failedPrecondition, `etclite: ${what} is not supported with --shared-log; ${hint}`);
 
 export interface Timing {
   /** `--heartbeat-interval`. */

@@ -154,6 +154,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       clock,
       logger: logger.at("corruption"),
       replacesData: settings.auto?.replacesCorruptData === true,
+      isCache: settings.hasSharedLog,
       replayedIndex: options.replayIndex,
       // Deferred, because corruption may be detected inside a constructor or during apply.
       halt: (error) => clock.nextTurn(() => this.failed(error)),

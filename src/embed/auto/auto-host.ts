@@ -4,10 +4,7 @@ import { join, resolve } from "node:path";
 import { parseInitialCluster } from "../../config/bootstrap.ts";
 import type { Config } from "../../config/config.ts";
 import { type DataDir, openData } from "../../datadir/open-data.ts";
-import { createMetricsHandler } from "../../http/app.ts";
-import type { HealthSource } from "../../http/health.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { Metrics } from "../../lib/metrics.ts";
 import { handleStatus } from "../../peers/handlers/join.ts";
 import { statusPath } from "../../peers/join-messages.ts";
 import { PeerServer } from "../../peers/peer-server.ts";
@@ -23,13 +20,12 @@ import type { BootstrapListener } from "../../replication/raft/auto/resolve-iden
 import { joinCluster } from "../../replication/raft/join-cluster.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { initialClusterOf } from "../discover.ts";
-import { openPorts, type Ports } from "../listen.ts";
 import { localAddressOf } from "../local-address.ts";
 import { finderOf } from "../peer-port.ts";
 import { settingsOf } from "../settings.ts";
-import { openPeerTls, openTls } from "../tls.ts";
+import { openStartupProbes } from "../startup-probes.ts";
+import { openPeerTls } from "../tls.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./quarantine.ts";
 
 /**
@@ -137,7 +133,7 @@ export async function openBootstrapListener(config: Config, logger: Logger): Pro
     tls,
     config.socketReusePort,
   );
-  const probes = await openProbes(config, logger).catch(async (error: Error) => {
+  const probes = await openStartupProbes(config, logger).catch(async (error: Error) => {
     await server.close(0);
     throw error;
   });
@@ -151,34 +147,4 @@ export async function openBootstrapListener(config: Config, logger: Logger): Pro
       await server.close(0);
     },
   };
-}
-
-const health: HealthSource = {
-  alarms: () => [],
-  hasLeader: () => false,
-  isLearner: () => false,
-  tryRead: async (serializable) => {
-    if (!serializable) throw new Error("waiting to join a cluster");
-  },
-};
-
-/** Reports live but not ready, so that a kubelet does not kill the member while it waits for its peers. */
-async function openProbes(config: Config, logger: Logger): Promise<Pick<Ports, "stop">> {
-  const isSecure = config.listenMetricsUrls.some(({ scheme }) => scheme === "https" || scheme === "unixs");
-  const fixturesDir = join(resolve(config.dataDir), "fixtures");
-  const tls = isSecure ? (await openTls(config, logger, fixturesDir)).client : undefined;
-  const fetchMetrics = createMetricsHandler({
-    metrics: new Metrics(),
-    health,
-    logger: logger.at("http"),
-  });
-  const served = {
-    routes: new Map(),
-    fetch: fetchMetrics,
-    fetchMetrics,
-    records: new CallRecords([]),
-    servesFrom: Promise.resolve(),
-  };
-  const metricsOnly = { ...config, listenClientUrls: [], listenClientHttpUrls: [] };
-  return openPorts(metricsOnly, logger, served, tls);
 }

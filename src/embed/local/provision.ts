@@ -20,7 +20,7 @@ import { authUserGrantRole } from "../../requests/auth/user-grant-role.ts";
 import { put } from "../../requests/kv/put.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
-import type { RaftServer } from "../../server/raft-server.ts";
+import type { EtcdServer } from "../../server/etcd-server.ts";
 import type { ClusterUser, Grant } from "./options.ts";
 
 /** Limits on the puts that are in flight together. */
@@ -35,7 +35,7 @@ const permissionTypes = {
 const allKeys: readonly Grant[] = [{ access: "readwrite", prefix: "" }];
 
 function propose<Request, Result>(
-  server: RaftServer,
+  server: EtcdServer,
   request: ProposedRequest<Request, Result>,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -46,7 +46,7 @@ function propose<Request, Result>(
 }
 
 /** Resolves when `server` has applied every committed entry. */
-export const catchUp = (server: RaftServer): Promise<void> =>
+export const catchUp = (server: EtcdServer): Promise<void> =>
   new Promise((resolve, reject) => server.linearizable(resolve, reject));
 
 /**
@@ -54,7 +54,7 @@ export const catchUp = (server: RaftServer): Promise<void> =>
  * @throws ConfigError that names `source` and the entry that the server rejected.
  */
 export async function writeSeed(
-  server: RaftServer,
+  server: EtcdServer,
   keys: readonly KeyAndValue[],
   source: string,
 ): Promise<void> {
@@ -81,7 +81,7 @@ export async function writeSeed(
  * Creates the users, which must include root, each with a role of the same name, and enables authentication. An existing
  * user gets the given password and grants.
  */
-export async function writeUsers(server: RaftServer, users: readonly ClusterUser[]): Promise<void> {
+export async function writeUsers(server: EtcdServer, users: readonly ClusterUser[]): Promise<void> {
   const { auth } = server;
   for (const { name, password, grants = allKeys } of users) {
     const hashedPassword = btoa(await auth.hasher.hash(password));
@@ -98,7 +98,7 @@ export async function writeUsers(server: RaftServer, users: readonly ClusterUser
   if (!auth.enabled) await propose(server, proposalOf(authEnable, {}));
 }
 
-async function writeRole(server: RaftServer, name: string, grants: readonly Grant[]): Promise<void> {
+async function writeRole(server: EtcdServer, name: string, grants: readonly Grant[]): Promise<void> {
   if (server.auth.state.role(name)) await propose(server, proposalOf(authRoleDelete, { role: name }));
   await propose(server, proposalOf(authRoleAdd, { name }));
   for (const [prefix, group] of Map.groupBy(grants, (grant) => grant.prefix)) {

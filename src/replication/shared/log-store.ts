@@ -76,8 +76,11 @@ export interface LogStore {
    */
   append(record: LogRecord, previousTerm: Term): Promise<boolean>;
 
-  /** Reads from `index`, which is at least 1, and stops after the record that reaches `bytesMax`, or after 1,000 records or more. */
-  read(index: RaftIndex, bytesMax: number): Promise<LogRead>;
+  /**
+   * Reads from `index`, which is at least 1, and stops after the record that reaches `bytesMax`, or after 1,000 records or
+   * more. With `omitsKnown`, a record that ends at or before `index` has empty data and does not count towards `bytesMax`.
+   */
+  read(index: RaftIndex, bytesMax: number, omitsKnown?: boolean): Promise<LogRead>;
 
   /**
    * Uploads and publishes a snapshot. Resolves to false, without publishing it, unless all parts are stored, the log has that
@@ -94,6 +97,10 @@ export interface LogStore {
   /** Closes the connection and rejects pending and later calls. Never rejects. */
   close(): Promise<void>;
 }
+
+/** Reads for a caller that has all entries up to `after`, which may be 0. */
+export const readAfter = (store: LogStore, after: RaftIndex, bytesMax: number): Promise<LogRead> =>
+  store.read(Math.max(after, 1) as RaftIndex, bytesMax, after > 0);
 
 /** The message names the store, the problem and, where there is one, the remedy. It contains no password. */
 export class LogStoreError extends Error {

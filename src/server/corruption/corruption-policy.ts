@@ -26,6 +26,8 @@ export interface CorruptionPolicyOptions {
   readonly logger: Logger;
   /** Whether a member with peers replaces its data with theirs (`--replace-damaged-data`). */
   readonly replacesData: boolean;
+  /** Whether the store is the cache of a shared log. It is then always replaced, as if the member had peers. */
+  readonly isCache?: boolean | undefined;
   /** The last index of the WAL at startup. A previous process may have acknowledged the entries up to it. */
   readonly replayedIndex: RaftIndex;
   /** Stops the server. The process then replaces its data, or stays up only to report the error. */
@@ -128,22 +130,24 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   get isSingleMember(): boolean {
-    const { cluster } = this.#options;
+    const { cluster, isCache } = this.#options;
     const members = cluster.members();
-    return members.length === 1 && members[0]!.id === cluster.localId;
+    return !isCache && members.length === 1 && members[0]!.id === cluster.localId;
   }
 
   #respond(error: CorruptionError): void {
-    const { clock, logger, replacesData, halt } = this.#options;
+    const { clock, logger, replacesData, isCache, halt } = this.#options;
     const nowMs = clock.monotonicMs();
     if (nowMs >= this.#nextLogMs) {
       this.#nextLogMs = nowMs + logIntervalMs;
       const remedy = this.isSingleMember
         ? "stop the member and run `etclite utl repair`"
-        : "replace the member";
+        : isCache
+          ? "none: the member rebuilds its data from the shared log"
+          : "replace the member";
       logger.error("detected corruption in the backend", { error: error.message, remedy });
     }
-    if (replacesData && !this.isSingleMember) halt(error);
+    if (isCache || (replacesData && !this.isSingleMember)) halt(error);
   }
 
   #record(record: CorruptionRecord): void {

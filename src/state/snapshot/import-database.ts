@@ -33,6 +33,8 @@ export interface ImportOptions extends LeaseTimesOption {
    * does neither.
    */
   readonly bumpRevision?: number;
+  /** Called after each batch with the number of key versions read so far, and the size of their keys and values. */
+  readonly onProgress?: ((versions: number, bytes: number) => void) | undefined;
 }
 
 export interface Imported {
@@ -59,7 +61,7 @@ export async function importDatabase(
   const buckets = await readBuckets(file);
   const position = await readPosition(file, buckets.get(metaBucket));
   checkStorageVersion(file.path, position.storageVersion);
-  const writer = new BatchWriter(backend);
+  const writer = new BatchWriter(backend, options.onProgress);
   for (const name of plainBuckets) {
     const root = buckets.get(name);
     if (root !== undefined && !options.skipBuckets?.has(name))
@@ -124,6 +126,8 @@ async function importVersions(file: DatabaseFile, root: BucketRoot, writer: Batc
 /** Batches rows into generations and writes them. */
 class BatchWriter {
   readonly #backend: Pick<Backend, "write">;
+  readonly #onProgress: ImportOptions["onProgress"];
+  #writtenBytes = 0;
   #versions: Version[] = [];
   #meta: MetaChange[] = [];
   #bytes = 0;
@@ -132,8 +136,9 @@ class BatchWriter {
   latestRevision = 0;
   versions = 0;
 
-  constructor(backend: Pick<Backend, "write">) {
+  constructor(backend: Pick<Backend, "write">, onProgress: ImportOptions["onProgress"]) {
     this.#backend = backend;
+    this.#onProgress = onProgress;
   }
 
   async addRow(change: MetaChange): Promise<void> {
@@ -188,6 +193,8 @@ class BatchWriter {
     // The promise is awaited below or in `finish`. Avoid an unhandled rejection until then.
     written.catch(() => {});
     this.#inFlight.push(written);
+    this.#writtenBytes += this.#bytes;
+    this.#onProgress?.(this.versions, this.#writtenBytes);
     this.#versions = [];
     this.#meta = [];
     this.#bytes = 0;

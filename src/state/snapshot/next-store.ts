@@ -1,6 +1,6 @@
 /** Builds a member's next store from a snapshot. */
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
-import type { Snapshot } from "../../codec/raftpb/message.ts";
+import type { ConfState, LogPosition } from "../../codec/raftpb/entry.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import { type ClusterId, noMember } from "../../lib/ids.ts";
@@ -14,7 +14,11 @@ import { loadRaftData } from "./raft-data.ts";
 import type { StoreSlots } from "./store-slots.ts";
 
 /** A snapshot's position in the log, and its database file. */
-export interface SnapshotFile extends Snapshot {
+export interface SnapshotFile extends Pick<ImportOptions, "onProgress"> {
+  /** Without `confState`, the file's own configuration is kept. */
+  readonly metadata: LogPosition & { readonly confState?: ConfState };
+  /** The data of Raft's snapshot. May be empty. */
+  readonly data: Uint8Array;
   /** Opens the database file. It is complete, and its checksum, if any, has been verified. */
   open(): Promise<DatabaseFile>;
 }
@@ -28,15 +32,15 @@ export interface NextStoreOptions {
 /** Creates the next store, imports the snapshot into it, syncs it and marks it as complete. */
 export async function fillNextStore(
   { stores, clock, logger }: NextStoreOptions,
-  { metadata, data, open }: SnapshotFile,
+  { metadata, data, open, onProgress }: SnapshotFile,
 ): Promise<void> {
   const startMs = clock.monotonicMs();
   const file = await open();
   try {
     const next = await stores.createNext();
     await copyTimes(stores.current, next, clock);
-    const rows = [confStateRow(metadata.confState)];
-    const options = { index: metadata.index, term: metadata.term, rows, keepsLeaseTimes: true };
+    const rows = metadata.confState ? [confStateRow(metadata.confState)] : [];
+    const options = { index: metadata.index, term: metadata.term, rows, keepsLeaseTimes: true, onProgress };
     const { versions } = await importDatabase(
       file,
       next,

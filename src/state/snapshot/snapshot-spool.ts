@@ -71,10 +71,10 @@ export class SnapshotSpool {
   }
 }
 
-/** Returns an empty block at the end of `source`. */
-function* nextBlock(source: SnapshotChunks): DiskSteps<Uint8Array> {
+/** Returns about 1 MiB of `source`, after `headerBytes` for the caller's use. At its end, returns only the header. */
+export function* nextBlock(source: SnapshotChunks, headerBytes = 0): DiskSteps<Uint8Array> {
   const block = new Uint8Array(blockBytes + chunkBytes);
-  let length = 0;
+  let length = headerBytes;
   while (length < blockBytes) {
     const { done, value } = source.next();
     if (done) break;

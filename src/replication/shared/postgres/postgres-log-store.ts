@@ -88,8 +88,8 @@ export class PostgresLogStore implements LogStore {
     );
   }
 
-  async read(index: RaftIndex, bytesMax: number): Promise<LogRead> {
-    const values = [index, Math.ceil(Math.min(bytesMax, Number.MAX_SAFE_INTEGER))];
+  async read(index: RaftIndex, bytesMax: number, omitsKnown = false): Promise<LogRead> {
+    const values = [index, Math.ceil(Math.min(bytesMax, Number.MAX_SAFE_INTEGER)), omitsKnown];
     const rows = await this.#lockingRead<ReadRow>(this.#connection.query, this.#log.read, values);
     const end = positionOf(rows[0].end_index, rows[0].end_term);
     const records = rows[0].data === null ? [] : rows.map(recordOf);

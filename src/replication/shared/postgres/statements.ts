@@ -49,13 +49,14 @@ export function logStatements(schema: string) {
       WHERE last_index = $1::bigint - 1 AND term = $5::bigint ON CONFLICT DO NOTHING`,
 
     /**
-     * $1: index, $2: bytes. Follows the records by primary key, so the cost does not depend on the length of the log. Returns
-     * no row if nothing was locked, and one without a record if the index has been trimmed.
+     * $1: index, $2: bytes, $3: whether to omit known data. Follows the records by primary key, so the cost does not depend on
+     * the length of the log. Returns no row if nothing was locked, and one without a record if the index has been trimmed.
      */
     read: `
       WITH RECURSIVE ${tail}, found AS (
-        (SELECT first_index, last_index, term, data, octet_length(data)::bigint AS bytes, 1 AS n FROM ${log}
-          WHERE first_index <= $1::bigint ORDER BY first_index DESC LIMIT 1)
+        SELECT *, octet_length(data)::bigint AS bytes, 1 AS n FROM (
+          SELECT first_index, last_index, term, CASE WHEN $3::boolean AND last_index <= $1::bigint THEN '' ELSE data END AS data
+          FROM ${log} WHERE first_index <= $1::bigint ORDER BY first_index DESC LIMIT 1) holder
         UNION ALL
         SELECT next.*, bytes + octet_length(next.data), n + 1 FROM found,
           LATERAL (SELECT first_index, last_index, term, data FROM ${log} WHERE first_index = found.last_index + 1 LIMIT 1) next

@@ -1,0 +1,116 @@
+/**
+ * Marks a data directory as the cache of a shared log. Such a directory has no WAL and may lag behind the log, so it must
+ * not be mistaken for a Raft member's, or the other way round.
+ */
+import { readFile, rm } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import type { Backend } from "../backend/backend.ts";
+import { encodeLogMetadata } from "../codec/log-metadata.ts";
+import type { Config } from "../config/config.ts";
+import { type ClusterId, type MemberId, noMember } from "../lib/ids.ts";
+import { storedConfState } from "../membership/conf-state-row.ts";
+import { formatId } from "../membership/member.ts";
+import type { LostState } from "../replication/shared/restart-error.ts";
+import { nodeDisk } from "../runtime/disk.ts";
+import { walExists } from "../wal/open.ts";
+import { createWal } from "./create-wal.ts";
+import { resolveDataPaths } from "./data-paths.ts";
+import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
+
+export interface SharedLogMarker {
+  readonly clusterId: ClusterId;
+  /** The ID with which the member last joined. */
+  readonly memberId: MemberId;
+  /** Set from the discovery that the log has lost entries until the cluster has moved past them. */
+  readonly lost?: LostState | undefined;
+}
+
+const pathIn = (memberDir: string): string => join(memberDir, "shared-log.json");
+
+/**
+ * Resolves to undefined if the directory is not marked.
+ * @throws Error if the marker is unreadable.
+ */
+export async function readMarker(memberDir: string): Promise<SharedLogMarker | undefined> {
+  const path = pathIn(memberDir);
+  try {
+    const { clusterId, memberId, lost } = JSON.parse(await readFile(path, "utf8"));
+    return {
+      clusterId: BigInt(`0x${clusterId}`) as ClusterId,
+      memberId: BigInt(`0x${memberId}`) as MemberId,
+      lost,
+    };
+  } catch (error) {
+    // Opening the data directory reports why it is inaccessible.
+    if ((error as NodeJS.ErrnoException).code !== undefined) return undefined;
+    throw new Error(
+      `${path} is corrupt (${(error as Error).message}): remove the data directory, which is only a cache`,
+    );
+  }
+}
+
+/** Replaces the marker atomically. The result is durable when this resolves. */
+export async function writeMarker(
+  memberDir: string,
+  { clusterId, memberId, lost }: SharedLogMarker,
+): Promise<void> {
+  const path = pathIn(memberDir);
+  const text = `${JSON.stringify({ clusterId: formatId(clusterId), memberId: formatId(memberId), lost })}\n`;
+  await rm(`${path}.tmp`, { force: true });
+  const file = await nodeDisk.open(`${path}.tmp`, "create");
+  try {
+    await file.write(Buffer.from(text), 0);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await nodeDisk.rename(`${path}.tmp`, path);
+  await nodeDisk.syncDir(memberDir);
+}
+
+/**
+ * Checks that the data directory suits the kind of log that the flags select, and returns its marker. Changes nothing.
+ * @throws Error if it does not.
+ */
+export async function checkLogKind(
+  config: Pick<Config, "dataDir" | "sharedLog" | "forceNewCluster">,
+): Promise<SharedLogMarker | undefined> {
+  const dir = resolve(config.dataDir);
+  const member = join(dir, "member");
+  const marker = await readMarker(member);
+  if (config.sharedLog === "") {
+    if (marker === undefined || config.forceNewCluster) return marker;
+    throw new Error(
+      `${dir} is the cache of a shared log, and may lack its latest writes: set --shared-log, or use --force-new-cluster ` +
+        "to start a separate Raft cluster from the cached data",
+    );
+  }
+  const hasWal = await walExists((await resolveDataPaths(dir, undefined)).log);
+  if (!hasWal && !(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return marker;
+  throw new Error(
+    `${dir} belongs to a Raft member, but --shared-log is set: use an empty data directory. To move the data, save a ` +
+      "snapshot and load it with `etclite utl snapshot restore --shared-log URL`",
+  );
+}
+
+/** Turns a marked data directory into that of a Raft member, by adding a WAL that starts at the store's position. */
+export async function convertToRaft(
+  { memberDir, walDir }: { readonly memberDir: string; readonly walDir: string },
+  { clusterId, memberId }: SharedLogMarker,
+  backend: Backend,
+): Promise<void> {
+  const { appliedIndex: index, appliedTerm: term } = backend.position;
+  const confState = storedConfState(backend);
+  if (confState === undefined) throw new Error(`${memberDir} has not cached any data of its shared log yet`);
+  await backend.sync();
+  if (!(await walExists(walDir))) {
+    await createWal(walDir, {
+      metadata: encodeLogMetadata({ nodeId: memberId, clusterId }),
+      snapshot: { index, term, confState },
+      entries: [],
+      hardState: { term, vote: noMember, commit: index },
+    });
+  }
+  await rm(pathIn(memberDir));
+  await nodeDisk.syncDir(memberDir);
+}

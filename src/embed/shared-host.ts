@@ -1,0 +1,133 @@
+/** `--shared-log`: connects to the store, and prepares the data directory of a member. Loaded only when that flag is set. */
+import { randomInt } from "node:crypto";
+import { join, resolve } from "node:path";
+import type { Config } from "../config/config.ts";
+import { type DataDir, openData } from "../datadir/open-data.ts";
+import { checkLogKind, type SharedLogMarker, writeMarker } from "../datadir/shared-log-marker.ts";
+import type { ClusterId } from "../lib/ids.ts";
+import type { Logger } from "../lib/logger.ts";
+import { Metrics } from "../lib/metrics.ts";
+import { SnapshotDir } from "../peers/snapshot/snapshot-dir.ts";
+import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
+import { findCluster, prepareMember } from "../replication/shared/bootstrap.ts";
+import type { LogStore } from "../replication/shared/log-store.ts";
+import { openLogStore } from "../replication/shared/open-store.ts";
+import { DivergedError, RestartError } from "../replication/shared/restart-error.ts";
+import { nodeDisk } from "../runtime/disk.ts";
+import { randomU64 } from "../runtime/random.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import type { RaftServerOptions } from "../server/raft-server.ts";
+import { createSharedServer, type SharedServer } from "../server/shared-server.ts";
+import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./auto/quarantine.ts";
+import { memoryBudgetOf, settingsOf } from "./settings.ts";
+import { openStartupProbes } from "./startup-probes.ts";
+
+export interface SharedHostOptions {
+  readonly config: Config;
+  readonly logger: Logger;
+  readonly signal?: AbortSignal | undefined;
+  /** Why the member stopped, if this process has run it before. */
+  readonly lost?: Error | undefined;
+}
+
+/** A member that is ready to be assembled. Closing `data` also closes the connections to the store. */
+export interface SharedStart {
+  readonly data: DataDir;
+  createServer(options: RaftServerOptions): Promise<SharedServer>;
+}
+
+/**
+ * Resolves once the member's store is within reach of the log. Nothing is left open on failure, and nothing is written
+ * before the log is known to be usable.
+ * @throws LogStoreError, Error if the data directory belongs to another cluster, or the signal's abort reason.
+ */
+export async function prepareShared(options: SharedHostOptions): Promise<SharedStart> {
+  const { config, signal } = options;
+  const logger = options.logger.at("shared-log");
+  const marker = config.storageBackend === "memory" ? undefined : await checkLogKind(config);
+  const { sharedLog: url, sharedLogPasswordFile: passwordFile, electionTimeoutMs } = config;
+  const open = () => openLogStore({ url, passwordFile, timeoutMs: 3 * electionTimeoutMs, logger });
+  const [store, bulkStore] = [await open(), await open()];
+  const closeStores = () => Promise.all([store.close(), bulkStore.close()]);
+  const probes = await openStartupProbes(config, options.logger);
+  // The clock's timers do not keep the process alive between two attempts to connect.
+  const keepAlive = setInterval(() => {}, 60_000);
+  signal?.addEventListener("abort", closeStores);
+  try {
+    const retry = { settings: settingsOf(config), clock: systemClock, logger, signal, random64: randomU64 };
+    const clusterId = await findCluster(store, marker?.clusterId, retry);
+    const found = { store, bulkStore, clusterId, marker };
+    const start = await prepareData(options, found).catch((error: Error) => {
+      if (!isLostData(error)) throw error;
+      return prepareData({ ...options, lost: error }, found);
+    });
+    return { ...start, data: { ...start.data, close: () => start.data.close().finally(closeStores) } };
+  } catch (error) {
+    await closeStores();
+    throw error;
+  } finally {
+    signal?.removeEventListener("abort", closeStores);
+    clearInterval(keepAlive);
+    await probes.stop(0);
+  }
+}
+
+interface FoundLog {
+  readonly store: LogStore;
+  readonly bulkStore: LogStore;
+  readonly clusterId: ClusterId;
+  readonly marker: SharedLogMarker | undefined;
+}
+
+async function prepareData(options: SharedHostOptions, found: FoundLog): Promise<SharedStart> {
+  const { config, signal, lost: cause } = options;
+  const logger = options.logger.at("shared-log");
+  const lost = (cause instanceof RestartError ? cause.lost : undefined) ?? found.marker?.lost;
+  if (cause !== undefined) logger.warn("restarting the member", { reason: cause.message });
+  if (cause instanceof DivergedError || isLostData(cause))
+    await discardData(options, found.marker && { ...found.marker, lost });
+  const data = await openData(config, options.logger);
+  try {
+    const files = await SnapshotDir.open({
+      disk: nodeDisk,
+      dir: data.snapshotDir,
+      clock: systemClock,
+      metrics: new Metrics(),
+    });
+    const prepared = await prepareMember({
+      ...found,
+      stores: data.stores,
+      settings: settingsOf(config),
+      peerUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
+      createFile: (index) => files.create(index),
+      random64: randomU64,
+      clock: systemClock,
+      logger,
+      signal,
+    });
+    const marker = { clusterId: found.clusterId, memberId: prepared.plan.id };
+    const mark = async (changed: SharedLogMarker) => data.memberDir && writeMarker(data.memberDir, changed);
+    await mark({ ...marker, lost });
+    // If the marker stays, the next start repeats a request that has no further effect.
+    const onRecovered = () => void mark(marker).catch(() => {});
+    const historyBytesMax = 2 * memoryBudgetOf(config).raftLogBytes;
+    const shared = { ...found, prepared, lost, onRecovered, historyBytesMax, randomBelow: randomInt };
+    return { data, createServer: (serverOptions) => createSharedServer({ ...serverOptions, ...shared }) };
+  } catch (error) {
+    await data.close();
+    throw error;
+  }
+}
+
+/** Records a loss of entries before it quarantines the only evidence of it. */
+async function discardData(
+  { config, logger }: SharedHostOptions,
+  marker: SharedLogMarker | undefined,
+): Promise<void> {
+  if (config.storageBackend === "memory") return;
+  if (marker?.lost) await writeMarker(join(resolve(config.dataDir), "member"), marker);
+  await checkDiskSpaceForSnapshot(config);
+  logger
+    .at("shared-log")
+    .warn("quarantined the old data", { dirs: await quarantineDataDir(config, new Date()) });
+}

@@ -1,0 +1,40 @@
+/** The health endpoints of a member that has no server yet. */
+import { join, resolve } from "node:path";
+import type { Config } from "../config/config.ts";
+import { createMetricsHandler } from "../http/app.ts";
+import type { HealthSource } from "../http/health.ts";
+import type { Logger } from "../lib/logger.ts";
+import { Metrics } from "../lib/metrics.ts";
+import { CallRecords } from "../transport/grpc-server/call-records.ts";
+import { openPorts, type Ports } from "./listen.ts";
+import { openTls } from "./tls.ts";
+
+const health: HealthSource = {
+  alarms: () => [],
+  hasLeader: () => false,
+  isLearner: () => false,
+  tryRead: async (serializable) => {
+    if (!serializable) throw new Error("waiting to join a cluster");
+  },
+};
+
+/** Reports live but not ready, so that a kubelet does not kill the member while it waits for its peers or its data. */
+export async function openStartupProbes(config: Config, logger: Logger): Promise<Pick<Ports, "stop">> {
+  const isSecure = config.listenMetricsUrls.some(({ scheme }) => scheme === "https" || scheme === "unixs");
+  const fixturesDir = join(resolve(config.dataDir), "fixtures");
+  const tls = isSecure ? (await openTls(config, logger, fixturesDir)).client : undefined;
+  const fetchMetrics = createMetricsHandler({
+    metrics: new Metrics(),
+    health,
+    logger: logger.at("http"),
+  });
+  const served = {
+    routes: new Map(),
+    fetch: fetchMetrics,
+    fetchMetrics,
+    records: new CallRecords([]),
+    servesFrom: Promise.resolve(),
+  };
+  const metricsOnly = { ...config, listenClientUrls: [], listenClientHttpUrls: [] };
+  return openPorts(metricsOnly, logger, served, tls);
+}

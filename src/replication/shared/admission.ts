@@ -1,0 +1,99 @@
+/**
+ * The steps between a member's start and its first client request: it joins the member list and, if the log has lost entries
+ * that it had applied, moves the term and the revision past the lost ones. Afterwards, watches for the end of its membership.
+ */
+
+import type { ConfChange } from "../../codec/conf-change.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { noMember } from "../../lib/ids.ts";
+import { ConfChangeType } from "../../membership/cluster.ts";
+import { formatId, fromUtf8, memberFromJson } from "../../membership/member.ts";
+import { revisionJump } from "../../requests/kv/revision-jump.ts";
+import { proposalOf } from "../../requests/message-kind.ts";
+import type { Proposals } from "../../state/apply/proposal.ts";
+import type { LogListener } from "../log.ts";
+import type { LogNode } from "./log-node.ts";
+import { isSilentRemoval, type JoinPlan } from "./members.ts";
+import { type LostState, RestartError } from "./restart-error.ts";
+
+/** Time for a removed leader to transfer leadership, and for the response to MemberRemove to be sent. */
+const exitDelayMs = 1000;
+
+export interface AdmissionOptions {
+  readonly plan: JoinPlan;
+  readonly lost: LostState | undefined;
+  /** Called once the cluster has moved past `lost`. */
+  readonly onRecovered: () => void;
+  readonly node: LogNode;
+  readonly proposals: Proposals;
+  readonly clock: Clock;
+  readonly listener: Pick<LogListener, "replayed" | "memberRemoved" | "failed">;
+}
+
+export class Admission {
+  readonly #options: AdmissionOptions;
+  #hasJoined = false;
+  #lost: LostState | undefined;
+  #isJumpPending = false;
+  #isComplete = false;
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options;
+    this.#lost = options.lost;
+  }
+
+  /** Whether this member may serve clients and propose their requests. */
+  get isComplete(): boolean {
+    return this.#isComplete;
+  }
+
+  /** The loss that the cluster has yet to move past, if any. */
+  get lost(): LostState | undefined {
+    return this.#lost;
+  }
+
+  /** Takes the next step, if one is possible. */
+  advance(): void {
+    const { node, proposals, clock, listener, onRecovered } = this.#options;
+    if (this.#isComplete || !this.#hasJoined || this.#isJumpPending) return;
+    if (this.#lost === undefined) {
+      this.#isComplete = true;
+      listener.replayed();
+      return;
+    }
+    if (!node.acceptsProposals || node.last.term <= this.#lost.term) return;
+    const request = proposalOf(revisionJump, { revision: BigInt(this.#lost.revision) });
+    const entry = proposals.entry(request, clock.monotonicMs(), (error) => {
+      this.#isJumpPending = false;
+      if (error) return;
+      this.#lost = undefined;
+      onRecovered();
+    });
+    this.#isJumpPending = true;
+    node.propose([entry]);
+    proposals.sent([entry], node.last.term);
+  }
+
+  /** Call for each membership change that is applied. A rejected change has the node ID `noMember`. */
+  changeApplied(change: ConfChange): void {
+    const { plan, node, clock, listener } = this.#options;
+    const restart = (reason: string) => listener.failed(new RestartError(reason, this.#lost));
+    if (change.id === plan.changeId) {
+      if (this.#hasJoined) return;
+      this.#hasJoined = change.nodeId !== noMember;
+      if (this.#hasJoined) node.joined();
+      else restart("the member list changed while this member was joining");
+    } else if (change.nodeId !== plan.id || !this.#hasJoined) return;
+    else if (change.type !== ConfChangeType.removeNode) listener.failed(takenOver(change));
+    else if (isSilentRemoval(change)) restart("the leader removed this member because it did not respond");
+    else listener.memberRemoved(new Promise((resolve) => clock.after(exitDelayMs, resolve)));
+  }
+}
+
+function takenOver({ nodeId, context }: ConfChange): Error {
+  const { name, peerUrls } = memberFromJson(nodeId, fromUtf8(context));
+  return new Error(
+    `another process, named "${name}" at ${peerUrls.join(",")}, has replaced member ${formatId(nodeId)}: ` +
+      "members that run at the same time each need their own --name and --initial-advertise-peer-urls",
+  );
+}

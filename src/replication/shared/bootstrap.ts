@@ -1,0 +1,216 @@
+/** Starts a member of a shared log: finds or creates the log, brings the store within its reach, and chooses a member ID. */
+
+import type { Backend } from "../../backend/backend.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { type ClusterId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { Cluster, membershipBuckets } from "../../membership/cluster.ts";
+import { formatId, type Member } from "../../membership/member.ts";
+import { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
+import { type LoadedState, type OpenStateOptions, openState } from "../../state/load-state.ts";
+import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
+import { firstTerm } from "../initial-members.ts";
+import { electionTimeoutMs, type LogFactory, type Timing } from "../log.ts";
+import { windowBytesMax } from "../proposal-window.ts";
+import { LogNode, type LogNodeConfig } from "./log-node.ts";
+import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
+import { foldMembers, type JoinPlan, planJoin } from "./members.ts";
+import { decodeRecord, firstRecord } from "./record.ts";
+import { checkCluster, SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
+import { type DownloadOptions, downloadSnapshot, progressReporter } from "./snapshots.ts";
+
+const readBytesMax = 1024 * 1024;
+/** An idle member checks the store at this interval. */
+const idleMs = 10_000;
+/** A member that has never reached the store gives up after this long, because its URL may be wrong. */
+const firstConnectMs = 15_000;
+
+export interface RetryOptions {
+  readonly settings: Timing;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Aborts the wait for the store. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Repeats `action` after each transient error of the store, for at most `timeoutMs`. */
+async function retrying<T>(
+  { settings, clock, logger, signal }: RetryOptions,
+  action: () => Promise<T>,
+  timeoutMs = Number.POSITIVE_INFINITY,
+): Promise<T> {
+  for (const startMs = clock.monotonicMs(); ; ) {
+    try {
+      return await action();
+    } catch (error) {
+      signal?.throwIfAborted();
+      const isTransient = error instanceof LogStoreError && !error.isPermanent;
+      if (!isTransient || clock.monotonicMs() - startMs >= timeoutMs) throw error;
+      logger.warn("the shared log is unavailable; retrying", { error: error.message });
+    }
+    await new Promise<void>((resolve) => clock.after(electionTimeoutMs(settings), resolve));
+    signal?.throwIfAborted();
+  }
+}
+
+/**
+ * Returns the cluster ID of the log in `store`. `known` is the cluster that this member's data belongs to; a member without
+ * data creates the log if there is none.
+ * @throws LogStoreError; Error if the log does not belong to `known`; the signal's abort reason.
+ */
+export function findCluster(
+  store: LogStore,
+  known: ClusterId | undefined,
+  options: RetryOptions & { readonly random64: () => bigint },
+): Promise<ClusterId> {
+  const find = async (): Promise<ClusterId> => {
+    const found = (await store.inspect())?.clusterId;
+    if (known !== undefined) checkCluster(store, found, known);
+    if (found !== undefined) return found;
+    const id = (options.random64() || 1n) as ClusterId;
+    if (!(await store.create(id, firstRecord({ index: 1 as RaftIndex, term: firstTerm })))) return find();
+    options.logger.info("created the shared log", {
+      "shared-log": store.displayName,
+      "cluster-id": formatId(id),
+    });
+    return id;
+  };
+  return retrying(options, find, known === undefined ? firstConnectMs : undefined);
+}
+
+export interface PrepareOptions extends RetryOptions, Omit<DownloadOptions, "clock"> {
+  readonly store: LogStore;
+  readonly clusterId: ClusterId;
+  readonly settings: Timing & { readonly name: string };
+  /** `--initial-advertise-peer-urls`. */
+  readonly peerUrls: readonly string[];
+  readonly random64: () => bigint;
+}
+
+export interface PreparedMember {
+  readonly plan: JoinPlan;
+  /** The end of the log at startup. */
+  readonly endIndex: RaftIndex;
+  /** Whether the member had no data. */
+  readonly isNew: boolean;
+}
+
+/**
+ * Imports the newest snapshot if the member needs one, and chooses its ID. Waits for as long as the store is unavailable.
+ * @throws LogStoreError, permanent; an error of the disk; the signal's abort reason.
+ */
+export async function prepareMember(options: PrepareOptions): Promise<PreparedMember> {
+  const { stores, settings, peerUrls, random64 } = options;
+  const isNew = stores.current.position.appliedIndex === 0;
+  const { members, endIndex } = await retrying(options, () => readMembers(options));
+  return { plan: planJoin(members, { name: settings.name, peerUrls }, random64), endIndex, isNew };
+}
+
+export interface SharedMemberOptions
+  extends Omit<SharedLogOptions, "plan" | "node" | "peers" | "readBytesMax">,
+    Pick<OpenStateOptions, "clusterId" | "maxLearners" | "minLeaseTtlSeconds">,
+    Pick<LogNodeConfig, "historyBytesMax" | "randomBelow"> {
+  readonly settings: SharedLogOptions["settings"] & OpenStateOptions["settings"];
+  readonly stores: StoreSlots;
+  readonly prepared: PreparedMember;
+  /** Overrides the construction of the node, for tests. */
+  readonly createLogNode?: (config: LogNodeConfig) => LogNode;
+}
+
+export interface SharedMember {
+  readonly state: LoadedState;
+  /** Returns the factory of this member's log, which communicates through `peers`. */
+  connect(peers: SharedPeers): LogFactory<SharedLog>;
+}
+
+/** Loads the state of a prepared member. */
+export async function openSharedMember(options: SharedMemberOptions): Promise<SharedMember> {
+  const { stores, settings, clock, logger, clusterId } = options;
+  const { plan, endIndex } = options.prepared;
+  const loading = openState(stores.current, { ...options, localId: plan.id });
+  const state = await new CooperativeScheduler(clock).toPromise(loading);
+  const { appliedIndex: index, appliedTerm: term } = stores.current.position;
+  logger.info("joining the cluster of the shared log", {
+    "shared-log": options.store.displayName,
+    "local-member-id": formatId(plan.id),
+    "cluster-id": formatId(clusterId),
+    "commit-index": endIndex,
+    "applied-index": index,
+    revision: state.store.revision,
+  });
+  const { createLogNode = (config) => new LogNode(config) } = options;
+  const node = createLogNode({
+    id: plan.id,
+    applied: { index, term },
+    join: plan.entries,
+    lostTerm: options.lost?.term ?? (0 as Term),
+    electionTicks: settings.electionTicks,
+    idleTicks: idleMs / settings.tickMs,
+    historyBytesMax: options.historyBytesMax,
+    // The proposal windows of several members fit.
+    queueBytesMax: 8 * (settings.proposalBytesMax ?? windowBytesMax),
+    randomBelow: options.randomBelow,
+  });
+  return {
+    state,
+    connect: (peers) => (machine, listener) =>
+      new SharedLog({ ...options, plan, node, peers, readBytesMax }, machine, listener),
+  };
+}
+
+/**
+ * Returns the members at the end of the log. First imports the newest snapshot if the store is empty or the log no longer
+ * continues it. Whether the log matches the store is left to the node.
+ */
+async function readMembers(options: PrepareOptions): Promise<{ members: Member[]; endIndex: RaftIndex }> {
+  const { store, stores } = options;
+  await useNextStore(stores);
+  if (stores.current.position.appliedIndex === 0) await importNewest(options);
+  const report = progressReporter(options);
+  const cluster = storedMembers(stores.current);
+  let index = stores.current.position.appliedIndex;
+  // A busy log has no lasting end.
+  for (let endIndex: RaftIndex | undefined; ; ) {
+    const { clusterId, records, end } = await readAfter(store, index, readBytesMax);
+    checkCluster(store, clusterId, options.clusterId);
+    if (records.length === 0) {
+      if (await importNewest(options)) return readMembers(options);
+      const problem = `${store.displayName} has neither the entries after ${index} nor a later snapshot`;
+      throw new LogStoreError(problem, { isPermanent: false });
+    }
+    for (const record of records.filter(({ lastIndex }) => lastIndex > index)) {
+      for (const entry of decodeRecord(record)) if (entry.index > index) foldMembers(cluster, entry);
+      index = record.lastIndex;
+    }
+    endIndex = Math.min(endIndex ?? end.index, end.index) as RaftIndex;
+    if (index >= endIndex) return { members: cluster.members(), endIndex };
+    report("reading the shared log", { index, "commit-index": endIndex });
+  }
+}
+
+/** Resolves to false if the log has no snapshot that is ahead of the store. */
+async function importNewest(options: PrepareOptions): Promise<boolean> {
+  const { store, stores, clusterId } = options;
+  const summary = await store.inspect();
+  checkCluster(store, summary?.clusterId, clusterId);
+  const snapshot = summary!.newestSnapshot;
+  if (snapshot === undefined || snapshot.position.index <= stores.current.position.appliedIndex) return false;
+  await downloadSnapshot(snapshot, options);
+  await useNextStore(stores);
+  return true;
+}
+
+/** Switches to the next store if it is complete. It holds committed state, so nothing else needs to record the switch. */
+async function useNextStore(stores: StoreSlots): Promise<void> {
+  if (stores.next === undefined) return stores.dropNext();
+  await stores.useNext().close();
+  await stores.removeOld();
+}
+
+function storedMembers(backend: Backend): Cluster {
+  const rows = (bucket: string) =>
+    new Map(backend.meta(bucket, undefined, Number.MAX_SAFE_INTEGER).map(({ key, value }) => [key, value]));
+  const cluster = new Cluster(0n as ClusterId, noMember, 0);
+  cluster.load(rows(membershipBuckets.members), rows(membershipBuckets.removed), new Map(), undefined);
+  return cluster;
+}

@@ -1,0 +1,81 @@
+/** What the leader of a shared log knows about the other members from their responses to its heartbeats. */
+import type { Message } from "../../codec/raftpb/message.ts";
+import type { MemberId } from "../../lib/ids.ts";
+
+/** The first byte of a heartbeat's context, which its response repeats. */
+export const HeartbeatKind = {
+  /** Announces a new record. It gets no response. */
+  appended: 0,
+  periodic: 1,
+  /** Announces a leadership transfer. The follower holds its proposals for the next leader. */
+  drain: 2,
+} as const;
+export type HeartbeatKind = (typeof HeartbeatKind)[keyof typeof HeartbeatKind];
+
+/** A member counts as responsive for this many ticks after a response. */
+const responsiveTicks = 3;
+
+interface Follower {
+  silentTicks: number;
+  /** The last entry that it has read; undefined unless it follows this leader and can reach the store. */
+  index: number | undefined;
+  /** Whether it has responded to the announcement of the current transfer. Its proposals have then arrived. */
+  isDrained: boolean;
+}
+
+export class Followers {
+  #followers = new Map<MemberId, Follower>();
+
+  /** Sets the members, and keeps what is known about them. */
+  set(ids: readonly MemberId[]): void {
+    const follower = (id: MemberId): Follower =>
+      this.#followers.get(id) ?? { silentTicks: 0, index: undefined, isDrained: false };
+    this.#followers = new Map(ids.map((id) => [id, follower(id)]));
+  }
+
+  /** Sets the members, and discards what is known about them. */
+  reset(ids: readonly MemberId[]): void {
+    this.#followers.clear();
+    this.set(ids);
+  }
+
+  tick(): void {
+    for (const follower of this.#followers.values()) follower.silentTicks++;
+  }
+
+  responded({ from, index, reject, context }: Message): void {
+    const follower = this.#followers.get(from);
+    if (follower === undefined) return;
+    follower.silentTicks = 0;
+    follower.index = reject ? undefined : index;
+    follower.isDrained ||= context[0] === HeartbeatKind.drain;
+  }
+
+  /** Returns the members for which `matches` accepts the number of ticks since their last response. */
+  where(matches: (silentTicks: number) => boolean): MemberId[] {
+    return [...this.#followers].filter(([, { silentTicks }]) => matches(silentTicks)).map(([id]) => id);
+  }
+
+  startDraining(): void {
+    for (const follower of this.#followers.values()) follower.isDrained = false;
+  }
+
+  /** Whether all responsive members have stopped forwarding proposals. */
+  get areDrained(): boolean {
+    return [...this.#followers.values()].every(
+      ({ isDrained, silentTicks }) => isDrained || silentTicks > responsiveTicks,
+    );
+  }
+
+  /** Whether a member has responded during the current transfer, and can reach the store. */
+  canLead(id: MemberId): boolean {
+    const follower = this.#followers.get(id);
+    return follower?.isDrained === true && follower.index !== undefined;
+  }
+
+  /** The responsive member that has read the most. */
+  get mostAdvanced(): MemberId | undefined {
+    const responsive = [...this.#followers].filter(([, { silentTicks }]) => silentTicks <= responsiveTicks);
+    return responsive.sort(([, a], [, b]) => (b.index ?? -1) - (a.index ?? -1))[0]?.[0];
+  }
+}

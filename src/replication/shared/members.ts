@@ -1,0 +1,128 @@
+/** Membership on a shared log. The member list only tells members where their peers are, so no change needs a quorum. */
+
+import type { ConfChange } from "../../codec/conf-change.ts";
+import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
+import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
+import { EtcdError } from "../../errors/etcd-error.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { type MemberId, noMember } from "../../lib/ids.ts";
+import { type Cluster, ConfChangeType } from "../../membership/cluster.ts";
+import { fromUtf8, type Member, memberFromJson, memberToJson, utf8 } from "../../membership/member.ts";
+import type { Proposals } from "../../state/apply/proposal.ts";
+import { notOnSharedLog, type Reconfiguration } from "../log.ts";
+import { emptyEntry } from "./record.ts";
+
+/** How a process enters the member list. */
+export interface JoinPlan {
+  readonly id: MemberId;
+  /** The ID of the change that lists this process. It tells the process from others with the same member ID. */
+  readonly changeId: bigint;
+  readonly entries: readonly Entry[];
+}
+
+/** The context of a removal that no operator requested. The member rejoins if it returns. */
+const silentContext = "silent";
+
+const entryOf = (change: ConfChange): Entry => ({
+  ...emptyEntry(),
+  type: EntryType.confChange,
+  data: encodeConfChange(change),
+});
+
+const removal = (nodeId: MemberId, context: string, id = 0n): Entry =>
+  entryOf({ id, type: ConfChangeType.removeNode, nodeId, context: utf8(context) });
+
+export const silentRemoval = (id: MemberId): Entry => removal(id, silentContext);
+
+export const isSilentRemoval = ({ context }: ConfChange): boolean => fromUtf8(context) === silentContext;
+
+/** Takes over the ID of the listed member with one of `peerUrls` or, failing that, with `name`. Otherwise draws an ID. */
+export function planJoin(
+  listed: readonly Member[],
+  { name, peerUrls }: Pick<Member, "name" | "peerUrls">,
+  random64: () => bigint,
+): JoinPlan {
+  const [sameUrl, ...conflicts] = listed.filter((member) =>
+    member.peerUrls.some((url) => peerUrls.includes(url)),
+  );
+  const previous = sameUrl ?? listed.find((member) => member.name === name);
+  const id = previous?.id ?? ((random64() || 1n) as MemberId);
+  const changeId = random64() || 1n;
+  const type = previous ? ConfChangeType.updateNode : ConfChangeType.addNode;
+  const context = utf8(memberToJson({ id, name, peerUrls, isLearner: false, clientUrls: [] }));
+  const join = entryOf({ id: changeId, type, nodeId: id, context });
+  return { id, changeId, entries: [...conflicts.map((member) => removal(member.id, "")), join] };
+}
+
+/** Applies an entry to `cluster` if it is a valid membership change. Other entries are ignored. */
+export function foldMembers(cluster: Cluster, entry: Entry): void {
+  if (entry.type !== EntryType.confChange) return;
+  const { type, nodeId, context } = decodeConfChange(entry.data);
+  const change = { type, nodeId, context: fromUtf8(context) };
+  try {
+    cluster.validate(change);
+  } catch (error) {
+    if (error instanceof EtcdError) return;
+    throw error;
+  }
+  cluster.apply(change);
+  // A process that takes over an ID publishes its name in a later entry.
+  if (type === ConfChangeType.updateNode)
+    cluster.applyAttributes(nodeId, memberFromJson(nodeId, change.context).name, []);
+}
+
+/** Returns the members' IDs after a validated change, sorted. */
+export function idsAfter(cluster: Cluster, { type, nodeId }: ConfChange): MemberId[] {
+  const others = cluster.members().flatMap(({ id }) => (id === nodeId ? [] : id));
+  const isListed = nodeId !== noMember && type !== ConfChangeType.removeNode;
+  return (isListed ? [...others, nodeId] : others).sort((a, b) => (a < b ? -1 : 1));
+}
+
+export interface SharedMembersOptions {
+  readonly proposals: Proposals;
+  readonly clock: Clock;
+  readonly propose: (entry: Entry) => void;
+}
+
+export class SharedMembers implements Reconfiguration {
+  readonly #options: SharedMembersOptions;
+
+  constructor(options: SharedMembersOptions) {
+    this.#options = options;
+  }
+
+  remove(id: MemberId): Promise<Member[]> {
+    const { proposals, clock, propose } = this.#options;
+    return new Promise((resolve, reject) => {
+      const done = (error: EtcdError | undefined, members: unknown) =>
+        error ? reject(error) : resolve(members as Member[]);
+      const registered = proposals.register(clock.monotonicMs(), done);
+      propose({ ...removal(id, "", registered.id), decoded: registered.proposal });
+    });
+  }
+
+  async add(): Promise<never> {
+    throw notOnSharedLog(
+      "adding a member",
+      "start the new member with the same --shared-log, and it joins by itself",
+    );
+  }
+
+  async update(): Promise<never> {
+    throw notOnSharedLog(
+      "updating a member",
+      "restart the member with its new --initial-advertise-peer-urls",
+    );
+  }
+
+  async promote(): Promise<never> {
+    throw notOnSharedLog(
+      "promoting a member",
+      "there are no learners, and every member can become the leader",
+    );
+  }
+
+  promoteHere(): Promise<never> {
+    return this.promote();
+  }
+}

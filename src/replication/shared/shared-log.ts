@@ -1,0 +1,454 @@
+/** `ReplicatedLog` on an external store: connects a `LogNode` to the store, the peers and the state machine. */
+
+import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
+import { type ConfState, type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
+import type { Message } from "../../codec/raftpb/message.ts";
+import type { EtcdError } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
+import type { Clock, Timer } from "../../lib/clock.ts";
+import { type MemberId, noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { formatId } from "../../membership/member.ts";
+import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
+import {
+  electionTimeoutMs,
+  type LogListener,
+  type LogReader,
+  type ReplicatedLog,
+  requestTimeoutMs,
+  type Timing,
+} from "../log.ts";
+import { PeerSet, type PeerSetOptions } from "../peer-set.ts";
+import { ProposalQueue } from "../proposal-queue.ts";
+import { Admission, type AdmissionOptions } from "./admission.ts";
+import { ConfirmedReads } from "./confirmed-reads.ts";
+import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
+import { SharedLogReader } from "./log-reader.ts";
+import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
+import { idsAfter, SharedMembers, silentRemoval } from "./members.ts";
+import { DivergedError, RestartError } from "./restart-error.ts";
+import { SnapshotUploader } from "./snapshots.ts";
+
+/** The leader removes a member that has not responded for this long. */
+const silentMemberMs = 5 * 60_000;
+/** Minimum interval between two warnings about failing calls. */
+const warnIntervalMs = 5000;
+/** A member that is this many entries behind may be applying old ones. */
+const behindEntries = 10_000;
+
+export interface SharedLogSettings extends Timing {
+  /** The log grows by at least this much between two snapshots. */
+  readonly logBytesMax: number;
+  /** Maximum size of this member's proposed but unapplied entries. */
+  readonly proposalBytesMax?: number | undefined;
+}
+
+export type SharedPeers = PeerSetOptions["peers"] & { send(messages: readonly Message[]): void };
+
+export interface SharedLogOptions extends Pick<AdmissionOptions, "plan" | "lost" | "onRecovered" | "node"> {
+  /** Used only for the node's calls. The log closes both stores. */
+  readonly store: LogStore;
+  /** Used for snapshots, trimming and backups. */
+  readonly bulkStore: LogStore;
+  /** The most that one read of the log returns. */
+  readonly readBytesMax: number;
+  readonly peers: SharedPeers;
+  readonly settings: SharedLogSettings;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Pick<ServerMetrics, "leaderChanges">;
+}
+
+export class SharedLog implements ReplicatedLog, EntrySource {
+  readonly reconfiguration: SharedMembers;
+  readonly sizeBytes = 0;
+  readonly #options: SharedLogOptions;
+  readonly #node: LogNode;
+  readonly #machine: StateMachine;
+  readonly #listener: LogListener;
+  readonly #queue: ProposalQueue;
+  readonly #reads: ConfirmedReads;
+  readonly #admission: Admission;
+  readonly #snapshots: SnapshotUploader;
+  readonly #peerSet: PeerSet;
+  /** The leader and term that the listener was last told of. */
+  #status: { readonly leader: MemberId; readonly term: Term; readonly sinceMs: number };
+  /** The latest term whose first entry is applied. */
+  #appliedTerm = 0 as Term;
+  /** Since when the state machine has applied backpressure. */
+  #pausedSinceMs: number | undefined;
+  /** When the latest warning about the current outage of the store was logged. */
+  #warnedMs: number | undefined;
+  /** Called on each change of the leader. */
+  readonly #leaderWatchers = new Set<() => void>();
+  #tickTimer: Timer | undefined;
+  #isScheduled = false;
+  #isRunning = false;
+  #needsRerun = false;
+  #isStopped = false;
+
+  constructor(options: SharedLogOptions, machine: StateMachine, listener: LogListener) {
+    const { node, clock, logger, peers, settings } = options;
+    const { cluster, proposals } = machine;
+    this.#options = options;
+    this.#node = node;
+    this.#machine = machine;
+    this.#listener = listener;
+    this.#status = { leader: noMember, term: node.last.term, sinceMs: clock.monotonicMs() };
+    this.#queue = new ProposalQueue({
+      ...settings,
+      machine,
+      clock,
+      submit: (batch) => this.#admission.isComplete && this.#submit(batch),
+      onPace: () => this.#run(),
+    });
+    this.#reads = new ConfirmedReads(machine, clock);
+    this.#admission = new Admission({ ...options, proposals, listener });
+    const logBytesMin = settings.logBytesMax;
+    this.#snapshots = new SnapshotUploader({ store: options.bulkStore, machine, clock, logger, logBytesMin });
+    this.#peerSet = new PeerSet({ cluster, peers, clock, removalDelayMs: 2 * electionTimeoutMs(settings) });
+    this.reconfiguration = new SharedMembers({ proposals, clock, propose: (entry) => this.propose(entry) });
+    machine.attach(this);
+  }
+
+  // Implementation of `ReplicatedLog`.
+
+  get term(): Term {
+    return this.#node.last.term;
+  }
+
+  get leader(): MemberId {
+    return this.#node.leader;
+  }
+
+  get isLeader(): boolean {
+    return this.#node.isLeader;
+  }
+
+  get leaderAgeMs(): number {
+    return this.#options.clock.monotonicMs() - this.#status.sinceMs;
+  }
+
+  get commitIndex(): RaftIndex {
+    return this.#node.commitIndex;
+  }
+
+  /** There is no WAL, so this is the time for which the backend has held up new entries. */
+  get stalledMs(): number {
+    return this.#pausedSinceMs === undefined ? 0 : this.#options.clock.monotonicMs() - this.#pausedSinceMs;
+  }
+
+  start(): void {
+    this.membershipChanged();
+    this.#scheduleTick();
+    this.#run();
+  }
+
+  propose(entry: Entry): void {
+    this.#queue.add(entry);
+    if (!this.#queue.isBlocked) this.#runSoon();
+  }
+
+  proposeAsLeader(entry: Entry): boolean {
+    if (this.#isStopped || !this.isLeader || !this.#submit([entry])) return false;
+    this.#runSoon();
+    return true;
+  }
+
+  readIndex(ready: () => void, failed: (error: EtcdError) => void, needsState = true): void {
+    if (this.#isStopped) {
+      failed(errors.stopped());
+      return;
+    }
+    this.#reads.add(this.#node.requestRead(), { ready, failed }, needsState);
+    this.#runSoon();
+  }
+
+  verifyLeader(ready: () => void, failed: (error: EtcdError) => void, needsState: boolean): void {
+    const { term } = this;
+    const confirmed = () => (this.isLeader && this.term === term ? ready() : failed(errors.notLeader()));
+    this.readIndex(confirmed, failed, needsState);
+  }
+
+  async transferLeadership(target?: MemberId): Promise<void> {
+    const { settings } = this.#options;
+    if (target === undefined) {
+      const { successor } = this.#node;
+      if (successor !== undefined) await this.#transfer(successor, electionTimeoutMs(settings));
+      return;
+    }
+    if (!this.isLeader) throw errors.notLeader();
+    if (this.#machine.cluster.member(target) === undefined) throw errors.badLeaderTransferee();
+    if (!(await this.#transfer(target, requestTimeoutMs(settings)))) throw errors.timeoutLeaderTransfer();
+  }
+
+  /** Resolves to whether `target` became the leader in time. */
+  #transfer(target: MemberId, timeoutMs: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const end = () => {
+        timer.cancel();
+        this.#leaderWatchers.delete(check);
+        resolve(this.leader === target);
+      };
+      const check = () => (this.leader === target || this.#isStopped) && end();
+      const timer = this.#options.clock.after(timeoutMs, end);
+      this.#leaderWatchers.add(check);
+      this.#node.transferLeadership(target);
+      this.#run();
+      check();
+    });
+  }
+
+  readCommitted(after: RaftIndex): Promise<LogReader> {
+    return SharedLogReader.open(this.#node.history, this.#options.bulkStore, after);
+  }
+
+  /** The log belongs to all members. It always keeps the entries between its two newest snapshots. */
+  retain(): void {}
+
+  timeoutError(startMs: number): EtcdError {
+    const { leader, sinceMs } = this.#status;
+    if (!this.#node.isConnected) return errors.timeoutDueToConnectionLost();
+    return leader !== noMember && startMs < sinceMs ? errors.timeoutDueToLeaderFail() : errors.timeout();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#tickTimer?.cancel();
+    this.#queue.stop();
+    void this.#snapshots.stop();
+    this.#reads.failBefore(Number.POSITIVE_INFINITY, errors.stopped);
+    for (const check of this.#leaderWatchers) check();
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#options.store.close(), this.#options.bulkStore.close()]);
+  }
+
+  // Inputs from the peer transport. Members learn of joins and removals only from the log.
+
+  readonly admission = undefined;
+  readonly joined = Promise.resolve();
+
+  receive(message: Message): void {
+    if (this.#isStopped || message.to !== this.#machine.cluster.localId) return;
+    this.#node.step(message);
+    this.#runSoon();
+  }
+
+  async receiveSnapshot(): Promise<void> {
+    throw new Error("a member with --shared-log takes snapshots only from the log");
+  }
+
+  reportUnreachable(id: MemberId): void {
+    if (id === this.leader) this.#queue.resetWindow();
+  }
+
+  isRemoved(): boolean {
+    return false;
+  }
+
+  wasRemoved(): void {}
+
+  bootstrapStatus(): undefined {
+    return undefined;
+  }
+
+  // Implementation of `EntrySource`.
+
+  applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
+    if (!("nodeId" in change)) throw new Error("a shared log cannot contain a joint configuration change");
+    this.#admission.changeApplied(change);
+    return { ...emptyConfState, voters: idsAfter(this.#machine.cluster, change) };
+  }
+
+  entriesApplied(index: RaftIndex): void {
+    this.#node.applied(index);
+    this.#run();
+  }
+
+  leaderEntryApplied(term: Term): void {
+    if (term === this.#appliedTerm) return;
+    this.#appliedTerm = term;
+    this.#listener.proposalsLost(term);
+    if (this.isLeader && term === this.term) this.#listener.leaderReady();
+  }
+
+  membershipChanged(): void {
+    this.#node.setMembers(this.#machine.cluster.members().map(({ id }) => id));
+    this.#peerSet.sync();
+    this.#listener.statusChanged();
+  }
+
+  setBackpressure(isOn: boolean): void {
+    this.#pausedSinceMs = isOn ? (this.#pausedSinceMs ?? this.#options.clock.monotonicMs()) : undefined;
+    this.#node.setPaused(isOn);
+    if (!isOn) this.#runSoon();
+  }
+
+  isBehind(): boolean {
+    const backlog = this.commitIndex - this.#machine.appliedIndex;
+    return !this.#admission.isComplete || this.leader === noMember || backlog > behindEntries;
+  }
+
+  // The loop.
+
+  #submit(batch: readonly Entry[]): boolean {
+    if (!this.#node.propose(batch)) return false;
+    this.#machine.proposals.sent(batch, this.term);
+    return true;
+  }
+
+  /** Batches the proposals, reads and messages of this event-loop iteration. */
+  #runSoon(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#options.clock.nextTurn(() => {
+      this.#isScheduled = false;
+      this.#run();
+    });
+  }
+
+  /** Passes `input` to the node, and processes the node's outputs. Any error is fatal. */
+  #run(input?: () => void): void {
+    if (this.#isStopped) return;
+    this.#needsRerun = true;
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    try {
+      input?.();
+      while (this.#needsRerun && !this.#isStopped) {
+        this.#needsRerun = false;
+        this.#handleReady();
+      }
+    } catch (error) {
+      this.#listener.failed(error instanceof Error ? error : new Error(String(error)));
+    } finally {
+      this.#isRunning = false;
+    }
+  }
+
+  /** The next call starts before entries are applied, so that the store works in the meantime. */
+  #handleReady(): void {
+    this.#reportStatus();
+    this.#admission.advance();
+    this.#queue.flush();
+    const { call, messages, entries, confirmed, mismatch } = this.#node.ready();
+    if (mismatch) throw this.#errorFor(mismatch);
+    if (call) this.#start(call);
+    if (messages.length > 0) this.#options.peers.send(messages);
+    this.#reportStatus();
+    this.#machine.apply(entries);
+    if (confirmed) this.#reads.confirm(confirmed.round, confirmed.index);
+  }
+
+  #start(call: StoreCall): void {
+    const { store, readBytesMax } = this.#options;
+    const node = this.#node;
+    const failed = (error: Error) => this.#run(() => this.#callFailed(error));
+    const completed = (input: () => void) =>
+      this.#run(() => {
+        if (this.#warnedMs !== undefined) this.#options.logger.info("the shared log is available again");
+        this.#warnedMs = undefined;
+        input();
+      });
+    if (call.kind === "read") {
+      readAfter(store, call.after, readBytesMax).then((read) => {
+        completed(() => {
+          checkCluster(store, read.clusterId, this.#machine.cluster.id);
+          node.readCompleted(read);
+        });
+      }, failed);
+      return;
+    }
+    const { kind, record, previousTerm } = call;
+    this.#snapshots.appended(record.data.length);
+    if (kind === "repair" && record.lastIndex === node.last.index) {
+      const fields = { "last-index": record.lastIndex };
+      this.#options.logger.warn("appending again the entries that the shared log has lost", fields);
+    }
+    store.append(record, previousTerm).then((ok) => completed(() => node.appendCompleted(ok)), failed);
+  }
+
+  /** Even a permanent error is retried: an operator may fix a password or a privilege while the member serves stale reads. */
+  #callFailed(error: Error): void {
+    if (!(error instanceof LogStoreError)) throw error;
+    const { clock, logger } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#warnedMs === undefined || nowMs - this.#warnedMs >= warnIntervalMs) {
+      this.#warnedMs = nowMs;
+      logger.warn("the shared log is unavailable; retrying", { error: error.message });
+    }
+    this.#node.callFailed();
+  }
+
+  #errorFor(mismatch: Mismatch): RestartError {
+    const { index, term } = this.#node.last;
+    const { lost } = this.#admission;
+    if (mismatch === "trimmed")
+      return new RestartError(`the shared log has been trimmed past entry ${index}`, lost);
+    const { revision } = this.#machine.storage.store;
+    return new DivergedError(
+      `the shared log has lost entries that this member has applied, up to index ${index} and revision ${revision}: ` +
+        "the database has failed over to a lagging replica, or was restored",
+      {
+        revision: Math.max(revision, lost?.revision ?? 0) as Revision,
+        term: Math.max(term, lost?.term ?? 0) as Term,
+      },
+    );
+  }
+
+  #reportStatus(): void {
+    const { leader, term } = this;
+    const before = this.#status;
+    if (leader === before.leader && (leader === noMember || term === before.term)) return;
+    const { clock, logger, metrics } = this.#options;
+    this.#status = { leader, term, sinceMs: clock.monotonicMs() };
+    if (leader !== noMember) metrics.leaderChanges.inc();
+    const role = this.isLeader ? "leader" : "follower";
+    logger.info(`${formatId(this.#machine.cluster.localId)} became ${role} at term ${term}`, {
+      leader: formatId(leader),
+    });
+    this.#queue.resetWindow();
+    this.#listener.statusChanged();
+    for (const check of this.#leaderWatchers) check();
+  }
+
+  #scheduleTick(): void {
+    const { clock, settings } = this.#options;
+    this.#tickTimer = clock.after(settings.tickMs, () => {
+      this.#scheduleTick();
+      this.#run(() => this.#tick());
+    });
+  }
+
+  #tick(): void {
+    const { clock, settings, logger } = this.#options;
+    const node = this.#node;
+    const nowMs = clock.monotonicMs();
+    node.tick();
+    this.#reportStatus();
+    this.#reads.tick(requestTimeoutMs(settings) / settings.tickMs, errors.timeout);
+    this.#listener.tick(nowMs);
+    this.#snapshots.tick(this.isLeader && this.#appliedTerm === this.term, nowMs);
+    const { successor } = node;
+    if (successor !== undefined && this.stalledMs > requestTimeoutMs(settings))
+      node.transferLeadership(successor);
+    for (const id of node.silentMembers(Math.ceil(silentMemberMs / settings.tickMs))) {
+      logger.warn("removing a member that has not responded for five minutes", { "member-id": formatId(id) });
+      node.propose([silentRemoval(id)]);
+    }
+  }
+}
+
+/** @throws Error unless the log that was found in `store` belongs to the same cluster as this member's data. */
+export function checkCluster(store: LogStore, found: bigint | undefined, expected: bigint): void {
+  if (found === expected) return;
+  const contents = found === undefined ? "no log" : `the log of cluster ${formatId(found)}`;
+  throw new Error(
+    `${store.displayName} has ${contents}, but this member's data belongs to cluster ${formatId(expected)}: check --shared-log. ` +
+      "To join the cluster at that URL, start with an empty data directory. To keep this member's data, " +
+      "start it with --force-new-cluster and without --shared-log",
+  );
+}

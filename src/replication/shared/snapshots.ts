@@ -1,0 +1,176 @@
+/** The snapshots of a shared log. The leader uploads them and trims the log, and a member without data starts from the newest. */
+
+import type { DatabaseFile } from "../../bbolt/database-file.ts";
+import { noBytes } from "../../codec/raftpb/message.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { formatGoDuration } from "../../lib/go-duration.ts";
+import type { RaftIndex } from "../../lib/ids.ts";
+import type { LogFields, Logger } from "../../lib/logger.ts";
+import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
+import { fillNextStore, type NextStoreOptions } from "../../state/snapshot/next-store.ts";
+import { nextBlock, type SnapshotChunks } from "../../state/snapshot/snapshot-spool.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import type { LogStore, StoredSnapshot } from "./log-store.ts";
+import { addChecksum, checksumBytes, verifyChecksum } from "./record.ts";
+
+const dayMs = 24 * 60 * 60 * 1000;
+const retryMs = 10_000;
+const progressIntervalMs = 1000;
+/** Approximate storage that a record takes besides its data. */
+const recordOverheadBytes = 64;
+
+/** Splits a database file into the parts of a stored snapshot. */
+export async function* partsOf(
+  chunks: SnapshotChunks,
+  scheduler: Pick<CooperativeScheduler, "toPromise">,
+): AsyncGenerator<Uint8Array> {
+  for (;;) {
+    const part = await scheduler.toPromise(nextBlock(chunks, checksumBytes));
+    if (part.length === checksumBytes) return;
+    yield addChecksum(part);
+  }
+}
+
+export interface SnapshotUploaderOptions {
+  readonly store: LogStore;
+  readonly machine: Pick<StateMachine, "snapshot" | "scheduler">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The log grows by at least this much between two snapshots, unless a day passes first. */
+  readonly logBytesMin: number;
+}
+
+/** Uploads a snapshot when the log has grown by the size of the previous one, so that uploads at most double the writes. */
+export class SnapshotUploader {
+  readonly #options: SnapshotUploaderOptions;
+  /** Undefined until this leader has inspected the log. */
+  #due: { readonly atBytes: number; readonly atMs: number } | undefined;
+  /** The size of the log after the newest snapshot. */
+  #bytes = 0;
+  #retryAtMs = 0;
+  #running: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(options: SnapshotUploaderOptions) {
+    this.#options = options;
+  }
+
+  appended(recordBytes: number): void {
+    this.#bytes += recordBytes + recordOverheadBytes;
+  }
+
+  /** Call once per tick. */
+  tick(isLeader: boolean, nowMs: number): void {
+    if (this.#running !== undefined) return;
+    if (!isLeader) this.#due = undefined;
+    if (!isLeader || nowMs < this.#retryAtMs) return;
+    const due = this.#due;
+    if (due !== undefined && this.#bytes < due.atBytes && (nowMs < due.atMs || this.#bytes === 0)) return;
+    this.#due = undefined;
+    this.#running = (due === undefined ? this.#inspect() : this.#upload())
+      .catch((error: Error) => this.#retryLater(error.message))
+      .finally(() => {
+        this.#running = undefined;
+      });
+  }
+
+  /** Resolves when no upload is in progress. Close the store to abort one. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+
+  async #inspect(): Promise<void> {
+    const { store, clock, logBytesMin } = this.#options;
+    const summary = await store.inspect();
+    if (summary === undefined) throw new Error(`${store.displayName} has no log`);
+    const { bytes = 0, ageMs = 0 } = summary.newestSnapshot ?? {};
+    this.#bytes = summary.bytesAfterSnapshot;
+    this.#due = { atBytes: Math.max(logBytesMin, bytes), atMs: clock.monotonicMs() + dayMs - ageMs };
+  }
+
+  async #upload(): Promise<void> {
+    const { store, machine, clock, logger } = this.#options;
+    const startMs = clock.monotonicMs();
+    const reader = { isCancelled: () => this.#isStopped, onAborted: () => {}, keepsLeaseTimes: true };
+    const { position, totalBytes, chunks, close } = await machine.snapshot(reader);
+    const { appliedIndex: index, appliedTerm: term } = position;
+    const parts = partsOf(chunks, machine.scheduler);
+    const isPublished = await store.putSnapshot({ position: { index, term }, parts }).finally(close);
+    if (!isPublished) throw new Error(`${store.displayName} did not accept the snapshot at index ${index}`);
+    const took = formatGoDuration(clock.monotonicMs() - startMs);
+    logger.info("uploaded snapshot to the shared log", { "snapshot-index": index, bytes: totalBytes, took });
+    await store.trim();
+  }
+
+  #retryLater(error: string): void {
+    if (this.#isStopped) return;
+    const { clock, logger } = this.#options;
+    this.#retryAtMs = clock.monotonicMs() + retryMs;
+    logger.warn("failed to snapshot and trim the shared log; retrying later", { error });
+  }
+}
+
+/** A temporary file that receives a snapshot. */
+export interface DownloadFile {
+  write(bytes: Uint8Array): Promise<void>;
+  /** Call after the last write. */
+  commit(): Promise<void>;
+  openDatabase(): Promise<DatabaseFile>;
+  remove(): Promise<void>;
+}
+
+export interface DownloadOptions extends NextStoreOptions {
+  readonly createFile: (index: RaftIndex) => Promise<DownloadFile>;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Fills the next store from a snapshot, and logs the progress.
+ * @throws LogStoreError, an error of the disk, or the signal's abort reason.
+ */
+export async function downloadSnapshot(snapshot: StoredSnapshot, options: DownloadOptions): Promise<void> {
+  const { createFile, logger, signal } = options;
+  const { position } = snapshot;
+  const fields = { "snapshot-index": position.index, "total-bytes": snapshot.bytes };
+  const report = progressReporter(options);
+  logger.info("loading snapshot from the shared log", fields);
+  const file = await createFile(position.index);
+  try {
+    let bytes = 0;
+    for await (const part of snapshot.parts()) {
+      await file.write(verifyChecksum(part, `snapshot ${position.index}`));
+      bytes += part.length;
+      report("downloading snapshot", {
+        ...fields,
+        bytes,
+        percent: Math.floor((100 * bytes) / snapshot.bytes),
+      });
+    }
+    await file.commit();
+    await fillNextStore(options, {
+      metadata: position,
+      data: noBytes,
+      open: () => file.openDatabase(),
+      onProgress: (versions, bytes) => report("importing snapshot", { ...fields, versions, bytes }),
+    });
+    signal?.throwIfAborted();
+  } finally {
+    await file.remove();
+  }
+}
+
+/** Returns a function that logs at most one message per second, and throws the signal's reason once it is aborted. */
+export function progressReporter({
+  clock,
+  logger,
+  signal,
+}: Pick<DownloadOptions, "clock" | "logger" | "signal">): (message: string, fields: LogFields) => void {
+  let nextMs = clock.monotonicMs() + progressIntervalMs;
+  return (message, fields) => {
+    signal?.throwIfAborted();
+    if (clock.monotonicMs() < nextMs) return;
+    nextMs = clock.monotonicMs() + progressIntervalMs;
+    logger.info(message, fields);
+  };
+}
