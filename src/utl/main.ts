@@ -126,6 +126,15 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./move.ts")).importCommand(call),
     },
     {
+      use: "import-kine --from {SQLite file or PostgreSQL URL} --to {snapshot file}",
+      short: "Converts the database of a stopped kine or k3s to a snapshot file, preserving revisions",
+      flags: [
+        text("from", "Path to kine's SQLite file, or kine's postgres:// endpoint. It is not modified."),
+        text("to", "Path to the snapshot file to create"),
+      ],
+      run: async (call) => (await import("./kine/import-kine.ts")).importKineCommand(call),
+    },
+    {
       use: "migrate",
       short: "Migrates schema of etcd data dir files to make them compatible with different etcd version",
       flags: [
