@@ -130,6 +130,7 @@ export const utlCommands: Command = {
       short: "Converts the database of a stopped kine or k3s to a snapshot file, preserving revisions",
       flags: [
         text("from", "Path to kine's SQLite file, or kine's postgres:// endpoint. It is not modified."),
+        text("password-file", "File that contains the password for PostgreSQL"),
         text("to", "Path to the snapshot file to create"),
       ],
       run: async (call) => (await import("./kine/import-kine.ts")).importKineCommand(call),

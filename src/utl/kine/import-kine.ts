@@ -5,8 +5,8 @@ import { progressBar } from "../../lib/progress-bar.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
 import { kineBuckets, type OnProgress } from "./kine-buckets.ts";
-import { type KineDatabase, latestId, readSummary } from "./kine-table.ts";
-import { openSqlite } from "./open-sqlite.ts";
+import { type KineSource, latestId, readSummary } from "./kine-table.ts";
+import { sqliteSource } from "./read-sqlite.ts";
 import { writeSnapshot } from "./write-snapshot.ts";
 
 /** Interval of the log lines that replace the progress bar if standard error is not a terminal. */
@@ -18,35 +18,34 @@ export async function importKineCommand({ flags, args, output }: CommandCall): P
     return failWith(output, ExitCode.badArguments, "import-kine requires --from and --to, and no arguments");
   }
   try {
-    await importKine(() => openKine(from), to, output);
+    await importKine(await sourceOf(from, flags.string("password-file"), output), to, output);
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   }
 }
 
-/** Opens a path, or a URL in the format of kine's `--endpoint`. */
-async function openKine(endpoint: string): Promise<KineDatabase> {
+/** `endpoint` is a path, or a URL in the format of kine's `--endpoint`. */
+async function sourceOf(endpoint: string, passwordFile: string, output: CommandOutput): Promise<KineSource> {
   const [, scheme, rest = ""] = /^([a-z][a-z0-9+.-]*):\/\/(.*)$/is.exec(endpoint) ?? [];
-  if (scheme === undefined) return await openSqlite(endpoint);
-  if (scheme === "sqlite") return await openSqlite(rest.replace(/\?.*/s, "") || "db/state.db");
+  if (scheme === undefined) return sqliteSource(endpoint);
+  if (scheme === "sqlite") return sqliteSource(rest.replace(/\?.*/s, "") || "db/state.db");
+  if (scheme === "postgres" || scheme === "postgresql") {
+    const { postgresSource } = await import("./read-postgres.ts");
+    return postgresSource(endpoint, passwordFile, loggerTo(output));
+  }
   throw new Error(`--from: unsupported scheme ${scheme}://; expected an SQLite file or a postgres:// URL`);
 }
 
 /**
- * Writes the snapshot file `to`, and reports progress to `output`. Each call of `open` starts a new transaction.
+ * Writes the snapshot file `to`, and reports progress to `output`.
  * @throws Error with a message for the operator. No file is created in that case.
  */
-export async function importKine(
-  open: () => Promise<KineDatabase>,
-  to: string,
-  output: CommandOutput,
-): Promise<void> {
+export async function importKine(source: KineSource, to: string, output: CommandOutput): Promise<void> {
   const logger = loggerTo(output);
   const isTerminal = process.stderr.isTTY === true;
   const bar = progressBar({ isTerminal, err: output.err }, "import-kine:");
-  const database = await open();
-  try {
+  await source(async (database) => {
     const summary = await readSummary(database);
     const { revision, compactRevision, rows, ttlsSeconds } = summary;
     const position = { revision, "compact-revision": compactRevision };
@@ -59,22 +58,19 @@ export async function importKine(
       logger.info(`${pass} rows`, { done, total: rows });
     };
     const bytes = await writeSnapshot(to, kineBuckets(database, summary, onProgress), () =>
-      rejectIfWritten(open, revision),
+      rejectIfWritten(source, database.location, revision),
     ).finally(() => bar.end());
     const written = { path: to, size: humanBytes(bytes), ...position, leases: ttlsSeconds.length };
     logger.info("imported kine database", written);
-  } finally {
-    await database.close();
-  }
+  });
 }
 
 /** A snapshot of a running kine would lack its later writes, and the new cluster would reuse their revisions. */
-async function rejectIfWritten(open: () => Promise<KineDatabase>, revision: number): Promise<void> {
-  const database = await open();
-  const latest = await latestId(database).finally(() => database.close());
+async function rejectIfWritten(source: KineSource, location: string, revision: number): Promise<void> {
+  const latest = await source(latestId);
   if (latest <= revision) return;
   throw new Error(
-    `${database.location} advanced from revision ${revision} to ${latest} during the import; ` +
+    `${location} advanced from revision ${revision} to ${latest} during the import; ` +
       "stop kine, or every k3s server, and try again",
   );
 }

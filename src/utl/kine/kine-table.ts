@@ -13,9 +13,10 @@ export interface KineDatabase {
    * @throws Error with a message for the operator.
    */
   query(sql: string): Promise<readonly Readonly<Record<string, unknown>>[]>;
-  /** Never rejects. */
-  close(): Promise<void>;
 }
+
+/** Runs `use` in a new transaction. Rejects if the database cannot be read or has no kine table. */
+export type KineSource = <T>(use: (database: KineDatabase) => Promise<T>) => Promise<T>;
 
 export interface KineRow {
   readonly id: number;

@@ -18,9 +18,10 @@ import { Etcd, type EtcdClient, type KeyValue } from "../../../src/library/index
 import type { SqliteDatabase, SqliteParameter } from "../../../src/runtime/sqlite.ts";
 import { sqliteDriver } from "../../../src/runtime/sqlite-driver.ts";
 import { importKine } from "../../../src/utl/kine/import-kine.ts";
-import { type KineDatabase, rowsWithValues } from "../../../src/utl/kine/kine-table.ts";
-import { openSqlite } from "../../../src/utl/kine/open-sqlite.ts";
+import { type KineSource, rowsWithValues } from "../../../src/utl/kine/kine-table.ts";
+import { sqliteSource } from "../../../src/utl/kine/read-sqlite.ts";
 import { runUtl } from "../../../src/utl/main.ts";
+import { freePort } from "../../support/ports.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-kine-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -236,12 +237,12 @@ describe("etclite utl import-kine", () => {
       (_, i): Row => [i + 3, "a", 0, 0, 2, i + 2, 0, rowValue(i + 3)],
     );
     const from = stoppedKine([compactedAt(0), create(2, "a"), ...updates]);
-    const database = await openSqlite(from);
-    for await (const rows of rowsWithValues(database)) {
-      assert.ok(rows.length <= 1000);
-      assert.ok(rows.reduce((sum, { value }) => sum + value.length, 0) <= 5 * megabyte);
-    }
-    await database.close();
+    await sqliteSource(from)(async (database) => {
+      for await (const rows of rowsWithValues(database)) {
+        assert.ok(rows.length <= 1000);
+        assert.ok(rows.reduce((sum, { value }) => sum + value.length, 0) <= 5 * megabyte);
+      }
+    });
     await using etcd = await serve(from);
     for (const id of [3, 998, 999, 1000, 1001, 1005, 1102]) {
       const found = await etcd.client.kv.get("a", { revision: BigInt(id) });
@@ -266,11 +267,11 @@ describe("etclite utl import-kine", () => {
 
   it("does not overwrite a file, even one that appears during the import", async () => {
     const [from, to] = [stoppedKine([compactedAt(0)]), newPath("kine.db")];
-    const openAndCreate = () => {
+    const creatingSource: KineSource = (use) => {
       if (readdirSync(dirname(to)).length > 0) writeFileSync(to, "precious");
-      return openSqlite(from);
+      return sqliteSource(from)(use);
     };
-    await assert.rejects(importKine(openAndCreate, to, silent), /kine\.db already exists/);
+    await assert.rejects(importKine(creatingSource, to, silent), /kine\.db already exists/);
     const { status, err } = await utl("import-kine", "--from", from, "--to", to);
     assert.equal(status, 1);
     assert.match(err, /kine\.db already exists/);
@@ -280,14 +281,29 @@ describe("etclite utl import-kine", () => {
   it("fails if kine writes during the import", async () => {
     const { path, db } = runningKine([compactedAt(0), create(2, "a")]);
     const to = newPath("kine.db");
-    const openAndWrite = async (): Promise<KineDatabase> => {
-      const database = await openSqlite(path);
-      if (readdirSync(dirname(to)).length === 0) insert(db, [create(3, "b")]);
-      return database;
-    };
-    await assert.rejects(importKine(openAndWrite, to, silent), /advanced from revision 2 to 3 .* stop kine/);
+    const writingSource: KineSource = (use) =>
+      sqliteSource(path)((database) => {
+        if (readdirSync(dirname(to)).length === 0) insert(db, [create(3, "b")]);
+        return use(database);
+      });
+    await assert.rejects(importKine(writingSource, to, silent), /advanced from revision 2 to 3 .* stop kine/);
     db.close();
     assert.deepEqual(readdirSync(dirname(to)), []);
+  });
+
+  it("explains an unreachable server or an invalid URL without the password", async () => {
+    const server = `127.0.0.1:${await freePort()}`;
+    const unreachable = await failure(`postgres://kine:secret@${server}?sslmode=disable`);
+    assert.ok(
+      unreachable.startsWith(`postgres://${server}/kubernetes: cannot connect to ${server}: `),
+      unreachable,
+    );
+    const invalid = await failure(`postgres://kine@${server}/k3s?password=secret`);
+    assert.equal(invalid, "--from: the password belongs before the host, or in --password-file");
+    assert.doesNotMatch(
+      unreachable + (await failure(`postgres://kine:secret/secret@${server}/k3s`)),
+      /secret/,
+    );
   });
 
   it("explains invalid input", async () => {

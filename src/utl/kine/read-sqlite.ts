@@ -1,9 +1,9 @@
-/** Opens kine's SQLite file. */
+/** Reads kine's SQLite file. */
 import { open } from "node:fs/promises";
-import { SqliteCode, type SqliteDatabase, sqliteCodeOf } from "../../runtime/sqlite.ts";
+import { SqliteCode, sqliteCodeOf } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { goFileError } from "../exit-codes.ts";
-import type { KineDatabase } from "./kine-table.ts";
+import type { KineSource } from "./kine-table.ts";
 
 /** Earlier versions of kine declare `name` as INTEGER, so SQLite stores a key such as "7" as a number. */
 const columns = {
@@ -13,13 +13,8 @@ const columns = {
   valueBytes: "CASE typeof(value) WHEN 'text' THEN length(CAST(value AS BLOB)) ELSE length(value) END",
 };
 
-/**
- * Opens `path` read-only, including the transactions in its `-wal` file. Neither file is modified.
- * @throws Error if the file is missing, is not an SQLite database or has no kine table.
- */
-export async function openSqlite(path: string): Promise<KineDatabase> {
-  await checkReadable(path);
-  const driver = await sqliteDriver();
+/** Reads `path`, including the transactions in its `-wal` file. Neither file is modified. */
+export function sqliteSource(path: string): KineSource {
   const explained = <T>(action: () => T): T => {
     try {
       return action();
@@ -27,26 +22,22 @@ export async function openSqlite(path: string): Promise<KineDatabase> {
       throw new Error(explain(path, error), { cause: error });
     }
   };
-  const db: SqliteDatabase = explained(() => driver.open(path, { readOnly: true }));
-  try {
-    const table = explained(() => {
-      db.exec("PRAGMA busy_timeout = 10000; BEGIN");
-      return db.prepare("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = 'kine'").all();
-    });
-    if (table.length === 0) {
-      throw new Error(
-        `${path} has no table named kine; expected kine's database, such as k3s's server/db/state.db`,
-      );
+  return async (use) => {
+    await checkReadable(path);
+    const driver = await sqliteDriver();
+    const db = explained(() => driver.open(path, { readOnly: true }));
+    const query = async (sql: string) => explained(() => db.prepare(sql).all());
+    try {
+      explained(() => db.exec("PRAGMA busy_timeout = 10000; BEGIN"));
+      if ((await query("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = 'kine'")).length === 0) {
+        throw new Error(
+          `${path} has no table named kine; expected kine's database, such as k3s's server/db/state.db`,
+        );
+      }
+      return await use({ location: path, columns, query });
+    } finally {
+      db.close();
     }
-  } catch (error) {
-    db.close();
-    throw error;
-  }
-  return {
-    location: path,
-    columns,
-    query: async (sql) => explained(() => db.prepare(sql).all()),
-    close: async () => db.close(),
   };
 }
 
