@@ -6,6 +6,7 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
+import { freePort } from "../../test/support/ports.ts";
 import { encode } from "../codec/messages.ts";
 import { errors } from "../errors/table.ts";
 import { AuthenticateResponseSchema, StatusResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
@@ -213,10 +214,7 @@ describe("a command that cannot connect", () => {
   });
 
   it("waits for a server that may be starting and prints a hint", async () => {
-    const listener = createServer().listen(0, "127.0.0.1");
-    await new Promise((resolve) => listener.once("listening", resolve));
-    const { port } = listener.address() as { port: number };
-    await new Promise((resolve) => listener.close(resolve));
+    const port = await freePort();
     const get = ["get", "a", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=1500ms"];
     const hint = `nothing listens on 127.0.0.1:${port}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`;
     assert.deepEqual(await ctl(get), { status: 1, out: "", err: `waiting: ${hint}\nError: ${hint}\n` });

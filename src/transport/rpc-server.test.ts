@@ -5,6 +5,7 @@ import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { freePort } from "../../test/support/ports.ts";
 import type { GrpcCall, GrpcHandler } from "./grpc.ts";
 import { maxStreamId } from "./http2/protocol.ts";
 import { grpcMessages, RawClient } from "./testing/raw-client.ts";
@@ -141,14 +142,12 @@ describe("listening", () => {
     await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
     const { port } = taken.address() as { port: number };
     const server = await TestServer.start();
-    const free = await TestServer.start();
-    const freePort = free.port;
-    await free.stop();
+    const free = await freePort();
     await assert.rejects(
-      server.server.listenAll([`http://127.0.0.1:${freePort}`, `http://127.0.0.1:${port}`]),
+      server.server.listenAll([`http://127.0.0.1:${free}`, `http://127.0.0.1:${port}`]),
       (cause) => (cause as { code?: string }).code === "EADDRINUSE",
     );
-    await assert.rejects(RawClient.plain(freePort));
+    await assert.rejects(RawClient.plain(free));
     taken.close();
     await server.stop();
   });

@@ -1,14 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { freePort } from "../../../test/support/ports.ts";
 import { configFromObject } from "../../config/from-object.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { freePorts } from "../../runtime/free-ports.ts";
 import { openBootstrapListener } from "./auto-host.ts";
 
 describe("a member that waits for its cluster", () => {
   it("is live but not ready, and releases its ports on close", { timeout: 60_000 }, async () => {
-    const [port] = await freePorts([0]);
-    const url = `http://127.0.0.1:${port}`;
+    const url = `http://127.0.0.1:${await freePort()}`;
     const config = configFromObject({
       storageBackend: "memory",
       listenMetricsUrls: url,

@@ -15,6 +15,7 @@ import { ConfigError } from "../../config/config.ts";
 import type { SettingsInput } from "../../config/from-object.ts";
 import { createLogger, type Logger, silentLogger } from "../../lib/logger.ts";
 import { quorumOf } from "../../lib/quorum.ts";
+import { FreePorts } from "../../runtime/free-ports.ts";
 import { checkNodeVersion } from "../../runtime/node-version.ts";
 import { preciseWallMs } from "../../runtime/wall-clock.ts";
 import { layOut } from "./layout.ts";
@@ -34,6 +35,7 @@ const delayMsMax = 60_000;
 export class EtcdCluster implements AsyncDisposable {
   readonly #members: LocalMember[] = [];
   readonly #closing = new AbortController();
+  readonly #ports = new FreePorts();
   readonly #users: readonly ClusterUser[];
   readonly #isPersistent: boolean;
   #certificates: EtcdCluster["certificates"];
@@ -194,6 +196,7 @@ export class EtcdCluster implements AsyncDisposable {
     try {
       await allSettled(this.#members.map((member) => member.close(isGraceful)));
     } finally {
+      await this.#ports.release();
       if (this.#temporaryDir) await rm(this.#temporaryDir, { recursive: true, force: true });
     }
   }
@@ -203,7 +206,7 @@ export class EtcdCluster implements AsyncDisposable {
     const keys = seed === undefined ? undefined : await (await import("./seed.ts")).readSeed(seed);
     const settings = options.tls ? await this.#withTls(given, options.dataDir) : given;
     const hasFaults = command?.hasFaults ?? true;
-    const { configs, linkPorts } = await layOut(options, settings, hasFaults);
+    const { configs, linkPorts } = await layOut(options, settings, hasFaults, this.#ports);
     const { LocalMember } = await import("./local-member.ts");
     const failed = new AbortController();
     const shared = {

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Config, ConfigError } from "../../config/config.ts";
 import { configFromObject, type SettingsInput } from "../../config/from-object.ts";
-import { freePorts } from "../../runtime/free-ports.ts";
+import type { FreePorts } from "../../runtime/free-ports.ts";
 import { type EtcdClusterOptions, spellingOf } from "./options.ts";
 
 export interface Layout {
@@ -21,6 +21,7 @@ export async function layOut(
   options: EtcdClusterOptions,
   settings: SettingsInput,
   hasFaults: boolean,
+  freePorts: FreePorts,
 ): Promise<Layout> {
   const { members = 3, port, dataDir, command } = options;
   const spell = spellingOf(options);
@@ -38,7 +39,8 @@ export async function layOut(
     names.map((_, at) => (usesDefaults ? first + (at && (at + 1) * 10_000) : 0));
   const wanted = port ? names.map((_, at) => port + at) : preferred(2379);
   const relayed = Array.from({ length: hasFaults ? members * members : 0 }, () => 0);
-  const ports = await freePorts([...wanted, ...preferred(2380), ...relayed]);
+  const ports: number[] = [];
+  for (const each of [...wanted, ...preferred(2380), ...relayed]) ports.push(await freePorts.take(each));
   const [clientPorts, peerPorts] = [ports.splice(0, members), ports.splice(0, members)];
   const listenPorts = hasFaults ? ports.splice(0, members) : clientPorts;
   const taken = port ? wanted.find((each, at) => each !== clientPorts[at]) : undefined;
