@@ -1,24 +1,38 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { encode } from "../codec/messages.ts";
 import { errors } from "../errors/table.ts";
 import { LeaseKeepAliveResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
+import { type FakeClock, settle } from "../lib/testing/fake-clock.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { Client } from "./client.ts";
 import { keepAlive } from "./lease-keep-alive.ts";
+import { withFakeTimers } from "./testing/fake-timers.ts";
 import { withTokenServer } from "./testing/token-server.ts";
 
+const timeout = 60_000;
+
 /** Responds to the first `responses` renewals with `TTL` seconds. */
-const keepAliveHandler = (responses: number, TTL = 1n): GrpcHandler => ({
+const keepAliveHandler = (responses: number, TTL: bigint, onIgnored = (): unknown => 0): GrpcHandler => ({
   kind: "stream",
   open: (call) => ({
     onMessage: () => {
       if (responses-- > 0) call.write(encode(LeaseKeepAliveResponseSchema, { ID: 7n, TTL }));
+      else onIgnored();
     },
     onHalfClose: () => call.end(),
   }),
 });
+
+/** Returns the response to the renewal that is due in `delayMs`. */
+async function nextAfter(renewals: ReturnType<typeof keepAlive>, clock: FakeClock, delayMs: number) {
+  const next = renewals.next();
+  await settle();
+  await clock.advance(delayMs);
+  return (await next).value ?? undefined;
+}
 
 describe("keepAlive", () => {
   for (const [title, responses, isKilled] of [
@@ -26,20 +40,32 @@ describe("keepAlive", () => {
     ["ends when the server shuts down", 2, true],
     ["ends when the server never responds", 0, false],
   ] as const) {
-    it(title, async () => {
-      const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", keepAliveHandler(responses)]]);
+    it(title, { timeout }, async () => {
+      let isIgnored = false;
+      const handler = keepAliveHandler(responses, 3n, () => (isIgnored = true));
+      const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", handler]]);
       const server = await TestServer.start({ routes });
       const client = await Client.connect({ endpoints: [`127.0.0.1:${server.port}`] });
       let stopped: Promise<unknown> | undefined;
       try {
-        let renewed = 0;
-        // This loop would hang if `keepAlive` did not end.
-        for await (const { TTL } of keepAlive(client, 7n, new AbortController().signal, 1)) {
-          assert.equal(TTL, 1n);
-          renewed++;
-          if (isKilled && renewed === responses) stopped = server.stop();
-        }
-        assert.equal(renewed, responses);
+        await withFakeTimers(async (clock) => {
+          const renewals = keepAlive(client, 7n, new AbortController().signal, 3);
+          for (let count = 0; count < responses; count++)
+            assert.equal((await nextAfter(renewals, clock, count === 0 ? 0 : 1_000))?.TTL, 3n);
+          const lastSentMs = clock.monotonicMs();
+          if (isKilled) stopped = server.stop();
+          let hasEnded = false;
+          const last = renewals.next().finally(() => (hasEnded = true));
+          await settle();
+          await clock.advance(1_000);
+          await stopped;
+          while (!isIgnored && client.channel.connectError === undefined) await setImmediate();
+          // The lease is trusted for 95% of its TTL.
+          await clock.advance(lastSentMs + 2_849 - clock.monotonicMs());
+          assert.equal(hasEnded, false);
+          await clock.advance(1);
+          assert.equal((await last).done, true);
+        });
       } finally {
         client.close();
         await (stopped ?? server.stop());
@@ -47,7 +73,7 @@ describe("keepAlive", () => {
     });
   }
 
-  it("ends when the client is closed, regardless of the TTL", { timeout: 30_000 }, async () => {
+  it("ends when the client is closed, regardless of the TTL", { timeout }, async () => {
     const routes = new Map([["/etcdserverpb.Lease/LeaseKeepAlive", keepAliveHandler(1, 600n)]]);
     const server = await TestServer.start({ routes });
     const client = await Client.connect({ endpoints: [`127.0.0.1:${server.port}`] });
@@ -59,22 +85,22 @@ describe("keepAlive", () => {
   });
 
   for (const createError of [errors.invalidAuthToken, errors.authOldRevision, errors.permissionDenied]) {
-    it(`keeps renewing after "${createError().message}"`, () =>
+    it(`keeps renewing after "${createError().message}"`, { timeout }, () =>
       withTokenServer(
         "/etcdserverpb.Lease/LeaseKeepAlive",
         (call, _message, tokens) => {
           if (!tokens.isLatest(call)) call.fail(createError());
-          else call.write(encode(LeaseKeepAliveResponseSchema, { ID: 7n, TTL: 2n }));
+          else call.write(encode(LeaseKeepAliveResponseSchema, { ID: 7n, TTL: 3n }));
         },
-        async (client, tokens) => {
-          const stop = new AbortController();
-          let renewed = 0;
-          for await (const _ of keepAlive(client, 7n, stop.signal)) {
-            if (++renewed === 1) tokens.invalidate();
-            else stop.abort();
-          }
-          assert.equal(renewed, 2);
-        },
-      ));
+        (client, tokens) =>
+          withFakeTimers(async (clock) => {
+            const renewals = keepAlive(client, 7n, new AbortController().signal);
+            assert.equal((await nextAfter(renewals, clock, 0))?.TTL, 3n);
+            tokens.invalidate();
+            assert.equal((await nextAfter(renewals, clock, 1_000))?.TTL, 3n);
+            await renewals.return();
+          }),
+      ),
+    );
   }
 });
