@@ -8,6 +8,8 @@ import { type ServerOptions, ServerProcess } from "./server-process.ts";
 
 const denoArgs = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 const binary = process.env["ETCLITE_PROGRAM"];
+/** A start from source takes about a second. Faster polling takes CPU time away from it. */
+const pollIntervalMs = 50;
 
 /** Returns the command that starts the server. */
 export function sourceCommand(): Pick<ServerOptions, "binary" | "leadingArgs"> {
@@ -16,8 +18,10 @@ export function sourceCommand(): Pick<ServerOptions, "binary" | "leadingArgs"> {
 }
 
 /** Starts a server and waits until it is healthy. */
-export function startFromSource(
+export async function startFromSource(
   options: Omit<ServerOptions, "binary" | "leadingArgs">,
 ): Promise<ServerProcess> {
-  return ServerProcess.ready({ ...options, ...sourceCommand() });
+  const server = await ServerProcess.start({ ...options, ...sourceCommand() });
+  await server.ready(undefined, pollIntervalMs);
+  return server;
 }

@@ -176,13 +176,14 @@ export async function until(
 ): Promise<void> {
   const endMs = performance.now() + timeoutMs;
   let last: unknown;
-  for (;;) {
+  // Frequent polls take CPU time away from the members.
+  for (let delayMs = 20; ; delayMs = Math.min(delayMs + 10, 150)) {
     try {
       if (await condition()) return;
     } catch (error) {
       last = error;
     }
     if (performance.now() > endMs) throw new Error(`timed out waiting until ${what}`, { cause: last });
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => setTimeout(resolve, delayMs));
   }
 }
