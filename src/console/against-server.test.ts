@@ -38,7 +38,7 @@ after(async () => {
   // Hiding the page stops cluster polling.
   page.document.hidden = true;
   Object.assign(globalThis, { fetch: originalFetch });
-  await app.stop();
+  await app?.stop();
 });
 
 function hanging(handler: GrpcHandler): GrpcHandler {

@@ -217,7 +217,11 @@ describe("a command that cannot connect", () => {
     const port = await freePort();
     const get = ["get", "a", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=1500ms"];
     const hint = `nothing listens on 127.0.0.1:${port}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`;
-    assert.deepEqual(await ctl(get), { status: 1, out: "", err: `waiting: ${hint}\nError: ${hint}\n` });
+    assert.deepEqual(await ctl(get, { keepsWaitHints: true }), {
+      status: 1,
+      out: "",
+      err: `waiting: ${hint}\nError: ${hint}\n`,
+    });
     // etcdctl applies no timeout to this command.
     const list = await ctl(["lease", "list", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=500ms"]);
     assert.deepEqual([list.status, list.err.split("\n").at(-2)], [2, `Error: ${hint}`]);
@@ -336,7 +340,7 @@ describe("a command that cannot connect", () => {
     try {
       const endpoints = `127.0.0.1:1,127.0.0.1:${server.port}`;
       const words = ["endpoint", "status", "--user=a:b", "--dial-timeout=1s", "--endpoints", endpoints];
-      const { status, out, err } = await ctl(words);
+      const { status, out, err } = await ctl(words, { keepsWaitHints: true });
       assert.equal(status, 1);
       assert.match(out, /^127\.0\.0\.1:\d+, 0, 3\.7\.9, .*\n$/);
       assert.match(err, /^Failed to get the status of endpoint 127\.0\.0\.1:1 /m);

@@ -24,7 +24,7 @@ let dir: TlsDir;
 before(async () => {
   dir = await TlsDir.create();
 });
-after(() => dir.remove());
+after(() => dir?.remove());
 
 it("warns daily about certificates that expire within 30 days, until they are renewed", async () => {
   const authority = await TestCa.create("authority", { untilDays: 33.5 });

@@ -27,7 +27,7 @@ describe("discovery by DNS", () => {
   before(async () => {
     dns = await startFakeDns(records);
   });
-  after(() => dns.close());
+  after(() => dns?.close());
 
   const discover = (discoverySrv: string, discoverySrvName: string, advertised: string) =>
     clusterFromDns(

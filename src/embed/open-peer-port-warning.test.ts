@@ -14,7 +14,7 @@ before(async () => {
   await files.putPair("server", await authority.issue({ commonName: "server", dns: ["localhost"] }));
   await files.put("password", "secret");
 });
-after(() => files.remove());
+after(() => files?.remove());
 
 /** Starts a server, and returns how many warnings about the peer port it has logged once it is ready. */
 async function countWarnings(listenPeerUrls: string, settings: object): Promise<number> {

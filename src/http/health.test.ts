@@ -7,7 +7,7 @@ describe("health and metrics", () => {
   before(async () => {
     app = await startTestApp();
   });
-  after(() => app.stop());
+  after(() => app?.stop());
 
   it("/health has etcd's content type and body", async () => {
     const healthy = await fetch(`${app.url}/health`);

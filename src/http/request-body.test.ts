@@ -25,7 +25,7 @@ describe("a large request body", () => {
   before(async () => {
     app = await startTestApp();
   });
-  after(() => app.stop());
+  after(() => app?.stop());
 
   for (const [name, path, type, bytes] of protocols) {
     it(`is not read until it has a reservation: ${name}`, async () => {

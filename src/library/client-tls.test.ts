@@ -14,7 +14,7 @@ describe("a TLS failure", { timeout: 120_000 }, () => {
   before(async () => {
     cluster = await EtcdCluster.start({ members: 1, tls: true, clientCertAuth: true });
   });
-  after(() => cluster.close());
+  after(() => cluster?.close());
 
   it("names the option to change", async () => {
     const cases: [TlsOptions, RegExp][] = [

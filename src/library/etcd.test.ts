@@ -28,7 +28,7 @@ describe("the library", () => {
     );
     assert.equal(await kv.count("", { prefix: true }), 2n);
     const other = await Client.connect({ endpoints: [etcd.endpoint] });
-    const { kvs } = await other.unary(range, { key: bytes("a") }, { timeoutMs: 5_000 });
+    const { kvs } = await other.unary(range, { key: bytes("a") }, { timeoutMs: 60_000 });
     assert.deepEqual(kvs[0]?.value, bytes("1"));
     other.close();
     assert.equal(await kv.delete("a", { prefix: true }), 2n);

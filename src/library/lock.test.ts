@@ -52,7 +52,7 @@ describe("the library's lock", () => {
   it("is released when its lease is revoked", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { client } = etcd;
-    const held = await client.lock("l", { ttlSeconds: 2 });
+    const held = await client.lock("l");
     const lease = (await client.kv.get(held.key))!.lease;
     await client.lease.revoke(lease);
     await held.lost;

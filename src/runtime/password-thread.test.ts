@@ -20,7 +20,7 @@ describe("the password thread", () => {
   before(() => {
     thread = startPasswordThread();
   });
-  after(() => thread.end());
+  after(() => thread?.end());
 
   const matches = (password: string, hash: string) => thread.run({ kind: "match", password, hash });
 

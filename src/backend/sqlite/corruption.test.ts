@@ -194,7 +194,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
       written.push(generator.appliedIndex);
     }
   });
-  after(() => store.close());
+  after(() => store?.close());
 
   it("loses nothing if the WAL is intact", async () => {
     const copy = copyOf(dir, true);

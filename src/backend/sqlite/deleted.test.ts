@@ -79,7 +79,7 @@ describe("a range of mostly deleted keys", () => {
     for (let i = 700; i < keyCount; i++) if (random.chance(0.5)) remove(name(i));
     await write();
   });
-  after(() => store.close());
+  after(() => store?.close());
 
   const checkAllRevisions = (store: SqliteBackend) => {
     const random = new Prng(seed);

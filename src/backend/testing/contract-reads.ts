@@ -174,7 +174,7 @@ function scans(subject: ContractSubject): void {
       model = filled.model;
       latest = filled.maker.revision;
     });
-    after(() => backend.close());
+    after(() => backend?.close());
 
     it("returns the live rows of a span, at any revision, in both directions", () => {
       for (const span of spans) {

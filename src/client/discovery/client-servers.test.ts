@@ -16,7 +16,7 @@ describe("discoverServers", () => {
       "_etcd-client-blue._tcp.both.test": [["blue.both.test", 1]],
     });
   });
-  after(() => dns.close());
+  after(() => dns?.close());
 
   it("returns TLS servers before plaintext ones, ordered by priority", async () => {
     const found = await discoverServers("both.test", "", [dns.server]);

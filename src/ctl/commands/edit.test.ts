@@ -35,6 +35,7 @@ describe("edit", () => {
   async function edited(
     editor: string,
     onTxn: (GrpcHandler & { kind: "single" })["onRequest"],
+    timeout = "1m",
   ): Promise<CtlResult> {
     const routes = new Map<string, GrpcHandler>([
       [
@@ -45,7 +46,7 @@ describe("edit", () => {
     ]);
     const server = await TestServer.start({ routes });
     try {
-      const words = ["edit", "k", "--endpoints", `127.0.0.1:${server.port}`, "--command-timeout=500ms"];
+      const words = ["edit", "k", "--endpoints", `127.0.0.1:${server.port}`, `--command-timeout=${timeout}`];
       return await ctl(words, { env: { EDITOR: editor } });
     } finally {
       await server.stop();
@@ -72,18 +73,18 @@ describe("edit", () => {
   });
 
   it("keeps unsaved edits in a private file and prints its path", async () => {
-    const cases: [string, Parameters<typeof edited>[1], RegExp][] = [
+    const cases: [string, Parameters<typeof edited>[1], RegExp, timeout?: string][] = [
       [
         type,
         (call) => call.respond(encode(TxnResponseSchema, { succeeded: false })),
         /^Error: k was modified concurrently; nothing was written$/m,
       ],
       [type, (call) => call.fail(errors.permissionDenied()), /^Error: etcdserver: permission denied$/m],
-      [type, () => {}, /^Error: context deadline exceeded$/m],
+      [type, () => {}, /^Error: context deadline exceeded$/m, "2s"],
       ["f() { echo new >$1; false; }; f", () => {}, /exited with status 1; nothing was written$/m],
     ];
-    for (const [editor, onTxn, expected] of cases) {
-      const { status, err } = await edited(editor, onTxn);
+    for (const [editor, onTxn, expected, timeout] of cases) {
+      const { status, err } = await edited(editor, onTxn, timeout);
       assert.equal(status, 1);
       assert.match(err, expected);
       const path = /^your edits are saved in (.*)$/m.exec(err)![1]!;

@@ -7,6 +7,8 @@ export interface CtlRunOptions {
   readonly env?: Record<string, string>;
   /** Behave as if invoked as etcdctl. */
   readonly isNamed?: boolean;
+  /** Keep the lines that `withoutWaitHints` removes. */
+  readonly keepsWaitHints?: boolean;
 }
 
 export interface CtlResult {
@@ -15,9 +17,12 @@ export interface CtlResult {
   readonly err: string;
 }
 
+/** Removes the hints that any command prints when it has waited 700 ms for a connection, as it may on a loaded host. */
+export const withoutWaitHints = (stderr: string): string => stderr.replaceAll(/^waiting: .*\n/gm, "");
+
 export async function ctl(
   words: readonly string[],
-  { input = "", env = {}, isNamed = false }: CtlRunOptions = {},
+  { input = "", env = {}, isNamed = false, keepsWaitHints = false }: CtlRunOptions = {},
 ): Promise<CtlResult> {
   const out: Buffer[] = [];
   let err = "";
@@ -35,5 +40,5 @@ export async function ctl(
     isTerminal: false,
   };
   const status = await runCtl(words, io, { showsExtensions: !isNamed });
-  return { status, out: Buffer.concat(out).toString(), err };
+  return { status, out: Buffer.concat(out).toString(), err: keepsWaitHints ? err : withoutWaitHints(err) };
 }

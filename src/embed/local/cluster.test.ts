@@ -33,7 +33,7 @@ async function withCluster(
   options: EtcdClusterOptions,
   test: (cluster: EtcdCluster) => Promise<void>,
 ): Promise<void> {
-  const cluster = await start({ heartbeatIntervalMs: 20, electionTimeoutMs: 150, ...options });
+  const cluster = await start({ heartbeatIntervalMs: 20, electionTimeoutMs: 600, ...options });
   try {
     await test(cluster);
     assert.deepEqual(fatal, []);

@@ -32,7 +32,7 @@ describe("application/grpc-web-text", () => {
   before(async () => {
     app = await startTestApp();
   });
-  after(() => app.stop());
+  after(() => app?.stop());
 
   /** The prefix and the message are padded separately. */
   const bodyOf = (message: Uint8Array) => base64(envelopePrefix(0, message.length)) + base64(message);

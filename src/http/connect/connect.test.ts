@@ -52,7 +52,7 @@ before(async () => {
     },
   });
 });
-after(() => app.stop());
+after(() => app?.stop());
 
 type TransportFactory = (options?: { readonly fetch?: typeof fetch }) => Transport;
 const transports: Record<string, TransportFactory> = {

@@ -15,7 +15,7 @@ let app: TestApp;
 before(async () => {
   app = await startTestApp({ console: true });
 });
-after(() => app.stop());
+after(() => app?.stop());
 
 describe("the console", () => {
   it("keeps the first page within its size budget", () => {

@@ -15,7 +15,7 @@ describe("/debug", () => {
       }),
     });
   });
-  after(() => app.stop());
+  after(() => app?.stop());
   const get = (path: string) => fetch(app.url + path);
 
   it("/vars serves variables in Go's expvar format", async () => {

@@ -29,7 +29,7 @@ before(async () => {
     wrapRoutes: (routes) => new Map([...routes, ["/etcdserverpb.Maintenance/Snapshot", endlessHandler]]),
   });
 });
-after(() => app.stop());
+after(() => app?.stop());
 
 const post = (path: string, body: unknown, headers: Record<string, string> = {}): Promise<Response> =>
   fetch(app.url + path, {

@@ -34,7 +34,7 @@ before(async () => {
   });
   port = Number(new URL(app.url).port);
 });
-after(() => app.stop());
+after(() => app?.stop());
 
 const json = async (client: WebSocketClient): Promise<Record<string, unknown>> => {
   const frame = await client.next();

@@ -84,8 +84,8 @@ describe("the peer port", () => {
     member.transport.add(peerOf(other));
   });
   after(async () => {
-    await member.stop();
-    await other.stop();
+    await member?.stop();
+    await other?.stop();
   });
 
   interface RequestSpec {

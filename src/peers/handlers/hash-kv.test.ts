@@ -19,7 +19,7 @@ describe("GET /members/hashkv", () => {
     };
     member = await TestMember.start({ id: 1, member: { peerHash } });
   });
-  after(() => member.stop());
+  after(() => member?.stop());
 
   const request = (revision: number, clusterId = 0xc1n) =>
     fetchHash(member.url, revision, clusterId as ClusterId, requestOptions);

@@ -64,8 +64,8 @@ describe("a member that starts with --initial-cluster-state auto", () => {
     plain = await TestMember.start({ id: 2, member: {} });
   });
   after(async () => {
-    await auto.stop();
-    await plain.stop();
+    await auto?.stop();
+    await plain?.stop();
   });
 
   it("receives the cluster's status", async () => {

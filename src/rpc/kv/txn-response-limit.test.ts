@@ -38,7 +38,7 @@ describe("the limit on a transaction's response", () => {
     stop = () => server.stop();
     await txn({ success: [put("big", value)] });
   });
-  after(() => stop());
+  after(() => stop?.());
 
   it("rejects a read-only transaction", async () => {
     await assert.rejects(txn({ success: hundred(get("big")) }), tooLarge);

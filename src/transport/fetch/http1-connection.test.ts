@@ -28,7 +28,7 @@ describe("an HTTP/1.1 connection", () => {
   before(async () => {
     server = await TestServer.start({ fetch: handler });
   });
-  after(() => server.stop());
+  after(() => server?.stop());
 
   function open() {
     const socket = connect(server.port, "127.0.0.1");

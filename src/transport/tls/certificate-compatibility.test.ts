@@ -23,7 +23,7 @@ before(async () => {
   intermediate = await TestCa.create("intermediate", { signer: root });
   await dir.putPair("server", await root.issue({ commonName: "server", ...host }));
 });
-after(() => dir.remove());
+after(() => dir?.remove());
 
 const withChain = (leaf: Issued, ...signers: readonly { readonly cert: string }[]): Issued => ({
   ...leaf,

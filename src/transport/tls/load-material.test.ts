@@ -17,7 +17,7 @@ before(async () => {
   await dir.put("garbage", "garbage");
   await dir.put("bad.key", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n");
 });
-after(() => dir.remove());
+after(() => dir?.remove());
 
 describe("loadMaterial", () => {
   it("rejects unusable files and gives the reason", async () => {

@@ -11,7 +11,7 @@ let tlsDir: TlsDir;
 before(async () => {
   tlsDir = await TlsDir.create();
 });
-after(() => tlsDir.remove());
+after(() => tlsDir?.remove());
 
 const nowMs = Date.UTC(2026, 5, 1);
 

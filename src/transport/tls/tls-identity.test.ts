@@ -23,7 +23,7 @@ before(async () => {
   await dir.put("ca.crt", authority.cert);
   await dir.putPair("server", await authority.issue({ organization: "one", ...host }));
 });
-after(() => dir.remove());
+after(() => dir?.remove());
 
 const credentials = ({ cert, key }: Issued) => ({ ca: authority.cert, cert, key });
 const mutual = (changes: Partial<TlsSettings> = {}) =>

@@ -8,7 +8,7 @@ describe("the embedded client", () => {
   before(async () => {
     etcd = await Etcd.start({ memory: true });
   });
-  after(() => etcd.close());
+  after(() => etcd?.close());
 
   for (const [name, run] of Object.entries(contract)) {
     it(name, { timeout: 60_000 }, () => run(etcd.client.namespace(`${name}/`)));

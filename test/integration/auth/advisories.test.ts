@@ -86,7 +86,7 @@ describe("authorization advisories", () => {
     eve = { token: await server.login("eve") };
     for (const key of ["readable", "secret", "writable", "z"]) await put(key, root);
   });
-  after(() => server.stop());
+  after(() => server?.stop());
 
   it("CVE-2026-33413: member, alarm, lease and compaction calls require authorization", async () => {
     const list = (as: Headers) =>

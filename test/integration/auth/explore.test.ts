@@ -39,7 +39,7 @@ describe("Explore service with authentication enabled", () => {
     await server.enable();
     for (const name of ["alice", "root"]) tokens[name] = await server.login(name);
   });
-  after(() => server.stop());
+  after(() => server?.stop());
 
   const metadataOf = (name: string) => (name === "nobody" ? {} : { token: tokens[name]! });
 

@@ -79,7 +79,7 @@ describe("authorization matrix", () => {
     await server.call(path, LeaseGrantRequestSchema, LeaseGrantResponseSchema, { ID, TTL: 1000n }, metadata);
   }
 
-  after(() => server.stop());
+  after(() => server?.stop());
 
   it("covers every method", () => {
     const covered = new Set(matrix.map(({ method }) => pathOf(method)));

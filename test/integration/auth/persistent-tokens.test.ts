@@ -53,7 +53,7 @@ describe("a persistent token", () => {
     root = await server.login("root");
     alice = await server.login("alice");
   });
-  after(() => server.stop());
+  after(() => server?.stop());
 
   const outcomesFor = async (token: string) => {
     const outcomes = new Set<string>();

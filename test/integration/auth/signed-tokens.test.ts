@@ -45,7 +45,7 @@ describe("after an auth change, a signed token", () => {
     assert.equal(await call(Lease.method.leaseLeases, {}, alice), "ok");
     await server.addRole("other", root);
   });
-  after(() => server.stop());
+  after(() => server?.stop());
 
   const leases = async (token: string) => {
     const { call } = grpcCaller(server);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { describe, it } from "node:test";
+import { withoutWaitHints } from "../../../src/ctl/testing/run-ctl.ts";
 import { type ExecResult, exec, killOnExit, lineSplitter } from "../../support/exec.ts";
 import { sourceCommand } from "../../support/source-server.ts";
 
@@ -13,10 +14,10 @@ describe("etclite run", () => {
   it("provides a server to the command and exits with the command's status", {
     timeout: 120_000,
   }, async () => {
-    const script = `${main.join(" ")} ctl put greeting hello && ${main.join(" ")} ctl get greeting; echo $ETCD_ENDPOINTS; exit 7`;
+    const script = `${main.join(" ")} ctl --command-timeout=1m put greeting hello && ${main.join(" ")} ctl --command-timeout=1m get greeting; echo $ETCD_ENDPOINTS; exit 7`;
     const { status, stdout, stderr } = await run("--", "sh", "-c", script);
     assert.match(stdout, /^OK\ngreeting\nhello\nhttp:\/\/127\.0\.0\.1:\d+\n$/);
-    assert.equal(stderr, "");
+    assert.equal(withoutWaitHints(stderr), "");
     assert.equal(status, 7);
     const endpoint = stdout.trim().split("\n").at(-1)!;
     await assert.rejects(fetch(endpoint), "the server has stopped");

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode } from "../../../src/codec/messages.ts";
+import { withoutWaitHints } from "../../../src/ctl/testing/run-ctl.ts";
 import { PutRequestSchema, TxnRequestSchema } from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcHandler } from "../../../src/transport/grpc.ts";
 import { TestServer } from "../../../src/transport/testing/test-server.ts";
@@ -41,7 +42,7 @@ describe("invalid UTF-8 bytes", () => {
       const { status, stderr } = await exec("sh", ["-c", script, "sh", binary, ...leadingArgs, "ctl"], {
         env,
       });
-      return { status, stderr, put };
+      return { status, stderr: withoutWaitHints(stderr), put };
     } finally {
       await server.stop();
     }

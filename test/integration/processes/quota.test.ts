@@ -27,7 +27,7 @@ describe("a member at its quota", () => {
   let dir = "";
   let member: MemberProcess;
   after(async () => {
-    await member.stop("SIGKILL");
+    await member?.stop("SIGKILL");
     rmSync(dir, { recursive: true, force: true });
   });
 

@@ -73,7 +73,7 @@ describe("unread responses", () => {
     await server.fill("l", largeRows, largeValueBytes);
     bystander = await server.readingClient();
   });
-  after(() => server.stop());
+  after(() => server?.stop());
 
   for (const [name, { path, message }] of Object.entries(reads)) {
     it(`use bounded memory: ${name}`, async () => {

@@ -61,7 +61,7 @@ describe("small responses", () => {
     for (let id = 1; id < 41; id += 2) client.unary(id, rangePath, toBinary(RangeRequestSchema, all));
     await waitFor("reads to block", () => server.ports.sendBudget.waitingCalls >= 15);
   });
-  after(() => server.stop());
+  after(() => server?.stop());
 
   it("overtake large ones: unary calls", async () => {
     await put();

@@ -32,7 +32,7 @@ describe("unread streams", () => {
     server = await BoundedServer.start({ ...limits, serverBytes: 100 * MiB });
     await server.fill("l", 150, 10_000);
   });
-  after(() => server.stop());
+  after(() => server?.stop());
 
   /** Starts a call whose responses the client reads. */
   function start(client: RawClient, id: number, path: string, message: Uint8Array): void {
