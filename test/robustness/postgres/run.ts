@@ -8,12 +8,18 @@ import { Report } from "../../support/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
 import type { Part } from "./part.ts";
 import { contractOverTls, contractThroughPgBouncer, plainContract } from "./store-contract.ts";
+import { storeErrors } from "./store-errors.ts";
+import { storeFailovers, storeRaces, storeWithStandby } from "./store-failures.ts";
 
 /** `--only a` selects the part `a` and every part `a/b`. */
 const parts: Readonly<Record<string, Part>> = {
   "store/contract": plainContract,
   "store/tls": contractOverTls,
   "store/pgbouncer": contractThroughPgBouncer,
+  "store/errors": storeErrors,
+  "store/races": storeRaces,
+  "store/standby": storeWithStandby,
+  "store/failover": storeFailovers,
 };
 
 const { values: options } = parseArgs({
