@@ -74,6 +74,11 @@ function packageIn(dir: string, lock: LockFile): Component {
 function licenceText(dir: string): string {
   const files = existsSync(dir) ? readdirSync(dir) : [];
   const wanted = files.filter((name) => /^(licen[cs]e|copying|notice)/i.test(name)).sort();
+  if (wanted.length === 0 && files.includes("README.md")) {
+    // Some packages, such as pgpass, have their licence only in the last section of the README.
+    const readme = readFileSync(join(dir, "README.md"), "utf8");
+    return /^#+ *licen[cs]e\s*\n(.*copyright.*)/ims.exec(readme)?.[1]?.trim() ?? "";
+  }
   return wanted.map((name) => readFileSync(join(dir, name), "utf8").trim()).join("\n\n");
 }
 
