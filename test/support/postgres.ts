@@ -144,18 +144,11 @@ class Daemon {
   signalAll(signal: NodeJS.Signals): number[] {
     if (!daemons.has(this)) return [];
     // A stopped parent starts no new children.
-    this.#child.kill("SIGSTOP");
+    send(this.#child.pid!, "SIGSTOP");
     const children = readdirSync("/proc")
       .map(Number)
       .filter((pid) => pid > 0 && statusOf(pid)?.parent === this.#child.pid);
-    for (const pid of children) {
-      try {
-        process.kill(pid, signal);
-      } catch {
-        // The child has exited.
-      }
-    }
-    this.#child.kill(signal);
+    for (const pid of [...children, this.#child.pid!]) send(pid, signal);
     return children;
   }
 
@@ -178,9 +171,19 @@ class Daemon {
   }
 
   async stop(): Promise<void> {
+    if (!daemons.has(this)) return;
     this.signalAll("SIGCONT");
-    this.#child.kill("SIGINT"); // Fast shutdown, which does not wait for clients.
+    send(this.#child.pid!, "SIGINT"); // Fast shutdown, which does not wait for clients.
     await this.#exited;
+  }
+}
+
+/** Replaces `ChildProcess.kill`, which on Deno sends only its first signal. */
+function send(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch {
+    // The process has exited.
   }
 }
 

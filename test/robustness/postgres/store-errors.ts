@@ -121,6 +121,8 @@ async function checkTls(report: Report, server: PostgresServer, write: WriteFile
     };
     await works(await urlWith(server.ca!));
     await refused(asUser(server.url(), "certified"), "", /requires a valid client certificate/);
+    // The server may reset the connection before its alert is read, which looks like an outage.
+    await withStore(await urlWith(stranger), "", (store) => assert.rejects(store.inspect(), LogStoreError));
     const url = await urlWith(server.ca!);
     write("client.key", "not a key");
     await refused(url, "", /cannot use sslrootcert, sslcert or sslkey/);

@@ -3,6 +3,7 @@
  * differently on each runtime, and its errors do not distinguish a rejected certificate from an outage.
  */
 
+import { createPrivateKey } from "node:crypto";
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { connect, isIP, type Socket } from "node:net";
@@ -81,6 +82,8 @@ async function requestTls(socket: Socket, signal: AbortSignal): Promise<void> {
 async function handshake(url: PostgresUrl, options: ConnectionOptions, signal: AbortSignal): Promise<Socket> {
   let socket: TLSSocket;
   try {
+    // Deno would silently connect without the certificate.
+    if (options.key !== undefined) createPrivateKey(options.key as string);
     socket = connectVerified(options);
   } catch (cause) {
     throw permanent(`cannot use sslrootcert, sslcert or sslkey: ${(cause as Error).message}`);
