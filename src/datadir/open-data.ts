@@ -81,19 +81,7 @@ export async function openData(config: Config, logger: Logger, volume?: MemoryVo
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
     started = diskMonitor;
     await diskMonitor.start();
-    const { readerCacheBytes, writerCacheBytes } = memoryBudget(config, systemMemory().bytes);
-    const stores = await openStoreSlots(paths.stores, (storeDir, isBulkLoad) =>
-      openBackend({
-        kind: "sqlite",
-        dir: storeDir,
-        cacheBytes: readerCacheBytes,
-        writerCacheBytes,
-        // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
-        walBytesMax: disks[0]!.reserveBytes / 2,
-        sync: !config.unsafeNoFsync,
-        isBulkLoad,
-      }),
-    );
+    const stores = await openStores(config, paths.stores, disks[0]!.reserveBytes);
     const memberDir = join(dir, "member");
     if (marker && config.sharedLog === "") {
       await convertToRaft({ memberDir, walDir: paths.log }, marker, stores.current).catch(async (error) => {
@@ -137,6 +125,22 @@ export async function openData(config: Config, logger: Logger, volume?: MemoryVo
     release();
     throw error;
   }
+}
+
+function openStores(config: Config, dir: string, reserveBytes: number): Promise<StoreSlots> {
+  const { readerCacheBytes, writerCacheBytes } = memoryBudget(config, systemMemory().bytes);
+  return openStoreSlots(dir, (storeDir, isBulkLoad) =>
+    openBackend({
+      kind: "sqlite",
+      dir: storeDir,
+      cacheBytes: readerCacheBytes,
+      writerCacheBytes,
+      // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
+      walBytesMax: reserveBytes / 2,
+      sync: !config.unsafeNoFsync,
+      isBulkLoad,
+    }),
+  );
 }
 
 async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): Promise<DataDir> {
