@@ -44,6 +44,7 @@ run(
   "src/library/client.ts",
   "src/library/methods.ts",
   "src/backend/sqlite/worker.ts",
+  "src/backup/sorted-names-worker.ts",
   "src/runtime/password-worker.ts",
 );
 const browserClient = join(out, "library", "client-browser.js");
