@@ -20,6 +20,7 @@ import { toBinaryKey } from "../lib/binary-key.ts";
 import type { Revision } from "../lib/ids.ts";
 import type { Steps } from "../lib/steps.ts";
 import { finish } from "../lib/steps.ts";
+import { shareOf } from "../lib/testing/share.ts";
 import { checkTxn } from "./check/check-txn.ts";
 import type { MvccStore } from "./store.ts";
 import { backendsUnderTest } from "./testing/backends.ts";
@@ -235,7 +236,7 @@ const fullRange: RangeRequest = {
 
 for (const [name, createBackend] of Object.entries(backendsUnderTest)) {
   describe(`the store on the ${name} backend matches the naive etcd model`, () => {
-    for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
+    for (const seed of shareOf(Array.from({ length: runs }, (_, at) => firstSeed + at))) {
       it(`seed ${seed}`, async () => {
         const { backend, dispose } = await createBackend();
         await new Run(seed, backend).run();

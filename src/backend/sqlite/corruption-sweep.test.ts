@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Prng } from "../../lib/prng.ts";
+import { trialsOf } from "../../lib/testing/share.ts";
 import {
   randomMask,
   type SweptStore,
@@ -18,7 +19,7 @@ import {
 import { ByteUse } from "../testing/used-bytes.ts";
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
-const trials = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? 40);
+const trials = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? trialsOf(40));
 const tempDir = mkdtempSync(join(tmpdir(), "etclite-sweep-"));
 after(() => rmSync(tempDir, { recursive: true, force: true }));
 

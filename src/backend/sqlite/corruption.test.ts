@@ -15,6 +15,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
+import { trialsOf } from "../../lib/testing/share.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
@@ -28,7 +29,7 @@ import type { SqliteBackend } from "./sqlite-backend.ts";
 import { valueFileOf } from "./value-file.ts";
 
 const pageSize = 4096;
-const runs = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? 60);
+const runs = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? trialsOf(60));
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
 const history = { seed: 7, keys: 200, transactionsMax: 40, compactions: 0 };
 
@@ -135,7 +136,7 @@ describe("corruption in a closed store", () => {
   it("is detected by checkStore whenever a read detects it", async () => {
     const random = new Prng(seed + 1);
     const intact = readFileSync(join(dir, fileName));
-    for (let run = 0; run < 25; run++) {
+    for (let run = 0; run < trialsOf(25); run++) {
       const copy = copyOf(dir, false);
       const offset = random.below(intact.length);
       flip(join(copy, fileName), offset, random.below(8));
@@ -209,7 +210,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
     const random = new Prng(seed);
     const length = readFileSync(join(dir, `${fileName}-wal`)).length;
     const positions = new Set<number>();
-    for (let run = 0; run < 30; run++) {
+    for (let run = 0; run < trialsOf(30); run++) {
       const copy = copyOf(dir, true);
       const wal = join(copy, `${fileName}-wal`);
       const offset = random.below(length);

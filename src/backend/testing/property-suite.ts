@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { LeaseId } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
+import { shareOf } from "../../lib/testing/share.ts";
 import type { Backend, BinaryKey, KeySpan, Version } from "../backend.ts";
 import { type ContractSubject, countAll, plain, rev } from "./contract-subject.ts";
 import { type Change, HistoryBuilder } from "./history-builder.ts";
@@ -18,7 +19,7 @@ const stepsPerSeed = 60;
 
 export function propertySuite(subject: ContractSubject): void {
   describe(`backend against a naive model: ${subject.name}`, () => {
-    for (const seed of seeds) {
+    for (const seed of shareOf(seeds)) {
       it(`seed ${seed}`, async () => {
         const run = new Run(subject, seed);
         await run.open();

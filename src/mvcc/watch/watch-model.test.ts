@@ -2,6 +2,7 @@
  * Checks watchers against the model's complete history. Reproduce a failure with `WATCH_SEED=… WATCH_RUNS=1`.
  */
 import { describe, it } from "node:test";
+import { shareOf } from "../../lib/testing/share.ts";
 import { backendsUnderTest } from "../testing/backends.ts";
 import { WatchRun } from "../testing/watch-run.ts";
 
@@ -11,7 +12,7 @@ const stepsPerRun = Number(process.env["WATCH_STEPS"] ?? 300);
 
 for (const [name, createBackend] of Object.entries(backendsUnderTest)) {
   describe(`watchers on the ${name} backend receive exactly the model's events`, () => {
-    for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
+    for (const seed of shareOf(Array.from({ length: runs }, (_, at) => firstSeed + at))) {
       it(`seed ${seed}`, async () => {
         const { backend, dispose } = await createBackend();
         await new WatchRun(seed, backend).run(stepsPerRun);

@@ -87,7 +87,8 @@ describe("authorization matrix", () => {
     assert.deepEqual([...covered].sort(), all.sort());
   });
 
-  for (const slow of [false, true]) {
+  // Deferred verification of tokens uses no runtime API.
+  for (const slow of "bun" in process.versions ? [false, true] : [false]) {
     for (const createProtocol of protocols) {
       const { name } = createProtocol({} as SecuredServer);
       describe(`over ${name}${slow ? ", with tokens that have to be verified" : ""}`, () => {

@@ -10,7 +10,9 @@ import { killOnExit } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { cleanEnvironment } from "../../support/server-process.ts";
 
-const main = fileURLToPath(new URL("../../../src/cmd/main.ts", import.meta.url));
+/** `.ci/run` sets ETCLITE_MAIN to the npm package's entry point, which starts faster than the sources. */
+const main =
+  process.env["ETCLITE_MAIN"] ?? fileURLToPath(new URL("../../../src/cmd/main.ts", import.meta.url));
 const deno = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 
 /** Timeout for any condition, generous enough for a loaded host. */

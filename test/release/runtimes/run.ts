@@ -1,6 +1,6 @@
 /**
  * `npm run suite -- runtimes`: runs the test files of `npm test`, which uses Bun, on Deno and on a current
- * Node version.
+ * Node version. selection.ts lists the files that are left out.
  */
 import { readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -9,6 +9,7 @@ import { parseArgs } from "node:util";
 import { exec } from "../../support/exec.ts";
 import { repository, toolsDir } from "../../support/paths.ts";
 import { deno, fetchBinary, type NpmBinary, node } from "../../support/runtimes.ts";
+import { runsOn } from "./selection.ts";
 
 interface Counts {
   passed: number;
@@ -74,12 +75,14 @@ const { values: options, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     only: { type: "string" },
+    all: { type: "boolean", default: false },
     install: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
 });
 if (options.help) {
-  console.log(`usage: npm run suite -- runtimes [--only deno|node] [--install] [part of a file name ...]
+  console.log(`usage: npm run suite -- runtimes [--only deno|node] [--all] [--install] [part of a file name ...]
+  --all       also run the files that do not depend on the runtime; a file name implies this
   --install   install the runtimes and exit`);
   process.exit(0);
 }
@@ -102,7 +105,10 @@ const runs = await Promise.all(
 if (options.install) process.exit(0);
 
 // All workers take their next file from this iterator.
-const queue = runs.flatMap((run) => files.map((file) => ({ run, file }))).values();
+const queue = files
+  .flatMap((file) => runs.map((run) => ({ run, file })))
+  .filter(({ run, file }) => options.all || positionals.length > 0 || runsOn(run.runtime.name, file))
+  .values();
 const durations: { readonly name: string; readonly seconds: number }[] = [];
 const work = async (): Promise<void> => {
   for (const { run, file } of queue) {

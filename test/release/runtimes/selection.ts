@@ -1,0 +1,62 @@
+/** Selects the test files that Deno and Node run. `npm test` runs all files on Bun. Each pattern is a path prefix. */
+
+/** Checks of sources and documents, the suites' own tools, and the long simulations, which use no real clock, disk or network. */
+const bunOnly = [
+  "src/raft/simulation",
+  "test/compat/",
+  "test/e2e/chart/",
+  "test/e2e/readme/",
+  "test/fuzz/",
+  "test/release/console-bundle",
+  "test/release/log-fields",
+  "test/release/signature",
+  "test/robustness/",
+  "test/sim/auto-rules",
+  "test/sim/bugs",
+  "test/sim/etcd-bugs/",
+  "test/sim/scenarios/snapshot",
+  "test/sim/simulation",
+  "test/sim/trace/",
+  "test/support/",
+  "test/tidy/",
+];
+
+/** Logic that receives its clock, disk and network as parameters. Deno and Node both use V8, so one of them is enough. */
+const engineOnly = [
+  "src/auth/",
+  "src/bbolt/",
+  "src/errors/",
+  "src/etcd-wal/",
+  "src/lease/",
+  "src/membership/",
+  "src/mvcc/",
+  "src/raft/",
+  "src/replication/raft/",
+  "src/requests/",
+  "src/rpc/",
+  "src/server/",
+  "src/state/",
+  "src/wal/",
+  "test/sim/",
+];
+
+/** Tests in those directories that use sockets, files, threads, SQLite or cryptographic keys. */
+const everywhere = [
+  "src/mvcc/model",
+  "src/mvcc/watch/watch-model",
+  "src/rpc/kv/txn-response-limit",
+  "src/rpc/maintenance/",
+  "src/rpc/reflection/",
+  "src/server/auth/",
+  "src/wal/real-disk",
+  "test/robustness/crash/store-ahead",
+];
+
+/** `file` is relative to the repository, with forward slashes. */
+export function runsOn(runtime: string, file: string): boolean {
+  const isIn = (prefixes: readonly string[]) => prefixes.some((prefix) => file.startsWith(prefix));
+  if (isIn(everywhere)) return true;
+  if (isIn(bunOnly)) return false;
+  // Deno loads modules faster than Node.
+  return runtime === "deno" || !isIn(engineOnly);
+}
