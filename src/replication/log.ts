@@ -71,6 +71,7 @@ export interface ReplicatedLog {
   /**
    * Keeps the entries after `after` readable when the log is trimmed, up to a size limit that is a setting of the
    * implementation. Replaces the previous value, which is initially 0. Entries that a snapshot replaces are not kept.
+   * Has no effect on a shared log, which keeps the entries since its second-newest snapshot.
    */
   retain(after: RaftIndex): void;
 

@@ -209,6 +209,15 @@ const appending = [
     for (const bytesMax of [11, 20]) assert.deepEqual(await firstIndexes(store, 3, bytesMax), [2, 5]);
     assert.deepEqual((await readFrom(store, 1, 1)).end, positionAt(13));
   }),
+
+  check("omits the data of a record that ends at or before the index, on request", async (store) => {
+    await createTestLog(store);
+    const read = async (index: number) => (await store.read(index as RaftIndex, 10, true)).records;
+    const omitted = (first: number) => testRecord(first, first + 2, 1, new Uint8Array(0));
+    assert.deepEqual(await read(3), [testRecord(2, 4)]);
+    assert.deepEqual(await read(4), [omitted(2), testRecord(5, 7)]);
+    for (const index of [13, 1000]) assert.deepEqual(await read(index), [omitted(11)]);
+  }),
 ];
 
 const snapshots = [

@@ -1,18 +1,18 @@
 /** Three servers in one process on a fake clock, on each implementation of `ReplicatedLog`. */
 import assert from "node:assert/strict";
+import type { Message } from "../../../src/codec/raftpb/message.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { FakeClock } from "../../../src/lib/testing/fake-clock.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { initialMembers } from "../../../src/replication/initial-members.ts";
 import { MemoryLog } from "../../../src/replication/memory/memory-log.ts";
+import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import { noPeers, type Peers } from "../../../src/server/peers.ts";
-import {
-  createRaftServer,
-  type RaftServer,
-  type RaftServerOptions,
-} from "../../../src/server/raft-server.ts";
+import { createRaftServer, type RaftServerOptions } from "../../../src/server/raft-server.ts";
+import { createSharedServer } from "../../../src/server/shared-server.ts";
 import { openWal } from "../../../src/wal/open.ts";
+import { MemoryDatabase } from "../../support/memory-log-store.ts";
 import {
   createMemoryServer,
   driveServer,
@@ -82,7 +82,8 @@ async function startCluster(
       // Distinct election timeouts avoid split votes.
       raft: { randomBelow: () => 3 * at, keepEntries: 0 },
     };
-    servers.set(id, await until(create(options, id)));
+    const server = await until(create(options, id));
+    servers.set(server.cluster.localId, server);
   }
   await until(Promise.all([...servers.values()].map((server) => server.start())));
   const sorted = [...servers.values()].sort((a, b) => Number(b.isLeader) - Number(a.isLeader));
@@ -90,21 +91,29 @@ async function startCluster(
   return { members: [leader!, second!, third!], until };
 }
 
-export const clusters: Readonly<Record<string, () => Promise<TestCluster>>> = {
+/** Delivers messages in order, in the next event-loop iteration. */
+function createNetwork(clock: FakeClock) {
+  const logs = new Map<MemberId, { receive(message: Message): void }>();
+  const send: Peers["send"] = (messages) => {
+    for (const message of messages) {
+      const entries = message.entries.map(({ type, term, index, data }) => ({ type, term, index, data }));
+      clock.nextTurn(() => logs.get(message.to)?.receive({ ...message, entries }));
+    }
+  };
+  return { logs, send };
+}
+
+/** The logs of which each member keeps and trims its own copy. */
+export const localLogs: Readonly<Record<string, () => Promise<TestCluster>>> = {
   Raft() {
     const clock = new FakeClock();
-    const servers = new Map<MemberId, RaftServer>();
-    const send: Peers["send"] = (messages) => {
-      for (const message of messages) {
-        const entries = message.entries.map(({ type, term, index, data }) => ({ type, term, index, data }));
-        clock.nextTurn(() => servers.get(message.to)?.log.receive({ ...message, entries }));
-      }
-    };
+    const { logs, send } = createNetwork(clock);
     const create: CreateServer = async (options, id) => {
       const files = { dir: "/wal", disk: new FaultDisk(), clock, segmentBytes: 16_384 };
       const open: RaftServerOptions["openWal"] = (metadata, from) => openWal({ ...files, metadata }, from);
-      servers.set(id, await createRaftServer({ ...options, openWal: open }));
-      return servers.get(id)!;
+      const server = await createRaftServer({ ...options, openWal: open });
+      logs.set(id, server.log);
+      return server;
     };
     return startCluster(clock, create, { send });
   },
@@ -114,3 +123,36 @@ export const clusters: Readonly<Record<string, () => Promise<TestCluster>>> = {
     return startCluster(clock, async (options, id) => createMemoryServer(options, log, id), {});
   },
 };
+
+/** Each member keeps about 5 kB of the log in memory, and reads older entries from the store. */
+export function sharedLog(): Promise<TestCluster> {
+  const clock = new FakeClock();
+  const { logs, send } = createNetwork(clock);
+  const database = new MemoryDatabase();
+  const create: CreateServer = async (defaults, firstRandom) => {
+    let random: bigint = firstRandom;
+    const options = { ...defaults, store: database.connect(), random64: () => random++ };
+    const clusterId = await findCluster(options.store, undefined, options);
+    const prepared = await prepareMember({
+      ...options,
+      clusterId,
+      peerUrls: urlsByName.get(options.settings.name)!,
+      createFile: () => assert.fail("the log has no snapshot yet"),
+    });
+    const server = await createSharedServer({
+      ...options,
+      clusterId,
+      prepared,
+      bulkStore: database.connect(),
+      lost: undefined,
+      onRecovered() {},
+      historyBytesMax: 5000,
+      randomBelow: options.raft.randomBelow,
+    });
+    logs.set(prepared.plan.id, server.log);
+    return server;
+  };
+  return startCluster(clock, create, { send });
+}
+
+export const clusters = { ...localLogs, "a shared log": sharedLog };

@@ -9,7 +9,7 @@ import { finish } from "../../../src/lib/steps.ts";
 import type { LogReader } from "../../../src/replication/log.ts";
 import { requestKinds } from "../../../src/requests/all-kinds.ts";
 import type { TestServer } from "../../support/test-server.ts";
-import { clusters, retainedBytesMax, type TestCluster } from "./clusters.ts";
+import { clusters, localLogs, retainedBytesMax, sharedLog, type TestCluster } from "./clusters.ts";
 
 const idOf = ({ server }: TestServer): MemberId => server.cluster.localId;
 
@@ -189,6 +189,8 @@ for (const [name, start] of Object.entries(clusters)) {
       old.server.log.stop();
       await assert.rejects(read(old, "before"), { message: errors.stopped.text });
       assert.equal(await until(read(second, "before")), "v");
+      // A read from a shared log needs no leader, so the election may still be to come.
+      await second.pass(2500);
       await until(third.put("after", "v"));
       assert.equal(await until(read(second, "after")), "v");
       assert.notEqual(second.server.log.leader, idOf(old));
@@ -259,7 +261,11 @@ for (const [name, start] of Object.entries(clusters)) {
         assert.deepEqual(valuesIn(await until(readEntries(tail, lastApplied(leader)))), [value]);
       }
     });
+  });
+}
 
+for (const [name, start] of Object.entries(localLogs)) {
+  describe(`old entries on ${name}`, () => {
     it("are retained from the start, and afterwards from the index passed to retain", async () => {
       const cluster = await start();
       const { members, until } = cluster;
@@ -292,3 +298,29 @@ for (const [name, start] of Object.entries(clusters)) {
     });
   });
 }
+
+// No member can hold back the trimming of a log that belongs to all of them, so `retain` has no effect.
+describe("old entries on a shared log", () => {
+  it("are readable back to the second-newest snapshot, and are never skipped silently", async () => {
+    const cluster = await sharedLog();
+    const { members, until } = cluster;
+    const [leader, follower] = members;
+    const { log } = follower.server;
+    const start = lastApplied(follower).index;
+    const early = await log.readCommitted(start);
+    const valuesAfter = async (after: RaftIndex) =>
+      valuesIn(await until(readEntries(await log.readCommitted(after), lastApplied(follower))));
+    /** Writes more than the size of the previous snapshot, and waits for the next one. */
+    const fillAndSnapshot = async (values: readonly string[]) => {
+      await putValues(cluster, values, 50_000);
+      await leader.pass(500);
+      return lastApplied(follower).index;
+    };
+    const first = await fillAndSnapshot(["a"]);
+    assert.deepEqual(await valuesAfter(start), ["a"]);
+    await fillAndSnapshot(["b", "c", "d"]);
+    assert.deepEqual(await valuesAfter(first), ["b", "c", "d"]);
+    await assert.rejects(valuesAfter(start), /trimmed past entry/);
+    await assert.rejects(until(readEntries(early, lastApplied(follower))), /trimmed past entry/);
+  });
+});
