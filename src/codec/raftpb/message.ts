@@ -66,7 +66,7 @@ export interface Message {
   readonly index: RaftIndex;
   readonly entries: readonly Entry[];
   readonly commit: RaftIndex;
-  /** Only in raftpb's local storage messages. */
+  /** prop on a shared log: the member that asks to join. Otherwise only in raftpb's local storage messages. */
   readonly vote: MemberId;
   readonly snapshot: Snapshot | undefined;
   readonly reject: boolean;

@@ -95,6 +95,8 @@ export class LogNode {
   /** The next append waits until this index is applied, which limits the unapplied entries to two records. */
   #appendAfterIndex = 0;
   #ticksSinceAppend = 0;
+  /** For each member ID whose join was accepted in this term: the index that the joining process had read. */
+  readonly #joinIndexes = new Map<MemberId, RaftIndex>();
   #transfer: { readonly to: MemberId; ticks: number } | undefined;
 
   #heartbeat: { readonly message: Message; ticks: number } | undefined;
@@ -218,7 +220,7 @@ export class LogNode {
     const { electionTicks } = this.config;
     this.#followers.tick();
     if (this.#transfer && ++this.#transfer.ticks > electionTicks) this.#transfer = undefined;
-    this.#broadcast(this.#transfer ? HeartbeatKind.drain : HeartbeatKind.periodic);
+    this.#broadcast(HeartbeatKind.periodic);
     if (++this.#ticksSinceAppend >= Math.floor(electionTicks / 2) && this.#queue.length === 0) {
       if (this.hasUnreachableFollower()) this.#enqueue([emptyEntry()]);
     }
@@ -248,16 +250,29 @@ export class LogNode {
       this.#ownTerms = [term];
       this.#announcedIndex = Math.max(this.#announcedIndex, index);
     } else if (!this.#isLeader) return;
-    else if (type === MessageType.heartbeatResp) this.#followers.responded(message);
-    else if (type === MessageType.transferLeader && term === this.#last.term) this.transferLeadership(from);
+    else if (type === MessageType.heartbeatResp) {
+      this.#followers.responded(message);
+      // The follower may have found a later term or a loss of entries, which an idle leader would notice too late.
+      this.#wantsRead ||= message.reject;
+    } else if (type === MessageType.transferLeader && term === this.#last.term) this.transferLeadership(from);
   }
 
-  /** A joining member knows no leader, so it sends its entries to all members, with term 0. */
-  #receiveProposal({ term, entries }: Message): void {
-    if (this.#isLeader) {
-      const isCurrent = term === 0 || this.acceptsProposalOf(term);
-      if (isCurrent && this.#queueBytes < this.config.queueBytesMax) this.#enqueue(entries);
-    } else if (term === 0) this.propose(entries);
+  /** A joining member knows no leader, so it sends its entries to all members, with its ID in `vote`. They forward them once. */
+  #receiveProposal(message: Message): void {
+    const { from, term, index, vote: joiner, entries } = message;
+    if (!this.#isLeader) {
+      if (joiner === from && this.acceptsProposals) this.#send({ ...message, to: this.leader });
+      // The join came back, so this process has the leader's ID and address. No member can reach that leader any more.
+      else if (joiner === this.config.id && !this.#hasJoined) this.#ownTerms = [term];
+      return;
+    }
+    if (!this.acceptsProposalOf(term) || this.#queueBytes >= this.config.queueBytesMax) return;
+    if (joiner !== noMember) {
+      // A late copy from a process that has exited would take the ID back from its successor.
+      if (index <= (this.#joinIndexes.get(joiner) ?? -1)) return;
+      this.#joinIndexes.set(joiner, index);
+    }
+    this.#enqueue(entries);
   }
 
   #receiveHeartbeat(message: Message): void {
@@ -433,8 +448,8 @@ export class LogNode {
   #sendJoin(): void {
     if (this.#hasJoined || this.#ticksUntilJoin > 0 || !this.#isAtEnd || !this.#isCaughtUp) return;
     this.#ticksUntilJoin = Math.ceil(this.config.electionTicks / 2);
-    const entries = this.config.join;
-    for (const to of this.#others) this.#send({ type: MessageType.prop, to, entries, term: 0 as Term });
+    const { join: entries, id: vote } = this.config;
+    for (const to of this.#others) this.#send({ type: MessageType.prop, to, entries, vote });
   }
 
   #completeTransfer(): void {
@@ -450,6 +465,7 @@ export class LogNode {
   #becomeLeader(): void {
     this.#isLeader = true;
     this.#heartbeat = undefined;
+    this.#joinIndexes.clear();
     this.#followers.reset(this.#others);
   }
 
@@ -468,9 +484,10 @@ export class LogNode {
     }
   }
 
+  /** Every heartbeat during a transfer announces it, because followers act on the latest one. */
   #broadcast(kind: HeartbeatKind): void {
-    for (const to of this.#others)
-      this.#send({ type: MessageType.heartbeat, to, context: Uint8Array.of(kind) });
+    const context = Uint8Array.of(this.#transfer ? HeartbeatKind.drain : kind);
+    for (const to of this.#others) this.#send({ type: MessageType.heartbeat, to, context });
   }
 
   #send(fields: Partial<Message> & Pick<Message, "type" | "to">): void {
