@@ -24,9 +24,8 @@ export class SharedLogReader implements LogReader {
 
   /** Rejects if the entries after `after` have been trimmed. */
   static async open(history: RecordHistory, store: LogStore, after: RaftIndex): Promise<SharedLogReader> {
-    const reader = new SharedLogReader(history, store, after);
-    await reader.#fetch();
-    return reader;
+    if (history.after(after) === undefined) await readStored(store, after, 0);
+    return new SharedLogReader(history, store, after);
   }
 
   async read(
@@ -35,11 +34,8 @@ export class SharedLogReader implements LogReader {
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<void> {
     for (let bytes = 0; this.index < to.index && bytes < bytesMax; ) {
-      if (this.#records.length === 0) await this.#fetch();
-      const record = this.#records[0];
-      if (record === undefined || (record.lastIndex >= to.index && record.term !== to.term)) {
-        throw new Error(`the shared log no longer has entry ${to.index} of term ${to.term}`);
-      }
+      if (this.#records.length === 0) this.#records = await this.#fetch(to);
+      const record = this.#records[0]!;
       const run = runOf(record, this.index, Math.min(record.lastIndex, to.index) as RaftIndex);
       onRun(run);
       bytes += run.records.length;
@@ -52,12 +48,31 @@ export class SharedLogReader implements LogReader {
     this.#records = [];
   }
 
-  async #fetch(): Promise<void> {
+  /** Returns the next records, at least one. A store that has lost `to` may hold other entries than this member applied. */
+  async #fetch(to: LogPosition): Promise<LogRecord[]> {
     const recent = this.#history.after(this.index);
-    const records = recent ? [recent] : (await readAfter(this.#store, this.index, readBytesMax)).records;
-    if (records.length === 0) throw new Error(`the shared log has been trimmed past entry ${this.index}`);
-    this.#records = records.filter(({ lastIndex }) => lastIndex > this.index);
+    if (recent) return [recent];
+    const stored = await readStored(this.#store, this.index, readBytesMax);
+    const records = stored.filter(
+      ({ firstIndex, lastIndex }) => lastIndex > this.index && firstIndex <= to.index,
+    );
+    const holdsEnd = ({ lastIndex, term }: LogRecord) => lastIndex >= to.index && term === to.term;
+    const isOwn =
+      records.length > 0 &&
+      (records.some(holdsEnd) || holdsEnd((await readStored(this.#store, to.index, 0))[0]!));
+    if (!isOwn) throw new Error(`the shared log no longer has entry ${to.index} of term ${to.term}`);
+    return records;
   }
+}
+
+async function readStored(
+  store: LogStore,
+  after: RaftIndex,
+  bytesMax: number,
+): Promise<readonly LogRecord[]> {
+  const { records } = await readAfter(store, after, bytesMax);
+  if (records.length === 0) throw new Error(`the shared log has been trimmed past entry ${after}`);
+  return records;
 }
 
 /** Returns the record's entries after `after`, up to `lastIndex`. */
