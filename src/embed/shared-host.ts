@@ -45,6 +45,9 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
   const { config, signal } = options;
   const logger = options.logger.at("shared-log");
   const marker = config.storageBackend === "memory" ? undefined : await checkLogKind(config);
+  // Record a loss of entries at once: the wait for the store may be long, and the backend may lack the latest entries.
+  if (marker !== undefined && options.lost instanceof DivergedError)
+    await writeMarker(join(resolve(config.dataDir), "member"), { ...marker, lost: options.lost.lost });
   const { sharedLog: url, sharedLogPasswordFile: passwordFile, electionTimeoutMs } = config;
   const open = () => openLogStore({ url, passwordFile, timeoutMs: 3 * electionTimeoutMs, logger });
   const [store, bulkStore] = [await open(), await open()];
@@ -84,8 +87,7 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
   const logger = options.logger.at("shared-log");
   const lost = (cause instanceof RestartError ? cause.lost : undefined) ?? found.marker?.lost;
   if (cause !== undefined) logger.warn("restarting the member", { reason: cause.message });
-  if (cause instanceof DivergedError || isLostData(cause))
-    await discardData(options, found.marker && { ...found.marker, lost });
+  if (cause instanceof DivergedError || isLostData(cause)) await discardData(options);
   const data = await openData(config, options.logger);
   try {
     const files = await SnapshotDir.open({
@@ -119,13 +121,8 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
   }
 }
 
-/** Records a loss of entries before it quarantines the only evidence of it. */
-async function discardData(
-  { config, logger }: SharedHostOptions,
-  marker: SharedLogMarker | undefined,
-): Promise<void> {
+async function discardData({ config, logger }: SharedHostOptions): Promise<void> {
   if (config.storageBackend === "memory") return;
-  if (marker?.lost) await writeMarker(join(resolve(config.dataDir), "member"), marker);
   await checkDiskSpaceForSnapshot(config);
   logger
     .at("shared-log")
