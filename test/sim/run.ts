@@ -6,6 +6,7 @@
 import { parseArgs } from "node:util";
 import { startSimulations } from "./auto-starts.ts";
 import { findEtcdBugs } from "./etcd-bugs/run.ts";
+import { SharedSimulation } from "./shared/shared-simulation.ts";
 import { Simulation, type SimulationReport } from "./simulation.ts";
 
 const { values } = parseArgs({
@@ -19,6 +20,7 @@ const { values } = parseArgs({
     /** Prints the members' logs. */
     verbose: { type: "boolean", short: "v", default: false },
     auto: { type: "boolean", default: false },
+    "shared-log": { type: "boolean", default: false },
     /** Checks that each of etcd's past bugs is detected. */
     bugs: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
@@ -30,6 +32,7 @@ if (values.help) {
   --seed N        first seed (default random)
   --seeds N       number of seeds
   --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters and simultaneous starts
+  --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --keep-going    continue after a failing seed
   --verbose       print the members' logs
   --bugs          injects etcd's past bugs, checks that each is detected, and updates docs/reliability.md`);
@@ -57,6 +60,7 @@ const more = {
   leaseExpiries: 0,
   hashesCompared: 0,
 };
+const recovery = { repairedEntries: 0, rebuilds: 0, takeovers: 0 };
 const faults = new Map<string, number>();
 
 function add(report: SimulationReport): void {
@@ -70,6 +74,13 @@ for (let seed = firstSeed; totals.seeds < seedsMax && performance.now() < endMs;
   totals.seeds++;
   try {
     const log = values.verbose ? { log: (line: string) => console.log(line) } : {};
+    if (values["shared-log"]) {
+      const report = await new SharedSimulation({ seed, ...log }).run();
+      add(report);
+      for (const key of Object.keys(recovery) as (keyof typeof recovery)[])
+        recovery[key] += report.recovery[key];
+      continue;
+    }
     add(await new Simulation({ seed, isAuto: values.auto, ...log }).run());
     if (values.auto) for (const simulate of startSimulations) await simulate({ seed, ...log });
   } catch (error) {
@@ -87,7 +98,7 @@ console.log(
   `operations checked ${totals.completed}, with unknown outcome ${totals.unknown}, log entries ${totals.entries}`,
 );
 console.log(
-  Object.entries(more)
+  Object.entries({ ...more, ...(values["shared-log"] && recovery) })
     .map(([key, count]) => `${key} ${count}`)
     .join(", "),
 );

@@ -7,28 +7,29 @@ import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import { isLostData } from "../../src/replication/raft/auto/validate-local-state.ts";
-import type { RaftServer, RaftServerSettings } from "../../src/server/raft-server.ts";
+import type { RaftServerSettings } from "../../src/server/raft-server.ts";
 import { WalIoError } from "../../src/wal/wal.ts";
 import { History } from "../support/linearizability/history.ts";
-import { checkLinearizable } from "../support/linearizability/linearizability.ts";
-import { type AutoFaultKind, AutoFaults } from "./auto-faults.ts";
+import { AutoFaults } from "./auto-faults.ts";
+import { checkHistories } from "./check/history-check.ts";
 import { LeaseCheck } from "./check/lease-check.ts";
 import { MembersCheck } from "./check/members-check.ts";
 import { ResponseCheck } from "./check/response-check.ts";
 import { Truth } from "./check/truth.ts";
 import { Violation } from "./check/violation.ts";
-import { WatchCheck } from "./check/watch-check.ts";
+import type { WatchCheck } from "./check/watch-check.ts";
 import { ClientNetwork } from "./clients/client-network.ts";
 import { HistoryClient } from "./clients/history-client.ts";
-import { LeaseClient } from "./clients/lease-client.ts";
 import { Operator } from "./clients/operator.ts";
-import { RangeClient } from "./clients/range-client.ts";
 import { KeyPool, RegisterClient } from "./clients/register-client.ts";
-import { WatchClient } from "./clients/watch-client.ts";
+import { startKeyClients, startWatchers } from "./clients/start-clients.ts";
+import type { WatchClient } from "./clients/watch-client.ts";
 import type { Workload, WorkloadCounts } from "./clients/workload.ts";
-import { type FaultKind, type FaultPlan, Faults, planFaults } from "./faults.ts";
+import { type FaultPlan, Faults, planFaults } from "./faults.ts";
 import type { InjectedBug } from "./injected-bug.ts";
+import { Runner } from "./runner.ts";
 import { SimCluster } from "./world/sim-cluster.ts";
+import type { SimServer } from "./world/sim-member.ts";
 import { makeWatchedNode } from "./world/sim-node.ts";
 
 export interface SimulationOptions {
@@ -65,10 +66,9 @@ export interface SimulationReport extends WorkloadCounts {
   readonly leaseExpiries: number;
   readonly histories: number;
   readonly memberChanges: number;
-  readonly faults: ReadonlyMap<FaultKind | AutoFaultKind, number>;
+  readonly faults: ReadonlyMap<string, number>;
 }
 
-const calmMsMaxByDefault = 90_000;
 const minLeaseTtlSeconds = 2;
 /** For this long after the fault phase, members that were lost during it may still be replaced. */
 const settlingMs = 15_000;
@@ -90,7 +90,7 @@ export class Simulation {
   readonly #watches: WatchClient[] = [];
   #operator: Operator | undefined;
   readonly #counts: WorkloadCounts = { completed: 0, failed: 0, unknown: 0 };
-  #failure: unknown;
+  readonly #runner: Runner;
   #isOver = false;
   #calmMs = Number.POSITIVE_INFINITY;
   #snapshots = 0;
@@ -112,10 +112,10 @@ export class Simulation {
           makeWatchedNode(bug?.nodeClass ?? RawNode, config, start, {
             onReady: (node, ready) => {
               if (ready.snapshot !== undefined) this.#snapshots++;
-              this.#check(() => this.#members.onReady(node, ready));
+              this.#runner.check(() => this.#members.onReady(node, ready));
             },
-            onCommitted: (entries) => this.#check(() => this.#members.onCommitted(member, entries)),
-            onApplied: (index) => this.#check(() => this.#members.onApplied(member, index)),
+            onCommitted: (entries) => this.#runner.check(() => this.#members.onCommitted(member, entries)),
+            onApplied: (index) => this.#runner.check(() => this.#members.onApplied(member, index)),
           }),
         wrapWal: (wal, member) => bug?.wrapWal?.(wal, member) ?? wal,
         onStore: (store) => bug?.onStore?.(store),
@@ -125,7 +125,9 @@ export class Simulation {
           if (!options.isAuto || member.staysDown) return;
           const { events } = this.#cluster;
           if (events.nowMs > this.#calmMs + settlingMs) {
-            this.#fail(new Violation("stable membership", `${member.name} was removed while it was active`));
+            this.#runner.fail(
+              new Violation("stable membership", `${member.name} was removed while it was active`),
+            );
           }
           // With `auto`, a supervisor is assumed to restart the process.
           events.after(restartMs, () => member.start());
@@ -147,13 +149,14 @@ export class Simulation {
             if (this.#faults.isStopped) this.#cluster.events.after(restartMs, () => member.start());
             return;
           }
-          this.#fail(
+          this.#runner.fail(
             error instanceof Violation ? error : new Violation("alive", `${member.name}: ${error.stack}`),
           );
         },
       },
     });
     const { events } = this.#cluster;
+    this.#runner = new Runner(events, options.calmMsMax);
     this.#members = new MembersCheck(this.#truth, () => events.nowMs);
     this.#leases = new LeaseCheck(this.#truth);
     const network = new ClientNetwork(events, new Prng(seed, 4));
@@ -165,7 +168,7 @@ export class Simulation {
       history: this.#history,
       responseCheck: new ResponseCheck(this.#truth),
       leases: this.#leases,
-      fail: (error) => this.#fail(error),
+      fail: (error) => this.#runner.fail(error),
       isOver: () => this.#isOver,
       pauseMs: 5 + this.#random.below(60),
       counts: this.#counts,
@@ -193,9 +196,9 @@ export class Simulation {
       this.#faults.start();
       this.#autoFaults?.start();
       this.#scheduleChecks();
-      await this.#runUntil(faultyMs);
+      await this.#runner.runUntil(faultyMs);
       await this.#recover();
-      this.#checkHistories();
+      checkHistories(this.#history);
     } catch (error) {
       const what = error instanceof Error ? error.message : String(error);
       const at = `seed ${seed}, at ${this.#cluster.events.nowMs.toFixed(0)} ms`;
@@ -225,60 +228,24 @@ export class Simulation {
 
   #startClients(): void {
     const workload = this.#workload;
-    const pool = new KeyPool(3 + this.#random.below(4));
-    const count = 3 + this.#random.below(5);
-    for (let i = 1; i <= count; i++) new RegisterClient(workload, pool, i).start();
-    for (let i = 1; i <= 2; i++) new RangeClient(workload, 100 + i, { compacts: i === 1 }).start();
-    for (let i = 1; i <= 2; i++) new LeaseClient(workload, 200 + i).start();
+    startKeyClients(workload, this.#random);
     if (this.#random.chance(0.5) && !this.#options.isAuto) {
       this.#operator = new Operator(workload, 100 + this.#random.below(1_500));
       this.#operator.start();
     }
     if (this.#changesHistory) new HistoryClient(workload, 301, 100 + this.#random.below(900)).start();
-    const ranges = [
-      { from: "a", to: "z" },
-      { from: "r/", to: "r0" },
-      { from: "s/c", to: "s/h" },
-      { from: "l/", to: "l0" },
-    ];
-    for (const [i, range] of ranges.entries()) {
-      const check = new WatchCheck(this.#truth, `watcher ${i}`, range, 2);
-      const watch = new WatchClient(workload, check);
-      this.#watches.push(watch);
-      watch.start();
-    }
+    this.#watches.push(...startWatchers(workload, 2));
   }
 
   #scheduleChecks(): void {
     this.#cluster.events.after(300, () => {
       if (this.#isOver) return;
-      this.#check(() => this.#members.compare(this.#cluster.members));
-      this.#check(() => this.#leases.checkNewEntries());
+      this.#runner.check(() => this.#members.compare(this.#cluster.members));
+      this.#runner.check(() => this.#leases.checkNewEntries());
       const alarm = this.#cluster.running.map(({ auto }) => auto.monitor?.splitBrain).find(Boolean);
-      if (alarm !== undefined) this.#fail(new Violation("no split brain", alarm));
+      if (alarm !== undefined) this.#runner.fail(new Violation("no split brain", alarm));
       this.#scheduleChecks();
     });
-  }
-
-  #check(check: () => void): void {
-    try {
-      check();
-    } catch (error) {
-      this.#fail(error);
-      throw error;
-    }
-  }
-
-  #fail(error: unknown): void {
-    this.#failure ??= error;
-  }
-
-  async #runUntil(endMs: number): Promise<void> {
-    const { events } = this.#cluster;
-    while (events.nowMs < endMs) {
-      await events.runUntil(Math.min(endMs, events.nowMs + 20));
-      if (this.#failure !== undefined) throw this.#failure;
-    }
   }
 
   /**
@@ -296,24 +263,17 @@ export class Simulation {
       () => {
         isRead = true;
       },
-      (error: unknown) => this.#fail(error),
+      (error: unknown) => this.#runner.fail(error),
     );
-    await this.#runUntil(calmMs + 3_000);
-    while (!isRead) await this.#waited(calmMs, "all keys to be read");
+    await this.#runner.runUntil(calmMs + 3_000);
+    while (!isRead) await this.#runner.wait(calmMs, "all keys to be read");
     // Renewals stop, so all leases must expire.
     this.#isOver = true;
-    while (this.#truth.leases.size > 0) await this.#waited(calmMs, "all leases to end");
+    while (this.#truth.leases.size > 0) await this.#runner.wait(calmMs, "all leases to end");
     this.#leases.checkNewEntries();
-    while (!this.#isQuiescent()) await this.#waited(calmMs, this.#pendingCondition());
+    while (!this.#isQuiescent()) await this.#runner.wait(calmMs, this.#pendingCondition());
     for (const member of this.#cluster.running) this.#members.compareWithTruth(member);
     this.#members.compare(this.#cluster.members);
-  }
-
-  async #waited(sinceMs: number, forWhat: string): Promise<void> {
-    const { events } = this.#cluster;
-    if (events.nowMs - sinceMs > (this.#options.calmMsMax ?? calmMsMaxByDefault))
-      throw new Violation("liveness", `timed out waiting for ${forWhat}`);
-    await this.#runUntil(events.nowMs + 200);
   }
 
   #isQuiescent(): boolean {
@@ -336,22 +296,9 @@ export class Simulation {
   }
 
   /** Whether the member is waiting because another host is running under its name. */
-  #isDouble(name: string, server: RaftServer | undefined): boolean {
+  #isDouble(name: string, server: SimServer | undefined): boolean {
     const { members } = this.#cluster;
     return server === undefined && members.some((other) => other.name === name && other.server !== undefined);
-  }
-
-  #checkHistories(): void {
-    for (const key of this.#history.keys) {
-      const verdict = checkLinearizable(this.#history.of(key));
-      if (verdict.kind !== "impossible") continue;
-      const stuck = verdict.stuck
-        .map(({ client, op, startMs, endMs, result }) =>
-          JSON.stringify({ client, op, startMs, endMs, result }),
-        )
-        .join("\n    ");
-      throw new Violation("linearizable", `calls to ${key} have no valid linearization:\n    ${stuck}`);
-    }
   }
 
   #report(): SimulationReport {

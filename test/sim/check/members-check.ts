@@ -10,8 +10,7 @@ import { finish } from "../../../src/lib/steps.ts";
 import { compareIds } from "../../../src/membership/member.ts";
 import type { RawNode } from "../../../src/raft/raw-node.ts";
 import type { Ready } from "../../../src/raft/ready.ts";
-import type { RaftServer } from "../../../src/server/raft-server.ts";
-import type { SimMember } from "../world/sim-member.ts";
+import type { SimMember, SimServer } from "../world/sim-member.ts";
 import type { Truth } from "./truth.ts";
 import { Violation } from "./violation.ts";
 
@@ -82,7 +81,7 @@ export class MembersCheck {
     }
   }
 
-  #compareRows(who: string, { store }: RaftServer): void {
+  #compareRows(who: string, { store }: SimServer): void {
     const digest = createHash("sha1");
     for (const bucket of buckets) {
       const rows = finish(store.readMeta(bucket));
@@ -100,7 +99,7 @@ export class MembersCheck {
     } else this.hashesCompared++;
   }
 
-  #compareHashes(who: string, { store }: RaftServer, revision: Revision): void {
+  #compareHashes(who: string, { store }: SimServer, revision: Revision): void {
     if (revision < store.compactRevision) return;
     const { hash, hashRevision, compactRevision } = finish(store.hashByRevision(revision));
     const at = `${hashRevision}/${compactRevision}`;

@@ -44,7 +44,7 @@ export class ResponseCheck {
   /** Checks that an acknowledged write is in the log at its revision. */
   acknowledged(what: string, revision: number, changes: readonly { key: string; value?: string }[]): void {
     this.#known(what, revision);
-    const events = this.#truth.events[revision] ?? [];
+    const events = this.#truth.eventsAt(revision);
     const same = (key: string, value: string | undefined) =>
       events.some((event) => event.key === key && event.now?.value === value);
     for (const { key, value } of changes) {

@@ -1,18 +1,19 @@
 /**
  * The ground truth: the committed log, and the key space computed from it by an independent, minimal
  * implementation. All member state and client responses are checked against it. Each entry comes from the
- * first member that applies it, and all others must agree.
+ * first member that applies it, or from the store of a shared log, and all members must agree.
  */
 
 import type { Compare, PutRequest, RequestOp, TxnRequest } from "../../../src/codec/kv.ts";
 import { CompareResult, CompareTarget } from "../../../src/codec/kv.ts";
 import { decodeRaftRequest } from "../../../src/codec/raft-internal.ts";
-import { type Entry, EntryType } from "../../../src/codec/raftpb/entry.ts";
+import { type Entry, EntryType, type LogPosition } from "../../../src/codec/raftpb/entry.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import type { LeaseId, RaftIndex } from "../../../src/lib/ids.ts";
 import { compaction } from "../../../src/requests/kv/compaction.ts";
 import { deleteRange } from "../../../src/requests/kv/delete-range.ts";
 import { put } from "../../../src/requests/kv/put.ts";
+import { revisionJump } from "../../../src/requests/kv/revision-jump.ts";
 import { txn } from "../../../src/requests/kv/txn.ts";
 import { leaseGrant } from "../../../src/requests/lease/lease-grant.ts";
 import { leaseRevoke } from "../../../src/requests/lease/lease-revoke.ts";
@@ -52,20 +53,24 @@ export interface TruthEntry {
 }
 
 const statesEvery = 64;
+/** The size of a revision jump. */
+export const jumpRevisions = 1_000_000_000;
 
 export class Truth {
   /** Committed entries. Log index i is at position i - 1. */
   readonly entries: TruthEntry[] = [];
-  /** Events, indexed by revision. */
-  readonly events: TruthEvent[][] = [[], []];
+  /** The events of each revision that has any, in order. */
+  readonly #events: TruthEvent[][] = [];
   readonly #now = new Map<string, TruthKey>();
   readonly leases = new Map<LeaseId, TruthLease>();
   readonly revokedAtMs = new Map<LeaseId, number>();
   readonly grantedAtMs = new Map<LeaseId, number>();
-  /** A copy of the key space every `statesEvery` revisions. */
+  /** A copy of the key space after every `statesEvery` elements of `#events`. */
   readonly #states: ReadonlyMap<string, TruthKey>[] = [new Map()];
   revision = 1;
   compactRevision = -1;
+  /** The target of the latest revision jump, or 0. */
+  jumpRevision = 0;
   readonly #minTtlSeconds: number;
 
   constructor(minTtlSeconds: number) {
@@ -101,6 +106,39 @@ export class Truth {
     this.entries.push({ entry: kept, atMs, revision, compactRevision, revokedLease });
   }
 
+  /** Discards the entries after `index`, which the store of a shared log has lost. */
+  rewind(index: number): void {
+    const kept = this.entries.splice(0).slice(0, index);
+    for (const map of [this.#now, this.leases, this.revokedAtMs, this.grantedAtMs]) map.clear();
+    this.#events.length = 0;
+    this.#states.length = 1;
+    this.revision = 1;
+    this.compactRevision = -1;
+    this.jumpRevision = 0;
+    for (const { entry, atMs } of kept) this.committed(entry, "the log", atMs);
+  }
+
+  /** Whether the log has an entry of this term at this index. */
+  has({ index, term }: LogPosition): boolean {
+    return index === 0 || this.entries[index - 1]?.entry.term === term;
+  }
+
+  eventsAt(revision: number): readonly TruthEvent[] {
+    const events = this.#events[this.#countUpTo(revision) - 1];
+    return events?.[0]?.revision === revision ? events : [];
+  }
+
+  /** The number of elements of `#events` up to `revision`. */
+  #countUpTo(revision: number): number {
+    let [low, high] = [0, this.#events.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#events[middle]![0]!.revision <= revision) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
   /** The revision after an entry. */
   revisionAt(index: number): number {
     return index === 0 ? 1 : this.entries[index - 1]!.revision;
@@ -113,10 +151,11 @@ export class Truth {
 
   /** The key space at `revision`. */
   stateAt(revision: number): Map<string, TruthKey> {
-    const kept = Math.floor(revision / statesEvery);
+    const count = this.#countUpTo(revision);
+    const kept = Math.floor(count / statesEvery);
     const state = new Map(this.#states[kept]);
-    for (let r = Math.max(2, kept * statesEvery + 1); r <= revision; r++) {
-      for (const { key, now } of this.events[r] ?? []) {
+    for (const events of this.#events.slice(kept * statesEvery, count)) {
+      for (const { key, now } of events) {
         if (now === undefined) state.delete(key);
         else state.set(key, now);
       }
@@ -126,8 +165,8 @@ export class Truth {
 
   /** One key at `revision`. */
   keyAt(key: string, revision: number): TruthKey | undefined {
-    for (let r = Math.min(revision, this.revision); r >= 2; r--) {
-      const event = this.events[r]!.findLast((other) => other.key === key);
+    for (let at = this.#countUpTo(revision) - 1; at >= 0; at--) {
+      const event = this.#events[at]!.findLast((other) => other.key === key);
       if (event !== undefined) return event.now;
     }
     return undefined;
@@ -177,6 +216,14 @@ export class Truth {
       case compaction.field: {
         const { revision } = compaction.decode(bytes);
         if (revision > this.compactRevision && revision <= this.revision) this.compactRevision = revision;
+        break;
+      }
+      case revisionJump.field: {
+        const lost = Number(revisionJump.decode(bytes).revision);
+        if (this.compactRevision > lost + jumpRevisions / 2) break;
+        this.jumpRevision = Math.max(lost, this.revision) + jumpRevisions;
+        this.revision = this.jumpRevision;
+        this.compactRevision = this.jumpRevision;
         break;
       }
     }
@@ -244,8 +291,7 @@ export class Truth {
       this.#now.set(key, now);
       return { kind: "put", key, revision, now };
     });
-    this.events.push(events);
-    if (revision % statesEvery === 0) this.#states.push(new Map(this.#now));
+    if (this.#events.push(events) % statesEvery === 0) this.#states.push(new Map(this.#now));
   }
 }
 

@@ -2,7 +2,7 @@
 import type { WatchResponse } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Event_EventType } from "../../../src/gen/mvccpb/kv_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
-import type { Truth, TruthEvent } from "./truth.ts";
+import { jumpRevisions, type Truth, type TruthEvent } from "./truth.ts";
 import { Violation } from "./violation.ts";
 
 export interface WatchedRange {
@@ -18,6 +18,7 @@ export class WatchCheck {
   next: number;
   /** The number of events of revision `next` received so far. */
   #seenOfNext = 0;
+  #mayHaveLostEvents = false;
   events = 0;
   compactions = 0;
 
@@ -33,8 +34,23 @@ export class WatchCheck {
     this.#seenOfNext = 0;
   }
 
+  /**
+   * Call when the log has lost entries. The watcher may have received their events, or may still do so. From now on it is only
+   * checked that a revision jump cancels it.
+   */
+  logRolledBack(): void {
+    this.#mayHaveLostEvents = true;
+  }
+
   received(response: WatchResponse): void {
     const revision = Number(response.header?.revision ?? 0n);
+    if (!response.canceled && !response.created && revision > this.next + jumpRevisions / 2)
+      this.#fail("complete", `was not cancelled by the jump from revision ${this.next} to ${revision}`);
+    if (this.#mayHaveLostEvents) {
+      if (response.canceled) this.next = Math.max(this.next, Number(response.compactRevision));
+      else if (!response.created) this.next = Math.max(this.next, revision + 1);
+      return;
+    }
     if (response.canceled) {
       this.#canceled(response);
       return;
@@ -106,11 +122,13 @@ export class WatchCheck {
 
   #wantedAt(revision: number): TruthEvent[] {
     const { from, to } = this.range;
-    return (this.#truth.events[revision] ?? []).filter(({ key }) => key >= from && key < to);
+    return this.#truth.eventsAt(revision).filter(({ key }) => key >= from && key < to);
   }
 
   /** Whether all committed events have been received. */
   get isComplete(): boolean {
+    if (this.next < this.#truth.jumpRevision) return false;
+    if (this.#mayHaveLostEvents) return true;
     for (let revision = this.next; revision <= this.#truth.revision; revision++) {
       if (this.#wantedAt(revision).length > this.#seenOfNext) return false;
     }

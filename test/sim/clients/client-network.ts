@@ -6,7 +6,7 @@ import { EtcdError, GrpcCode } from "../../../src/errors/etcd-error.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { Events } from "../world/events.ts";
 import type { SimMember } from "../world/sim-member.ts";
-import { SimCall } from "./sim-call.ts";
+import { type CallEnds, SimCall } from "./sim-call.ts";
 
 /** The outcome of a call, as seen by the client. */
 export type CallResult =
@@ -78,6 +78,7 @@ export class ClientNetwork {
       /** "lost": the connection broke. "refused": it was never established. */
       onEnd(error: EtcdError | "lost" | "refused" | undefined): void;
     },
+    metadata?: ReadonlyMap<string, string>,
   ): OpenStream {
     const { incarnation } = member;
     let isOver = false;
@@ -94,10 +95,11 @@ export class ClientNetwork {
       }, inOrder.back);
     };
     const inOrder = { there: { atMs: 0 }, back: { atMs: 0 } };
-    const call = new SimCall(path, {
+    const callEnds: CallEnds = {
       onMessage: (bytes) => back(() => ends.onMessage(bytes)),
       onEnd: (error) => back(() => finish(error)),
-    });
+    };
+    const call = new SimCall(path, callEnds, metadata);
     const breakOff = () => {
       inProcess(() => call.cancel());
       finish("lost");
@@ -108,7 +110,7 @@ export class ClientNetwork {
     const handler = new LateHandler(member, call);
     const there = (run: () => void) => {
       this.#later(() => {
-        if (member.incarnation !== incarnation || !member.isUp)
+        if (member.incarnation !== incarnation || !member.isServing)
           finish(handler.wasReached ? "lost" : "refused");
         else if (this.#random.chance(this.settings.lost)) breakOff();
         else inProcess(run);

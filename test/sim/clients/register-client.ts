@@ -30,9 +30,11 @@ const callsPerKey = 60;
 /** The keys in use, shared by all clients. */
 export class KeyPool {
   readonly #keys: string[];
-  #made = 0;
+  #made: number;
 
-  constructor(size: number) {
+  /** The keys are numbered from `first`. */
+  constructor(size: number, first = 0) {
+    this.#made = first;
     this.#keys = Array.from({ length: size }, () => this.#fresh());
   }
 

@@ -15,7 +15,7 @@ const noMetadata: Metadata = { get: () => undefined, entries: () => [] };
 
 export class SimCall implements GrpcCall {
   readonly path: string;
-  readonly metadata = noMetadata;
+  readonly metadata: Metadata;
   readonly peer = { address: "sim:1", secure: false };
   readonly timeoutMs = undefined;
   readonly pendingBytes = 0;
@@ -27,8 +27,9 @@ export class SimCall implements GrpcCall {
   /** Whether the send buffer is full because the client is not reading. */
   isFull = false;
 
-  constructor(path: string, ends: CallEnds) {
+  constructor(path: string, ends: CallEnds, metadata = noMetadata) {
     this.path = path;
+    this.metadata = metadata;
     this.#ends = ends;
   }
 

@@ -35,7 +35,7 @@ export interface WorkloadCounts {
 
 /** Picks a member for a call, occasionally one that is down. */
 export function anyMember({ cluster, random }: Workload): SimMember {
-  const up = cluster.members.filter(({ isUp }) => isUp);
+  const up = cluster.members.filter(({ isServing }) => isServing);
   return up.length > 0 && random.chance(0.95) ? random.pick(up) : random.pick(cluster.members);
 }
 

@@ -95,7 +95,8 @@ export class Network {
     return Math.max(linkedMs, this.#upSinceMs.get(from.name) ?? 0, this.#upSinceMs.get(to.name) ?? 0);
   }
 
-  sendMessage(from: Station, message: Message): void {
+  /** `there` returns the destination on arrival. */
+  sendMessage(from: Station, message: Message, there: () => Station | undefined): void {
     const bytes = encodeMessage(message);
     // Raft tolerates duplicates, except of forwarded proposals, which would duplicate a client's write. TCP
     // prevents that in a real transport.
@@ -109,28 +110,18 @@ export class Network {
         to.receive(decodeMessage(bytes), from);
       }
     };
-    for (let i = 0; i < copies; i++) this.#carry(from, () => this.#byId.get(message.to), arrive);
-  }
-
-  /** Sends a request and awaits the response. If either is lost, rejects after a delay, like a timeout. */
-  request<T>(from: Station, id: MemberId, handle: (to: Station) => Promise<T>): Promise<T> {
-    return this.requestAt(
-      from,
-      () => this.#byId.get(id),
-      handle,
-      ({ isUp }) => isUp,
-    );
+    for (let i = 0; i < copies; i++) this.#carry(from, there, arrive);
   }
 
   /**
-   * Like `request`, but sends to the station that `there` returns on arrival. `isThere` decides whether a
-   * station can receive the request or the response.
+   * Sends a request to the station that `there` returns on arrival, and awaits the response. If either is lost, rejects
+   * after a delay, like a timeout. `isThere` decides whether a station can receive the request or the response.
    */
   requestAt<T>(
     from: Station,
     there: () => Station | undefined,
     handle: (to: Station) => Promise<T>,
-    isThere: (station: Station) => boolean,
+    isThere: (station: Station) => boolean = ({ isUp }) => isUp,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const lose = () => {

@@ -4,10 +4,10 @@ import { createLogger, type Logger } from "../../../src/lib/logger.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { RawNode } from "../../../src/raft/raw-node.ts";
-import type { RaftServer, RaftServerSettings } from "../../../src/server/raft-server.ts";
+import type { RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { Events } from "./events.ts";
 import { Network } from "./network.ts";
-import { type MemberHooks, SimMember } from "./sim-member.ts";
+import { type MemberHooks, SimMember, type SimServer } from "./sim-member.ts";
 
 export interface SimClusterOptions {
   readonly seed: number;
@@ -129,7 +129,7 @@ export class SimCluster {
     return this.members.filter(({ isRunning }) => isRunning);
   }
 
-  get servers(): RaftServer[] {
+  get servers(): SimServer[] {
     return this.members.flatMap(({ server }) => (server === undefined ? [] : [server]));
   }
 

@@ -20,6 +20,7 @@ import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes } from "../../../src/rpc/services.ts";
 import type { RaftServer, RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { createRaftServer } from "../../../src/server/raft-server.ts";
+import type { SharedServer } from "../../../src/server/shared-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { openWal, walExists } from "../../../src/wal/open.ts";
 import type { Wal } from "../../../src/wal/wal.ts";
@@ -37,6 +38,8 @@ import {
   slotsAfterKill,
   slotsAfterLoss,
 } from "./sim-slots.ts";
+
+export type SimServer = RaftServer | SharedServer;
 
 export interface SimMemberOptions {
   readonly name: string;
@@ -56,8 +59,10 @@ export interface MemberHooks {
   wrapWal(wal: Wal, member: SimMember): Wal;
   /** Called when a store is opened. */
   onStore(store: DurableStore, member: SimMember): void;
-  /** Called when a server has been created, before it starts. */
+  /** Called when a Raft server has been created, before it starts. */
   onServer(server: RaftServer, member: SimMember): void;
+  /** If set, the member runs on a shared log. `open` opens its data directory. */
+  startShared?(member: SimMember, open: () => Promise<RaftServerOptions>): Promise<SharedServer>;
   onRemoved(member: SimMember): void;
   /** Overrides the inputs of the `auto` state machine. */
   patchAuto?(inputs: AutoInputs): AutoInputs;
@@ -98,7 +103,8 @@ export class SimMember implements Station {
   isStopping = false;
   peers: SimPeers | undefined;
   clock: MemberClock | undefined;
-  server: RaftServer | undefined;
+  server: SimServer | undefined;
+  /** Set once the member serves clients. */
   routes: GrpcRoutes | undefined;
   stores: SimSlots | undefined;
   id: MemberId | undefined;
@@ -143,6 +149,10 @@ export class SimMember implements Station {
     return this.#isRunning && this.server !== undefined;
   }
 
+  get isServing(): boolean {
+    return this.routes !== undefined;
+  }
+
   /** Starts a new process. */
   start(): void {
     if (this.#isRunning || this.isGone || this.staysDown) return;
@@ -164,21 +174,31 @@ export class SimMember implements Station {
   }
 
   async #run(incarnation: number): Promise<void> {
-    const { initialClusterState } = this.#options;
-    const server =
-      initialClusterState === "auto"
-        ? await this.auto.bootstrap(() => this.#bootstrapOptions())
-        : await createRaftServer(await this.#bootstrapOptions());
+    const { initialClusterState, hooks } = this.#options;
+    const open = () => this.#bootstrapOptions();
+    const server = hooks.startShared
+      ? await hooks.startShared(this, open)
+      : initialClusterState === "auto"
+        ? await this.auto.bootstrap(open)
+        : await createRaftServer(await open());
     if (this.incarnation !== incarnation || !this.#isRunning) return;
     if (server === undefined) {
       this.crash("kill");
       return;
     }
     this.server = server;
-    this.routes = createRoutes(server, new HealthStatus());
+    const routes = createRoutes(server, new HealthStatus());
     this.#options.network.register(server.cluster.localId, this);
-    this.#options.hooks.onServer(server, this);
-    this.#scheduleRedial();
+    if (hooks.startShared) {
+      // As with the real listeners, clients wait until the member has joined.
+      void server.caughtUp.then(() => {
+        if (this.server === server) this.routes = routes;
+      });
+    } else {
+      this.routes = routes;
+      hooks.onServer(server as RaftServer, this);
+      this.#scheduleRedial();
+    }
     const started = server.start();
     if (!this.isStopping) return started;
     // In-flight calls get a grace period, during which the member participates normally.
@@ -344,7 +364,11 @@ export class SimMember implements Station {
       },
       connect: ({ localId }) => {
         this.id = localId;
-        this.peers = new SimPeers(this.#options.network, this);
+        this.peers = new SimPeers(
+          this.#options.network,
+          this,
+          hooks.startShared && (() => hooks.others(this)),
+        );
         return this.peers;
       },
       maxLearners: 2,

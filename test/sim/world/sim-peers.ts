@@ -24,7 +24,11 @@ export class SimPeers implements Peers {
   /** Peer URLs by member. A member known only from its requests is reachable at any address. */
   readonly #known = new Map<MemberId, readonly string[] | "anywhere">();
 
-  constructor(network: Network, local: SimMember) {
+  readonly #hosts: (() => readonly SimMember[]) | undefined;
+
+  /** Pass `hosts` if several processes may have the same ID at once. Messages are then routed by peer URL. */
+  constructor(network: Network, local: SimMember, hosts?: () => readonly SimMember[]) {
+    this.#hosts = hosts;
     this.#network = network;
     this.#local = local;
     this.#incarnation = local.incarnation;
@@ -37,7 +41,8 @@ export class SimPeers implements Peers {
   send(messages: readonly Message[]): void {
     if (this.#isOver) return;
     for (const message of messages) {
-      if (this.#reaches(message.to)) this.#network.sendMessage(this.#local, message);
+      if (this.#reaches(message.to))
+        this.#network.sendMessage(this.#local, message, () => this.#station(message.to));
     }
   }
 
@@ -83,8 +88,16 @@ export class SimPeers implements Peers {
   #reaches(id: MemberId): boolean {
     const urls = this.#known.get(id);
     if (urls === undefined || urls === "anywhere") return urls !== undefined;
-    const to = this.#network.station(id) as SimMember | undefined;
+    const to = this.#station(id);
     return to === undefined || urls.includes(to.peerUrl);
+  }
+
+  #station(id: MemberId): SimMember | undefined {
+    const urls = this.#known.get(id);
+    if (this.#hosts === undefined) return this.#network.station(id) as SimMember | undefined;
+    return this.#hosts().findLast(
+      (host) => host.isUp && host.id === id && (urls === "anywhere" || urls?.includes(host.peerUrl)),
+    );
   }
 
   /**
@@ -149,7 +162,8 @@ export class SimPeers implements Peers {
 
   #request<T>(id: MemberId, handle: (to: LiveMember) => Promise<T>): Promise<T> {
     if (!this.#reaches(id)) return Promise.reject(new Error("unknown peer"));
-    return this.#network.request(this.#local, id, (station) => {
+    const there = () => this.#station(id);
+    return this.#network.requestAt(this.#local, there, (station) => {
       const to = station as SimMember;
       return to.server === undefined ? Promise.reject(errors.stopped()) : handle(to as LiveMember);
     });

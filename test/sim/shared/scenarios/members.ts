@@ -1,0 +1,105 @@
+/** Members that join, leave and replace each other. */
+import assert from "node:assert/strict";
+import { bugs } from "../bugs.ts";
+import { type Scenario, smallLog } from "../stage.ts";
+
+export const members: readonly Scenario[] = [
+  {
+    name: "stops a paused process whose name was taken over, before it serves a read",
+    size: 1,
+    detects: [[bugs.shortcut, /a stale read/]],
+    async run(stage, old) {
+      const { client, cluster } = stage;
+      await client.put(old, "k", "old");
+      old.clock!.freeze();
+      const successor = await stage.serving(stage.replace(old));
+      await client.put(successor, "k", "new");
+      cluster.events.after(50, () => old.clock!.thaw());
+      await assert.rejects(client.get(old, "k"), Error, "a stale read");
+      assert.deepEqual([stage.takenOver, old.isRunning, successor.id], [[old], false, old.id]);
+      assert.deepEqual(await stage.listed(successor), ["m1"]);
+    },
+  },
+  ...[false, true].map(
+    (keepsUrl): Scenario => ({
+      name: `stops a running leader whose ${keepsUrl ? "address" : "name"} was taken over`,
+      async run(stage, old, follower) {
+        const successor = stage.replace(old, keepsUrl);
+        await stage.until("the old process stops", () => !old.isRunning);
+        await stage.until("a new leader", () => stage.cluster.leader !== undefined);
+        await stage.client.put(await stage.serving(successor), "k", "v");
+        assert.deepEqual(stage.takenOver, [old]);
+        assert.deepEqual(await stage.listed(follower), ["m1", "m2", "m3"]);
+      },
+    }),
+  ),
+  {
+    name: "ignores the join of a member's earlier process, which a paused follower forwards late",
+    async run(stage, leader, paused, restarted) {
+      paused.clock!.freeze();
+      for (let i = 0; i < 2; i++) {
+        restarted.crash("kill");
+        restarted.start();
+        await stage.serving(restarted);
+      }
+      paused.clock!.thaw();
+      await stage.run(500);
+      await stage.client.put(restarted, "k", "v");
+      assert.equal(stage.cluster.leader, leader);
+    },
+  },
+  {
+    name: "removes a member that is silent for five minutes, which joins again when it returns",
+    size: 2,
+    options: { settings: { tickMs: 1_000 } },
+    async run(stage, leader, silent) {
+      const { id } = silent;
+      silent.clock!.freeze();
+      await stage.run(290_000);
+      assert.deepEqual(await stage.listed(leader), ["m1", "m2"]);
+      await stage.run(20_000);
+      assert.deepEqual(await stage.listed(leader), ["m1"]);
+      silent.clock!.thaw();
+      await stage.until("a new ID", () => silent.id !== id);
+      assert.deepEqual(await stage.listed(await stage.serving(silent)), ["m1", "m2"]);
+      await stage.client.put(silent, "k", "v");
+    },
+  },
+  {
+    name: "stops a follower that MemberRemove removes",
+    async run(stage, leader, follower) {
+      await stage.client.call(follower, "memberRemove", { ID: follower.id! });
+      await stage.until("the follower stops", () => follower.isGone && !follower.isRunning);
+      assert.deepEqual(await stage.listed(leader), ["m1", "m3"]);
+    },
+  },
+  {
+    name: "transfers leadership without an election when MemberRemove removes the leader",
+    async run(stage, leader, follower) {
+      await stage.client.call(follower, "memberRemove", { ID: leader.id! });
+      await stage.newLeader(follower, leader, 500);
+      await stage.client.put(follower, "k", "v");
+      await stage.until("the old leader stops", () => leader.isGone && !leader.isRunning);
+      assert.deepEqual(await stage.listed(follower), ["m2", "m3"]);
+    },
+  },
+  {
+    name: "loads a snapshot on a member that lost its data, and on one that the trimmed log has left behind",
+    options: smallLog,
+    async run(stage, leader, wiped, paused) {
+      const ids = [wiped.id, paused.id];
+      const { incarnation } = paused;
+      paused.clock!.freeze();
+      await stage.client.put(leader, "k", "v");
+      await stage.snapshot(leader);
+      await stage.snapshot(leader);
+      stage.wipe(wiped);
+      wiped.start();
+      paused.clock!.thaw();
+      await stage.until("a restart", () => paused.incarnation !== incarnation);
+      for (const member of [wiped, paused])
+        assert.equal(await stage.client.get(await stage.serving(member), "k"), "v");
+      assert.deepEqual([wiped.id, paused.id], ids);
+    },
+  },
+];

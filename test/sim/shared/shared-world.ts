@@ -1,0 +1,171 @@
+/** Simulated members on a simulated shared log, with the checks of their state and the supervisor of their processes. */
+import type { RaftIndex } from "../../../src/lib/ids.ts";
+import { Prng } from "../../../src/lib/prng.ts";
+import { LogNode, type LogNodeConfig, type LogReady } from "../../../src/replication/shared/log-node.ts";
+import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
+import { DivergedError, RestartError } from "../../../src/replication/shared/restart-error.ts";
+import type { RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
+import type { SharedServer } from "../../../src/server/shared-server.ts";
+import { Violation } from "../check/violation.ts";
+import { Runner } from "../runner.ts";
+import { SimCluster } from "../world/sim-cluster.ts";
+import { electionTicks, type SimMember, tickMs } from "../world/sim-member.ts";
+import type { SharedBug } from "./bugs.ts";
+import { SharedCheck } from "./shared-check.ts";
+import { SimDatabase } from "./sim-database.ts";
+import { SimSharedHost } from "./sim-shared-host.ts";
+
+export interface SharedWorldOptions {
+  readonly seed: number;
+  readonly settings?: Partial<RaftServerSettings>;
+  /** The memory of each member for repairs. Default: 1 MB, which holds all of a simulated log. */
+  readonly historyBytesMax?: number;
+  /** Default: three election timeouts. */
+  readonly storeTimeoutMs?: number;
+  readonly bug?: SharedBug | undefined;
+  readonly log?: ((line: string) => void) | undefined;
+}
+
+/** Delay before the supervisor restarts a process that has exited. */
+const restartMs = 500;
+
+export class SharedWorld {
+  readonly cluster: SimCluster;
+  readonly database: SimDatabase;
+  readonly check: SharedCheck;
+  readonly runner: Runner;
+  /** The members whose process has exited because another process took over its ID. */
+  readonly takenOver: SimMember[] = [];
+  readonly #options: SharedWorldOptions;
+  readonly #hosts = new Map<SimMember, SimSharedHost>();
+
+  constructor(options: SharedWorldOptions) {
+    const { seed, settings = {}, bug, log } = options;
+    this.#options = options;
+    this.cluster = new SimCluster({
+      seed,
+      size: 0,
+      settings,
+      ...(log && { log }),
+      hooks: {
+        startShared: (member, open) => this.#start(member, open),
+        onFatal: (member, error) => this.#onFatal(member, error),
+      },
+    });
+    const { events } = this.cluster;
+    this.runner = new Runner(events);
+    this.check = new SharedCheck(() => events.nowMs);
+    this.database = new SimDatabase({
+      events,
+      random: new Prng(seed, 11),
+      timeoutMs: options.storeTimeoutMs ?? 3 * electionTicks * (settings.tickMs ?? tickMs),
+      omitted: bug?.omits,
+      onDurable: (tables) => this.check.onDurable(tables),
+    });
+  }
+
+  /** The hosts that are meant to run. */
+  get active(): SimMember[] {
+    return this.cluster.members.filter(({ isGone, staysDown }) => !isGone && !staysDown);
+  }
+
+  /** Starts a new host with an empty data directory. By default, it has a name and a peer URL of its own. */
+  add({ name, peerUrl }: { readonly name?: string; readonly peerUrl?: string } = {}): SimMember {
+    const { historyBytesMax = 1_000_000, bug } = this.#options;
+    const member = this.cluster.join(`m${this.cluster.members.length + 1}`, new Map());
+    member.peerUrl = peerUrl ?? member.peerUrl;
+    const host = new SimSharedHost({
+      member,
+      name: name ?? member.name,
+      database: this.database,
+      historyBytesMax,
+      omitted: bug?.omits,
+      createLogNode: (config) => this.#createNode(member, config),
+      onQuarantine: () => this.check.onQuarantine(member),
+    });
+    this.#hosts.set(member, host);
+    member.start();
+    return member;
+  }
+
+  /** Starts a new host with the name of `old`, whose process is left alone but is never restarted. */
+  replace(old: SimMember, keepsUrl = false): SimMember {
+    old.staysDown = true;
+    return this.add({ name: this.#hosts.get(old)!.name, ...(keepsUrl && { peerUrl: old.peerUrl }) });
+  }
+
+  /** Kills a member and deletes its data directory. */
+  wipe(member: SimMember): void {
+    member.crash("kill");
+    this.#hosts.get(member)!.wipe();
+    this.check.onWiped(member);
+  }
+
+  /** Fails over to a replica that has only reached `version`. */
+  rollBack(version: number): void {
+    this.database.rollBack(version);
+    this.check.onRollback(this.database.tables);
+  }
+
+  async #start(member: SimMember, open: () => Promise<RaftServerOptions>): Promise<SharedServer> {
+    const server = await this.#hosts.get(member)!.start(open);
+    server.caughtUp
+      .then(() => this.check.onServing(member, server))
+      .catch((error) => this.runner.fail(error));
+    return server;
+  }
+
+  #createNode(member: SimMember, config: LogNodeConfig): LogNode {
+    const { check, runner } = this;
+    const Base = this.#options.bug?.nodeClass ?? LogNode;
+    class WatchedNode extends Base {
+      #previous = config.applied;
+
+      override ready(): LogReady {
+        const ready = super.ready();
+        runner.check(() => check.onReady(member, this, this.#previous, ready.entries));
+        this.#previous = this.last;
+        return ready;
+      }
+
+      override applied(index: RaftIndex): void {
+        runner.check(() => check.onApplied(member, index));
+        super.applied(index);
+      }
+    }
+    const node = new WatchedNode(config);
+    check.onNode(member, node);
+    return node;
+  }
+
+  #onFatal(member: SimMember, error: Error): void {
+    const { events } = this.cluster;
+    this.#options.log?.(`${events.nowMs.toFixed(1)} ${member.name} stops: ${error.message}`);
+    const exit = () => {
+      member.crash("kill");
+      events.after(restartMs, () => member.start());
+    };
+    try {
+      if (error instanceof DivergedError) this.check.onDiverged(member);
+      if (error instanceof RestartError)
+        member.clock!.nextTurn(() => this.#hosts.get(member)!.restart(error));
+      // A member without data gives up if the store stays unavailable.
+      else if (error instanceof LogStoreError && !error.isPermanent && !member.isUp) exit();
+      else if (/has replaced member/.test(error.message)) {
+        this.#checkTakeover(member);
+        this.takenOver.push(member);
+        member.clock!.nextTurn(exit);
+      } else
+        throw error instanceof Violation ? error : new Violation("alive", `${member.name}: ${error.stack}`);
+    } catch (violation) {
+      this.runner.fail(violation);
+    }
+  }
+
+  /** Only another host may take over a member's ID, never an earlier process of the same host. */
+  #checkTakeover(member: SimMember): void {
+    const { name } = this.#hosts.get(member)!;
+    if ([...this.#hosts].some(([other, host]) => other !== member && host.name === name)) return;
+    throw new Violation("stable membership", `${member.name} was replaced by its own earlier process`);
+  }
+}

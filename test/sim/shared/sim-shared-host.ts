@@ -1,0 +1,120 @@
+/** The steps of embed/shared-host.ts, on a simulated data directory. */
+import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
+import type { ClusterId, Term } from "../../../src/lib/ids.ts";
+import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
+import type { LogNode, LogNodeConfig } from "../../../src/replication/shared/log-node.ts";
+import {
+  DivergedError,
+  type LostState,
+  type RestartError,
+} from "../../../src/replication/shared/restart-error.ts";
+import type { DownloadFile } from "../../../src/replication/shared/snapshots.ts";
+import type { RaftServerOptions } from "../../../src/server/raft-server.ts";
+import { createSharedServer, type SharedServer } from "../../../src/server/shared-server.ts";
+import type { SimMember } from "../world/sim-member.ts";
+import type { SimDatabase } from "./sim-database.ts";
+
+/** The steps of the recovery from lost entries that a test can remove. */
+export type RecoveryRule = "revision jump" | "higher term" | "marker";
+
+export interface SimSharedHostOptions {
+  readonly member: SimMember;
+  /** `--name`. A host that replaces another has the same one. */
+  readonly name: string;
+  readonly database: SimDatabase;
+  readonly historyBytesMax: number;
+  /** May name a `RecoveryRule`. */
+  readonly omitted: string | undefined;
+  readonly createLogNode: (config: LogNodeConfig) => LogNode;
+  readonly onQuarantine: () => void;
+}
+
+interface Marker {
+  readonly clusterId: ClusterId;
+  readonly lost: LostState | undefined;
+}
+
+/** The time of a durable change to the data directory. */
+const syncMs = 5;
+
+export class SimSharedHost {
+  readonly #options: SimSharedHostOptions;
+  #marker: Marker | undefined;
+  #cause: RestartError | undefined;
+
+  constructor(options: SimSharedHostOptions) {
+    this.#options = options;
+  }
+
+  get name(): string {
+    return this.#options.name;
+  }
+
+  /** Restarts the member as its process does after `cause`. A kill during that restart loses `cause`. */
+  restart(cause: RestartError): void {
+    const { member } = this.#options;
+    member.crash("kill");
+    this.#cause = cause;
+    member.start();
+    this.#cause = undefined;
+  }
+
+  /** Deletes the data directory. The member must be down. */
+  wipe(): void {
+    this.#options.member.loseDisk();
+    this.#marker = undefined;
+  }
+
+  async start(open: () => Promise<RaftServerOptions>): Promise<SharedServer> {
+    const { member, name, database, historyBytesMax, createLogNode, onQuarantine } = this.#options;
+    const cause = this.#cause;
+    const [store, bulkStore] = [database.connect(member), database.connect(member)];
+    const clock = member.clock!;
+    const sync = () => new Promise<void>((resolve) => clock.after(syncMs, resolve));
+    const mark = async ({ clusterId, lost }: Marker) => {
+      await sync();
+      this.#marker = { clusterId, lost: this.#options.omitted === "marker" ? undefined : lost };
+    };
+    const lost = this.#withOmissions(cause?.lost ?? this.#marker?.lost);
+    if (cause instanceof DivergedError) await mark({ ...this.#marker!, lost });
+    let defaults = await open();
+    const clusterId = await findCluster(store, this.#marker?.clusterId, defaults);
+    if (cause instanceof DivergedError) {
+      await sync();
+      member.replaceDisk();
+      onQuarantine();
+      defaults = await open();
+    }
+    const options = { ...defaults, settings: { ...defaults.settings, name }, store, bulkStore };
+    const prepared = await prepareMember({ ...options, clusterId, peerUrls: [member.peerUrl], createFile });
+    await mark({ clusterId, lost });
+    return createSharedServer({
+      ...options,
+      clusterId,
+      prepared,
+      lost,
+      onRecovered: () => void mark({ clusterId, lost: undefined }),
+      historyBytesMax,
+      randomBelow: options.raft.randomBelow,
+      createLogNode,
+    });
+  }
+
+  #withOmissions(lost: LostState | undefined): LostState | undefined {
+    const { omitted } = this.#options;
+    if (lost === undefined || omitted === "revision jump") return undefined;
+    return omitted === "higher term" ? { ...lost, term: 0 as Term } : lost;
+  }
+}
+
+async function createFile(): Promise<DownloadFile> {
+  const disk = new FaultDisk();
+  const parts: Uint8Array[] = [];
+  return {
+    write: async (bytes) => void parts.push(bytes),
+    commit: async () => disk.put("snap/db", new Uint8Array(Buffer.concat(parts))),
+    openDatabase: () => DatabaseFile.open(disk, "snap/db"),
+    remove: async () => {},
+  };
+}
