@@ -8,13 +8,18 @@ import { type ServerOptions, ServerProcess } from "./server-process.ts";
 
 const denoArgs = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 const binary = process.env["ETCLITE_PROGRAM"];
+
+export const sourceMain = join(repository, "src/cmd/main.ts");
+/** `.ci/run` sets ETCLITE_MAIN to the npm package's entry point, which loads faster than the sources. */
+export const defaultMain = process.env["ETCLITE_MAIN"] ?? sourceMain;
+
 /** A start from source takes about a second. Faster polling takes CPU time away from it. */
 const pollIntervalMs = 50;
 
 /** Returns the command that starts the server. */
-export function sourceCommand(): Pick<ServerOptions, "binary" | "leadingArgs"> {
+export function sourceCommand(main = defaultMain): Pick<ServerOptions, "binary" | "leadingArgs"> {
   if (binary !== undefined) return { binary };
-  return { binary: process.execPath, leadingArgs: [...denoArgs, join(repository, "src/cmd/main.ts")] };
+  return { binary: process.execPath, leadingArgs: [...denoArgs, main] };
 }
 
 /** Starts a server and waits until it is healthy. */

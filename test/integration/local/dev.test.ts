@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { request } from "node:http";
 import { it } from "node:test";
 import { exec, killOnExit } from "../../support/exec.ts";
-import { sourceCommand } from "../../support/source-server.ts";
+import { sourceCommand, sourceMain } from "../../support/source-server.ts";
 
 const post = (url: string, headers: Record<string, string>): Promise<number | undefined> =>
   new Promise((resolve, reject) => {
@@ -19,7 +19,8 @@ const post = (url: string, headers: Record<string, string>): Promise<number | un
 it("etclite dev prints its endpoints, accepts commands and exits on Ctrl+C", {
   timeout: 120_000,
 }, async () => {
-  const { binary, leadingArgs = [] } = sourceCommand();
+  // Also verifies that every runtime can run the sources.
+  const { binary, leadingArgs = [] } = sourceCommand(sourceMain);
   const child = spawn(binary, [...leadingArgs, "dev", "--members=3", "--port=0", "--max-txn-ops", "1"], {
     stdio: ["pipe", "pipe", "inherit"],
   });

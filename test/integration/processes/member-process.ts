@@ -5,14 +5,11 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { killOnExit } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { cleanEnvironment } from "../../support/server-process.ts";
+import { defaultMain } from "../../support/source-server.ts";
 
-/** `.ci/run` sets ETCLITE_MAIN to the npm package's entry point, which starts faster than the sources. */
-const main =
-  process.env["ETCLITE_MAIN"] ?? fileURLToPath(new URL("../../../src/cmd/main.ts", import.meta.url));
 const deno = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 
 /** Timeout for any condition, generous enough for a loaded host. */
@@ -59,7 +56,7 @@ export class MemberProcess {
       `--listen-peer-urls=${this.peerUrl}`,
       `--initial-advertise-peer-urls=${this.peerUrl}`,
     ];
-    const command = this.#binary === undefined ? [process.execPath, ...deno, main] : [this.#binary];
+    const command = this.#binary === undefined ? [process.execPath, ...deno, defaultMain] : [this.#binary];
     const child = spawn(command[0] as string, [...command.slice(1), ...own, ...flags], {
       stdio: ["ignore", log, log],
       env: cleanEnvironment(),
