@@ -166,6 +166,8 @@ async function exercise(url: string, outputs: Map<string, string>): Promise<stri
     "last-key",
     "v",
     `--user=root:${root.password}`,
+    "--dial-timeout=1m",
+    "--command-timeout=1m",
     "--debug",
     "--endpoints",
     url,
