@@ -255,6 +255,8 @@ export class BackupWriter {
       "after-index": timeline.sentIndex,
       error: error.message,
     });
+    // The points may name entries that a shared log has lost, which would end the next timeline as well.
+    this.#points.discardAfter(timeline.sentIndex);
     await timeline.snapshotSettled();
     this.#earlierMs = error instanceof FileGoneError ? 0 : (timeline.restorable?.atMs ?? this.#earlierMs);
     timeline.stop();
