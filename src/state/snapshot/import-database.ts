@@ -71,7 +71,15 @@ export async function importDatabase(
   const keys = buckets.get(keyBucket);
   if (keys !== undefined) await importVersions(file, keys, writer);
   const { bumpRevision = 0 } = options;
-  if (bumpRevision > 0) await writer.addVersion(bumpedTo((writer.latestRevision + bumpRevision) as Revision));
+  if (bumpRevision > 0) {
+    // After a revision jump, the compact revision is far above the latest row.
+    const revision = Math.max(
+      writer.latestRevision,
+      position.scheduledCompaction,
+      position.finishedCompaction,
+    );
+    await writer.addVersion(bumpedTo((revision + bumpRevision) as Revision));
+  }
   const { versions } = writer;
   const last = lastPosition(position, writer.latestRevision as Revision, options);
   await writer.finish(last);
