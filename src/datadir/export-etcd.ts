@@ -57,6 +57,12 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
   if (!isRetry && (await exists(member))) throw new Error(`${member} exists already`);
   const source = await lockStopped(dataDir, walDir, undefined);
   try {
+    if (source.isCache) {
+      throw new Error(
+        `${dataDir} is the cache of a shared log, and may lack its latest writes: run \`etcdctl snapshot save\` on a ` +
+          "running member, and restore that file with etcdutl",
+      );
+    }
     await verifyWalBinding(source.paths);
     if (!(await walExists(source.paths.log))) throw new Error(`there is no WAL in ${source.paths.log}`);
     const lock = await lockStagingDir(to, "export");

@@ -24,6 +24,8 @@ import { idFileOfWal, verifyWalBinding } from "./wal-binding.ts";
 export interface InspectPaths extends DataPaths {
   /** The backend's directory. */
   readonly store: string;
+  /** Whether the directory is the cache of a shared log, which has no WAL. */
+  readonly isCache?: boolean;
 }
 
 export interface DirReport {
@@ -31,7 +33,7 @@ export interface DirReport {
   readonly problems: readonly string[];
   /** Informational findings that need no repair. */
   readonly notes: readonly string[];
-  /** Undefined if the WAL could not be read to its end. */
+  /** Undefined if there is no WAL, or if it could not be read to its end. */
   readonly log:
     | {
         readonly dir: string;
@@ -56,13 +58,15 @@ export interface DirReport {
 }
 
 export async function inspectDir(
-  { store, stores, log }: InspectPaths,
+  { store, stores, log, isCache }: InspectPaths,
   onProgress?: OnCheckProgress,
 ): Promise<DirReport> {
   const problems: string[] = [];
   const notes: string[] = [];
   await verifyWalBinding({ stores, log }).catch((error: Error) => problems.push(error.message));
-  const wal = await inspectLog(log, problems, notes);
+  if (isCache)
+    notes.push("this is the cache of a shared log: it has no WAL, and the shared log was not checked");
+  const wal = isCache ? undefined : await inspectLog(log, problems, notes);
   const file = join(store, "store.db");
   const found = await checkStore(store, undefined, onProgress);
   problems.push(
@@ -160,7 +164,9 @@ function inspectMetadata(
   read("the voter configuration", () => {
     const row = rows(metaBucket).get(confStateKey);
     if (row !== undefined) confState = confStateFromJson(row);
-    else if ((state?.applied_index ?? 0) > 0) problems.push(`${file}: has no voter configuration`);
+    // The first snapshot of a shared log has neither members nor a configuration.
+    else if ((state?.applied_index ?? 0) > 0 && (wal || rows(members).size > 0))
+      problems.push(`${file}: has no voter configuration`);
   });
   read("the members", () => cluster.load(rows(members), rows(removed), rows(clusterBucket), confState));
   for (const { id, mismatch } of cluster.rowMismatches) {

@@ -6,6 +6,7 @@ import { DirInUseError, type DirLock, lockDir } from "../runtime/dir-lock.ts";
 import { exists } from "../runtime/exists.ts";
 import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
 import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
+import { readMarker } from "./shared-log-marker.ts";
 import { rejectIncomplete } from "./staging.ts";
 import { lockWalDir } from "./wal-binding.ts";
 
@@ -43,6 +44,8 @@ export interface LockedDataDir extends DirLock {
   /** The directory of the database. */
   readonly store: string;
   readonly paths: DataPaths;
+  /** Whether the directory is the cache of a shared log, which has no WAL. */
+  readonly isCache: boolean;
 }
 
 /**
@@ -60,6 +63,7 @@ export async function lockStopped(
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
     const paths = await resolveDataPaths(dataDir, walDir);
+    const isCache = (await readMarker(member)) !== undefined;
     const walLock = (await exists(paths.log))
       ? await whenUnlocked(() => lockWalDir(paths.log, member), timeoutMs)
       : undefined;
@@ -67,7 +71,7 @@ export async function lockStopped(
       walLock?.release();
       lock.release();
     };
-    return { store, paths, release };
+    return { store, paths, isCache, release };
   } catch (error) {
     lock.release();
     throw error;

@@ -13,14 +13,14 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
     return failWith(output, ExitCode.badFeature, `${format} not supported as output format`);
   }
   try {
-    const { store, paths, release } = await lockStopped(
+    const { store, paths, isCache, release } = await lockStopped(
       dataDir,
       walDir || undefined,
       flags.durationMs("timeout"),
     );
     try {
       const bar = progressBar({ isTerminal: process.stderr.isTTY === true, err: output.err }, "checking");
-      const report = await inspectDir({ store, ...paths }, (what, done, total) =>
+      const report = await inspectDir({ store, isCache, ...paths }, (what, done, total) =>
         bar.at(done, total, what),
       ).finally(() => bar.end());
       output.out(format === "json" ? `${JSON.stringify(report)}\n` : textOf(report));

@@ -58,7 +58,15 @@ export async function repair({ flags, output }: CommandCall): Promise<number> {
   }
 }
 
-async function repairLocked({ store, paths }: LockedDataDir, isDryRun: boolean): Promise<RepairReport> {
+async function repairLocked(
+  { store, paths, isCache }: LockedDataDir,
+  isDryRun: boolean,
+): Promise<RepairReport> {
+  if (isCache) {
+    throw new Error(
+      "the data directory is the cache of a shared log and needs no repair: remove it, and the member reloads its data from the log",
+    );
+  }
   await verifyWalBinding(paths);
   const { records } = await openCorruptionJournal(store);
   const rejected = records.flatMap((record) => (record.event === "rejected" ? [record.index] : []));
