@@ -176,7 +176,8 @@ export const utlCommands: Command = {
     },
     {
       use: "restore --from {target} --data-dir {output dir} [options]",
-      short: "Restores a data directory to a point in time from a continuous backup (see --backup-to)",
+      short:
+        "Restores a data directory or a shared log to a point in time from a continuous backup (see --backup-to)",
       flags: backupRestoreFlags,
       run: async (call) => (await import("./backup/restore.ts")).restore(call),
     },

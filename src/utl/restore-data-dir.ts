@@ -7,24 +7,28 @@ import { stagingDirOf } from "../datadir/staging.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import { membershipBuckets } from "../membership/cluster.ts";
 import { formatId } from "../membership/member.ts";
 import { firstTerm } from "../replication/initial-members.ts";
+import { progressReporter } from "../replication/shared/snapshots.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import type { Imported } from "../state/snapshot/import-database.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import { memberBuckets } from "../state/snapshot/etcd-buckets.ts";
+import type { Imported, ImportOptions } from "../state/snapshot/import-database.ts";
 import { goFileError } from "./exit-codes.ts";
 import { verifyHash } from "./hash-trailer.ts";
 
-export interface RestoreOptions extends NewMemberOptions {
+interface SnapshotSource {
   readonly snapshotPath: string;
   readonly skipHashCheck: boolean;
   /** Added to the latest revision, which is then marked as compacted. */
   readonly bumpRevision: number;
 }
 
+export type RestoreOptions = SnapshotSource & NewMemberOptions;
+
 /** @throws Error with a message for the operator if the snapshot cannot be restored. */
 export async function restoreDataDir(options: RestoreOptions, logger: Logger): Promise<Imported> {
-  const { snapshotPath, dataDir, bumpRevision } = options;
+  const { snapshotPath, dataDir } = options;
   await rejectNonEmpty(dataDir);
   const paths = {
     path: snapshotPath,
@@ -36,26 +40,38 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
   let imported: Imported | undefined;
   const local = await createMemberDir(options, logger, async (dir, createCluster) => {
     const cluster = createCluster();
-    const file = await openSnapshot(options);
-    try {
-      imported = await createBackendFromFile(dir, file, {
-        // The log starts after one entry per member, as if they had just been added.
-        index: cluster.members.length as RaftIndex,
-        term: firstTerm,
-        skipBuckets: new Set([membershipBuckets.members, membershipBuckets.removed]),
-        rows: clusterRows(cluster),
-        bumpRevision,
-      });
-      return { ...imported, cluster };
-    } finally {
-      await file.close();
-    }
+    imported = await importSnapshot(options, dir, logger, {
+      // The log starts after one entry per member, as if they had just been added.
+      index: cluster.members.length as RaftIndex,
+      term: firstTerm,
+      rows: clusterRows(cluster),
+    });
+    return { ...imported, cluster };
   });
-  const { revision, compactRevision, versions, ignoredBuckets } = imported!;
-  if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
+  const { revision, compactRevision, versions } = imported!;
   const reached = { revision, "compact-revision": compactRevision, versions };
   logger.info("restored snapshot", { ...paths, ...reached, "member-id": formatId(local.id) });
   return imported!;
+}
+
+/** Creates a backend in `dir` with the snapshot's data but without its members, and logs the progress. */
+export async function importSnapshot(
+  source: SnapshotSource,
+  dir: string,
+  logger: Logger,
+  newCluster: Pick<ImportOptions, "index" | "term" | "rows"> = {},
+): Promise<Imported> {
+  const file = await openSnapshot(source);
+  const report = progressReporter({ clock: systemClock, logger });
+  const imported = await createBackendFromFile(dir, file, {
+    ...newCluster,
+    skipBuckets: memberBuckets,
+    bumpRevision: source.bumpRevision,
+    onProgress: (versions, bytes) => report("importing snapshot", { versions, bytes }),
+  }).finally(() => file.close());
+  const { ignoredBuckets } = imported;
+  if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
+  return imported;
 }
 
 /**
@@ -71,7 +87,7 @@ async function rejectNonEmpty(dataDir: string): Promise<void> {
   if (!isEmpty) throw new Error(`data-dir ${goQuote(dataDir)} not empty or could not be read`);
 }
 
-async function openSnapshot({ snapshotPath, skipHashCheck }: RestoreOptions): Promise<DatabaseFile> {
+async function openSnapshot({ snapshotPath, skipHashCheck }: SnapshotSource): Promise<DatabaseFile> {
   try {
     if (!skipHashCheck) await verifyHash(nodeDisk, snapshotPath);
     return await DatabaseFile.open(nodeDisk, snapshotPath);

@@ -1,8 +1,9 @@
-/** Determines which member a restore creates, from the flags and the member's configuration file. */
+/** Determines which member or shared log a restore creates, from the flags and the member's configuration file. */
 import { readFileSync } from "node:fs";
 import { isAbsolute, resolve } from "node:path";
 import { type ClusterSettings, checkNewCluster } from "../config/bootstrap.ts";
 import type { Config } from "../config/config.ts";
+import { parseSharedLogUrl } from "../config/shared-log-url.ts";
 import type { NewMemberOptions } from "../datadir/new-member.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { parseEtcdUrl } from "../lib/etcd-url.ts";
@@ -11,21 +12,35 @@ import type { Logger } from "../lib/logger.ts";
 import { defaultHost } from "../runtime/default-host.ts";
 import { lookupHost } from "../runtime/lookup-host.ts";
 import { loggerTo } from "./log-lines.ts";
+import type { NewSharedLog } from "./restore-shared-log.ts";
+import { newMemberFlags } from "./snapshot-restore-flags.ts";
 
-export interface RestoreMember extends NewMemberOptions {
+export type RestoreDestination = (NewMemberOptions | NewSharedLog) & {
   /** `backup-to` of the configuration file; empty if there is none. */
   readonly backupTo: string;
-}
+};
 
 /**
  * A flag that is given overrides the setting in `--config-file`.
  * @throws Error, with etcd's text where it has one, if the file is invalid or the settings are inconsistent.
  */
-export async function restoreMemberOf({ flags, output }: CommandCall): Promise<RestoreMember> {
+export async function restoreDestinationOf({ flags, output }: CommandCall): Promise<RestoreDestination> {
   const path = flags.string("config-file");
   const config = path === "" ? undefined : await readConfig(path);
   const setting = (flag: string, configured: string | undefined): string =>
     configured === undefined || flags.isGiven(flag) ? flags.string(flag) : configured;
+  const backupTo = config?.backupTo ?? "";
+  const sharedLog = setting("shared-log", config?.sharedLog);
+  if (sharedLog !== "") {
+    checkSharedLog(sharedLog, flags);
+    const passwordFile = setting("shared-log-password-file", config?.sharedLogPasswordFile);
+    return { sharedLog, passwordFile, backupTo };
+  }
+  if (flags.isGiven("shared-log-password-file"))
+    throw new Error("--shared-log-password-file needs --shared-log");
+  if (config?.storageBackend === "memory") {
+    throw new Error(`${path} sets storage-backend to memory: that server does not read a data directory`);
+  }
   const name = setting("name", config?.name);
   const dataDir = setting("data-dir", config?.dataDir) || `${name}.etcd`;
   const walDir = setting("wal-dir", config?.walDir) || undefined;
@@ -51,8 +66,22 @@ export async function restoreMemberOf({ flags, output }: CommandCall): Promise<R
     walDir,
     initialCluster: await peerUrlsByName({ name, initialCluster, initialAdvertisePeerUrls }, logger),
     initialClusterToken: setting("initial-cluster-token", config?.initialClusterToken),
-    backupTo: config?.backupTo ?? "",
+    backupTo,
   };
+}
+
+function checkSharedLog(url: string, flags: CommandCall["flags"]): void {
+  const unused = newMemberFlags.find(({ name }) => flags.isGiven(name));
+  if (unused !== undefined) {
+    throw new Error(
+      `--${unused.name} does not apply to a restore into a shared log: its members start with empty data directories`,
+    );
+  }
+  try {
+    parseSharedLogUrl(url);
+  } catch (error) {
+    throw new Error(`--shared-log: ${(error as Error).message}`);
+  }
 }
 
 /** Loads the file as the server does, so that both derive the same defaults. */
@@ -63,9 +92,6 @@ async function readConfig(path: string): Promise<Config> {
   if (loaded.kind !== "config") {
     const reason = loaded.kind === "invalid" && loaded.notices.at(-1)?.fields?.["error"];
     throw new Error(String(reason || `${path} is not a valid configuration file`));
-  }
-  if (loaded.config.storageBackend === "memory") {
-    throw new Error(`${path} sets storage-backend to memory: that server does not read a data directory`);
   }
   return loaded.config;
 }

@@ -14,12 +14,7 @@ const text = (name: string, value: string, usage: string): Flag => ({
 export const defaultClusterToken = "etcd-cluster";
 
 /** Flags that specify the output directory, the member and its cluster. */
-const newMemberFlags: readonly Flag[] = [
-  text(
-    "config-file",
-    "",
-    "The member's configuration file. Supplies the name, peer URLs, initial cluster and token, and the data and WAL directories; flags override it",
-  ),
+export const newMemberFlags: readonly Flag[] = [
   text("data-dir", "", "Path to the output data directory"),
   text("wal-dir", "", "Path to the WAL directory (use --data-dir if none given)"),
   text(
@@ -40,9 +35,24 @@ const newMemberFlags: readonly Flag[] = [
   text("name", "default", "Human-readable name for this member"),
 ];
 
+const destinationFlags: readonly Flag[] = [
+  text(
+    "config-file",
+    "",
+    "The member's configuration file. Supplies the name, peer URLs, initial cluster and token, the data and WAL directories, and the shared log; flags override it",
+  ),
+  ...newMemberFlags,
+  text(
+    "shared-log",
+    "",
+    "Create a shared log at this postgres:// URL instead of a data directory. Needs space for a copy of the data in TMPDIR",
+  ),
+  text("shared-log-password-file", "", "File that contains the password for --shared-log"),
+];
+
 /** Flags of `etcdutl snapshot restore`. */
 export const restoreFlags: readonly Flag[] = [
-  ...newMemberFlags,
+  ...destinationFlags,
   {
     name: "skip-hash-check",
     kind: "bool",
@@ -108,5 +118,5 @@ export const backupRestoreFlags: readonly Flag[] = [
     usage:
       "Continue from the restored revision and keep the older history, instead of bumping the revision. Watch clients may miss changes",
   },
-  ...newMemberFlags,
+  ...destinationFlags,
 ];

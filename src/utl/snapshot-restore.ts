@@ -1,9 +1,10 @@
-/** `etcdutl snapshot restore`: validates the flags and calls restore-data-dir.ts. */
+/** `etcdutl snapshot restore`: validates the flags and restores a data directory or a shared log. */
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
-import { type RestoreOptions, restoreDataDir } from "./restore-data-dir.ts";
-import { restoreMemberOf } from "./restore-member.ts";
+import { importSnapshot, restoreDataDir } from "./restore-data-dir.ts";
+import { restoreDestinationOf } from "./restore-member.ts";
+import { createSharedLog } from "./restore-shared-log.ts";
 import { defaultClusterToken } from "./snapshot-restore-flags.ts";
 
 export async function snapshotRestore(call: CommandCall): Promise<number> {
@@ -18,13 +19,17 @@ export async function snapshotRestore(call: CommandCall): Promise<number> {
   }
   try {
     if (bumpRevision > BigInt(Number.MAX_SAFE_INTEGER) / 2n) throw new Error("--bump-revision is too large");
-    const options: RestoreOptions = {
+    const options = {
       snapshotPath,
-      ...(await restoreMemberOf(call)),
+      ...(await restoreDestinationOf(call)),
       skipHashCheck: flags.bool("skip-hash-check"),
       bumpRevision: Number(bumpRevision),
     };
     const logger = loggerTo(output);
+    if ("sharedLog" in options) {
+      await createSharedLog(options, logger, (dir) => importSnapshot(options, dir, logger));
+      return ExitCode.success;
+    }
     await restoreDataDir(options, logger);
     const mayReuseToken =
       !flags.isGiven("initial-cluster-token") || options.initialClusterToken === defaultClusterToken;

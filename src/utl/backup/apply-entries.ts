@@ -19,6 +19,7 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { Replay } from "../../replication/raft/replay.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
 import { textOf } from "../../requests/describe.ts";
+import { revisionJump } from "../../requests/kv/revision-jump.ts";
 import type { RequestKind } from "../../requests/request-kind.ts";
 import { collectNow } from "../../runtime/release-memory.ts";
 
@@ -153,11 +154,11 @@ function firstChange(entries: readonly Entry[]): string | undefined {
   return undefined;
 }
 
-/** Returns the entry's request if it touches data. No other entry can create a revision. */
+/** Returns the entry's request if it touches data or is a revision jump. No other entry can create a revision. */
 function dataRequestOf({ type, data }: Entry): DataRequest | undefined {
   if (type !== EntryType.normal || data.length === 0) return undefined;
   const { body } = decodeRaftRequest(data);
   if (body.kind !== "request") return undefined;
   const kind = kindOf(body.field);
-  return kind.touchesData ? { kind, bytes: body.bytes } : undefined;
+  return kind.touchesData || kind.field === revisionJump.field ? { kind, bytes: body.bytes } : undefined;
 }

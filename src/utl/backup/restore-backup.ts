@@ -1,4 +1,4 @@
-/** Creates the data directory for a member of a new cluster from any recovery point in a backup. */
+/** Restores any recovery point in a backup. */
 import { rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Backend, MetaChange } from "../../backend/backend.ts";
@@ -17,11 +17,11 @@ import type { SnapshotFile } from "../../backup/read-files.ts";
 import type { BackupTarget } from "../../backup/target.ts";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { withFullTtl } from "../../codec/lease-row.ts";
+import type { LogPosition } from "../../codec/raftpb/entry.ts";
 import { createBackendFromFile, syncFiles } from "../../datadir/create-backend.ts";
 import {
   clusterRows,
   createMemberDir,
-  type FilledStore,
   type NewCluster,
   type NewMemberOptions,
 } from "../../datadir/new-member.ts";
@@ -36,7 +36,7 @@ import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchSnapshot } from "./fetch-snapshot.ts";
 
-export interface BackupRestoreOptions extends NewMemberOptions {
+interface BackupSource {
   readonly target: BackupTarget;
   readonly goal: Goal;
   /** Restore this timeline and its ancestors. Required if several histories contain the recovery point. */
@@ -48,56 +48,86 @@ export interface BackupRestoreOptions extends NewMemberOptions {
   readonly bumpRevision: number;
 }
 
+export type BackupRestoreOptions = BackupSource & NewMemberOptions;
+
 export interface Restored extends Reached {
   readonly plan: RestorePlan;
   readonly snapshot: SnapshotFile;
+  /** The last entry that the restored backend has applied. */
+  readonly position: LogPosition;
   /** The initial revision of the new cluster. */
   readonly revision: Revision;
 }
 
-/** @throws Error with a message for the operator if the backup cannot be restored. */
+/**
+ * Creates the data directory for a member of a new cluster.
+ * @throws Error with a message for the operator if the backup cannot be restored.
+ */
 export async function restoreBackup(options: BackupRestoreOptions, logger: Logger): Promise<Restored> {
-  const { target, goal } = options;
   let restored: Restored | undefined;
   await createMemberDir(options, logger, async (dir, createCluster) => {
-    const catalog = await readCatalog(target, { skipSizes: true });
-    const plan = planRestore(candidateHistories(catalog, options), goal);
-    const path = `${dir}.db`;
-    const snapshot = await fetchSnapshot(target, plan, path, logger);
-    await importSnapshot(path, snapshot, dir);
-    const backend = await openBackend({ kind: "sqlite", dir, sync: false });
-    let filled: FilledStore;
-    try {
-      const replay = new Replay({ backend, clock: systemClock, logger });
-      const reached = await applyEntries(target, plan, snapshot, goal, replay);
-      await replay.finish();
-      // The cluster ID is derived from the recovery point, so members restored to different points cannot form
-      // one cluster.
-      const { index, revision } = reached.point;
-      const bumpRevision = bumpBeyond(catalog, revision, options.bumpRevision);
-      const data = `entry ${index} revision ${revision + bumpRevision}`;
-      filled = await finalizeBackend(backend, createCluster(data), bumpRevision);
-      const problem = reached.next
-        ? undefined
-        : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));
-      restored = { ...reached, problem, plan, snapshot, revision: backend.position.revision };
-    } finally {
-      await backend.close();
-    }
+    let cluster: NewCluster | undefined;
+    restored = await restoreStore(options, dir, logger, (data) => {
+      cluster = createCluster(data);
+      return clusterRows(cluster);
+    });
     await syncFiles(dir);
-    const restoredFrom = { timeline: plan.history.tip.id, index: plan.history.endIndex as RaftIndex };
+    const { tip, endIndex } = restored.plan.history;
+    const restoredFrom = { timeline: tip.id, index: endIndex as RaftIndex };
     await writeFile(join(dirname(dir), checkpointFileName), encodeCheckpoint({ restoredFrom }), {
       mode: 0o600,
     });
-    return filled;
+    return { ...restored.position, cluster: cluster! };
   });
   return restored!;
+}
+
+/**
+ * Creates a backend in `dir`, without syncing it. `newMembers` returns the rows that replace the membership; its argument
+ * identifies the restored state.
+ * @throws Error with a message for the operator if the backup cannot be restored.
+ */
+export async function restoreStore(
+  source: BackupSource,
+  dir: string,
+  logger: Logger,
+  newMembers: (data: string) => readonly MetaChange[] = () => [],
+): Promise<Restored> {
+  const { target, goal } = source;
+  const catalog = await readCatalog(target, { skipSizes: true });
+  const plan = planRestore(candidateHistories(catalog, source), goal);
+  const path = `${dir}.db`;
+  const snapshot = await fetchSnapshot(target, plan, path, logger);
+  await importSnapshot(path, snapshot, dir);
+  const backend = await openBackend({ kind: "sqlite", dir, sync: false });
+  try {
+    const replay = new Replay({ backend, clock: systemClock, logger });
+    const reached = await applyEntries(target, plan, snapshot, goal, replay);
+    await replay.finish();
+    const { index, revision } = reached.point;
+    if (goal.revision !== undefined && revision > goal.revision) {
+      throw new Error(
+        `revision ${goal.revision} is not in the backup: the cluster skipped it after its shared log had lost writes`,
+      );
+    }
+    const bumpRevision = bumpBeyond(catalog, revision, source.bumpRevision);
+    // The cluster ID is derived from the recovery point, so members restored to different points cannot form
+    // one cluster.
+    const members = newMembers(`entry ${index} revision ${revision + bumpRevision}`);
+    const position = await finalizeBackend(backend, members, bumpRevision);
+    const problem = reached.next
+      ? undefined
+      : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));
+    return { ...reached, problem, plan, snapshot, position, revision: backend.position.revision };
+  } finally {
+    await backend.close();
+  }
 }
 
 /** Returns the histories that may be restored. Throws if there are none, or if the backup listing is incomplete. */
 function candidateHistories(
   { histories, timelines }: Catalog,
-  { target, timeline }: BackupRestoreOptions,
+  { target, timeline }: BackupSource,
 ): readonly History[] {
   const tip = timeline === undefined ? undefined : timelines.get(timeline);
   if (timeline !== undefined && tip === undefined) {
@@ -146,33 +176,33 @@ async function importSnapshot(path: string, snapshot: SnapshotFile, dir: string)
 /** Replaces the membership and resets all leases to their full TTL, as a snapshot restore does. */
 async function finalizeBackend(
   backend: Backend,
-  cluster: NewCluster,
+  newMembers: readonly MetaChange[],
   bumpRevision: number,
-): Promise<FilledStore> {
+): Promise<LogPosition> {
   const { members, removed } = membershipBuckets;
   const meta: MetaChange[] = [];
   for (const bucket of [members, removed]) {
     for (const { key } of rowsOf(backend, bucket)) meta.push({ bucket, key, value: undefined });
   }
-  meta.push(...clusterRows(cluster));
+  meta.push(...newMembers);
   for (const { key, value } of rowsOf(backend, leaseBucket)) {
     meta.push({ bucket: leaseBucket, key, value: withFullTtl(value) });
   }
   const { appliedIndex, appliedTerm, revision, compactRevision } = backend.position;
   const bumped = (revision + bumpRevision) as Revision;
   // Treat the membership change as one additional entry.
-  const filled = { cluster, index: (appliedIndex + 1) as RaftIndex, term: appliedTerm };
+  const position = { index: (appliedIndex + 1) as RaftIndex, term: appliedTerm };
   await backend.write({
     versions: bumpRevision > 0 ? [bumpedTo(bumped)] : [],
     meta,
-    appliedIndex: filled.index,
-    appliedTerm: filled.term,
+    appliedIndex: position.index,
+    appliedTerm: position.term,
     revision: bumped,
     compactRevision: bumpRevision > 0 ? bumped : compactRevision,
     // The bumped revision is stored as a row with an empty key, which may exist from an earlier restore.
     isImport: true,
   });
-  return filled;
+  return position;
 }
 
 function* rowsOf(

@@ -8,8 +8,9 @@ import { parseTime, timeFormatHint } from "../../lib/parse-time.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
-import { restoreMemberOf } from "../restore-member.ts";
-import { type Restored, restoreBackup } from "./restore-backup.ts";
+import { restoreDestinationOf } from "../restore-member.ts";
+import { createSharedLog } from "../restore-shared-log.ts";
+import { type Restored, restoreBackup, restoreStore } from "./restore-backup.ts";
 
 /**
  * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
@@ -28,24 +29,27 @@ export async function restore(call: CommandCall): Promise<number> {
   }
   const logger = loggerTo(output);
   try {
-    const member = await restoreMemberOf(call);
-    const from = flags.string("from") || member.backupTo;
+    const destination = await restoreDestinationOf(call);
+    const from = flags.string("from") || destination.backupTo;
     if (from === "") throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
     if (await isFile(from)) {
       throw new Error(`${from} is a file: \`etclite utl snapshot restore\` restores a single snapshot`);
     }
     const goal = goalOf(flags.uint("to-revision"), flags.string("to-time"));
-    const restored = await restoreBackup(
-      {
-        target: await openTarget(from),
-        goal,
-        timeline: flags.string("timeline") || flags.string("branch") || undefined,
-        bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
-        ...member,
-      },
-      logger,
-    );
-    output.out(textOf(restored, member.dataDir, goal));
+    const source = {
+      target: await openTarget(from),
+      goal,
+      timeline: flags.string("timeline") || flags.string("branch") || undefined,
+      bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
+    };
+    if ("sharedLog" in destination) {
+      const restored = await createSharedLog(destination, logger, (dir) => restoreStore(source, dir, logger));
+      output.out(textOf(restored, "the shared log", goal));
+    } else {
+      output.out(
+        textOf(await restoreBackup({ ...source, ...destination }, logger), destination.dataDir, goal),
+      );
+    }
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
@@ -68,9 +72,9 @@ function goalOf(revision: bigint, time: string): Goal {
   throw new Error(`--to-time ${JSON.stringify(time)} is not ${timeFormatHint}`);
 }
 
-function textOf({ point, next, problem, plan, revision }: Restored, dataDir: string, { atMs }: Goal): string {
+function textOf({ point, next, problem, plan, revision }: Restored, name: string, { atMs }: Goal): string {
   const lines = [
-    `Restored ${dataDir} to ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id}).`,
+    `Restored ${name} to ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id}).`,
   ];
   if (problem !== undefined) lines.push(`Later changes could not be read: ${problem}`);
   else if (next === undefined) lines.push("The backup contains no later changes.");
