@@ -6,6 +6,8 @@ import { killAllPostgres } from "../../support/postgres.ts";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
+import { migrationByBackup } from "./migration/backups.ts";
+import { migrationBySnapshot } from "./migration/snapshots.ts";
 import type { Part } from "./part.ts";
 import { contractOverTls, contractThroughPgBouncer, plainContract } from "./store-contract.ts";
 import { storeErrors } from "./store-errors.ts";
@@ -20,12 +22,15 @@ const parts: Readonly<Record<string, Part>> = {
   "store/races": storeRaces,
   "store/standby": storeWithStandby,
   "store/failover": storeFailovers,
+  "migration/snapshots": (context) => migrationBySnapshot(context, options["etcd-dir"]),
+  "migration/backups": migrationByBackup,
 };
 
 const { values: options } = parseArgs({
   options: {
     ...commonOptions,
     only: { type: "string", default: Object.keys(parts).join() },
+    "etcd-dir": { type: "string" },
     match: { type: "string" },
     seed: { type: "string" },
     help: { type: "boolean", short: "h", default: false },
@@ -39,6 +44,7 @@ if (options.help || unknown !== undefined) {
   console.log(`usage: npm run suite -- postgres [options]
 ${commonHelp}
   --only LIST     parts, or their names up to a slash: ${Object.keys(parts).join(", ")}
+  --etcd-dir DIR  directory of etcd, etcdctl and etcdutl (default: 3.7.5, built from their Go modules)
   --match REGEXP  run only the checks whose names match
   --seed S        repeat the random choices of a run, but not its timing`);
   process.exit(options.help ? 0 : 2);
