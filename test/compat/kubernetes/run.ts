@@ -6,6 +6,7 @@
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec } from "../../support/exec.ts";
+import { PostgresServer } from "../../support/postgres.ts";
 import { Report } from "../../support/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
 import { kubernetesVersion, tool } from "../../support/tools.ts";
@@ -13,20 +14,22 @@ import { runBenchmark } from "./benchmark.ts";
 import { controllerChecks } from "./controllers.ts";
 import { encryptionChecks } from "./encryption.ts";
 import { joinChecks } from "./joins.ts";
+import { kineChecks } from "./kine.ts";
 import { logChecks } from "./logs.ts";
 import { objectChecks } from "./objects.ts";
 import { clusterChecks, restartChecks } from "./outages.ts";
-import { buildStorageTests, storageTests } from "./storage-tests.ts";
+import { buildStorageTests, sharedLogWrapper, storageTests } from "./storage-tests.ts";
 import { shortIntervalFlags, storeChecks } from "./store.ts";
 import { watchChecks } from "./watches.ts";
 import { kubeBinaries, stopStore, World } from "./world.ts";
 
-const groups = ["api", "uncached", "encryption", "cluster", "joins", "controllers", "storage"];
+const groups = ["api", "uncached", "encryption", "cluster", "joins", "controllers", "kine", "storage"];
 const { values: options } = parseArgs({
   options: {
     ...commonOptions,
     only: { type: "string", default: groups.join() },
     run: { type: "string" },
+    "shared-log": { type: "boolean", default: false },
     figures: { type: "boolean", default: false },
     rounds: { type: "string", default: "2" },
     help: { type: "boolean", default: false },
@@ -37,6 +40,7 @@ if (options.help) {
 ${commonHelp}
   --only LIST     groups to run, from ${groups.join()}
   --run REGEX     only checks whose name matches; passed to -test.run for the storage tests
+  --shared-log    run the server on a shared log in a temporary PostgreSQL server, instead of Raft
   --figures       no checks: benchmarks the API server alternately on etcd and on the server binary
   --rounds N      benchmark rounds for --figures (2)`);
   process.exit(0);
@@ -57,15 +61,17 @@ const go = await exec("go", ["version"]).catch(() => undefined);
 if (go?.status !== 0) skipSuite("Go is not on the PATH, but is needed to build Kubernetes");
 const binaries = await kubeBinaries().catch(skipIfModulesUnavailable);
 if (only.includes("storage") && !options.figures) await buildStorageTests().catch(skipIfModulesUnavailable);
-console.log(`Kubernetes ${kubernetesVersion()} on ${binary}`);
+if (only.includes("kine") && !options.figures) await tool("kine").catch(skipIfModulesUnavailable);
+const sharedLog = options["shared-log"] ? await PostgresServer.start() : undefined;
+console.log(`Kubernetes ${kubernetesVersion()} on ${binary}${sharedLog ? " with a shared log" : ""}`);
 if (options.figures) {
   const etcd = await World.create(join(dir, "etcd"), await tool("etcd"), binaries);
-  const etclite = await World.create(join(dir, "etclite"), binary, binaries);
+  const etclite = await World.create(join(dir, "etclite"), binary, binaries, sharedLog);
   await runBenchmark({ etcd, etclite }, Number(options.rounds));
   process.exit(0);
 }
 
-const world = await World.create(dir, binary, binaries);
+const world = await World.create(dir, binary, binaries, sharedLog);
 if (only.includes("api")) {
   const members = await world.startStore();
   const api = await world.startApi(members, [
@@ -94,9 +100,17 @@ if (only.includes("uncached")) {
 }
 if (only.includes("encryption")) await encryptionChecks(world, newReport("encryption"));
 if (only.includes("cluster")) await clusterChecks(world, newReport("cluster"));
-if (only.includes("joins")) await joinChecks(world, newReport("joins"));
+if (only.includes("joins")) {
+  const report = newReport("joins");
+  if (sharedLog) report.skipped("kubeadm adds members", "members of a shared log join without MemberAdd");
+  else await joinChecks(world, report);
+}
 if (only.includes("controllers")) await controllerChecks(world, newReport("controllers"));
-if (only.includes("storage")) await storageTests({ binary, newReport, run: options.run });
+if (only.includes("kine")) await kineChecks(world, newReport);
+if (only.includes("storage")) {
+  const program = sharedLog ? sharedLogWrapper(binary, sharedLog, dir) : binary;
+  await storageTests({ binary: program, newReport, run: options.run });
+}
 
 const total = new Report();
 total.addAll(reports);

@@ -2,7 +2,10 @@
  * Runs the storage tests of k8s.io/apiserver, with which Kubernetes verifies its own use of etcd, against the
  * server binary. DESIGN.md explains how they start that binary instead of their embedded etcd.
  */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { type ExecResult, exec } from "../../support/exec.ts";
+import type { PostgresServer } from "../../support/postgres.ts";
 import type { Report } from "../../support/report.ts";
 import { cleanEnvironment } from "../../support/server-process.ts";
 import { kubernetesStorageTests } from "../../support/tools.ts";
@@ -16,6 +19,14 @@ const packages = {
 /** Builds the test binaries of all packages. */
 export async function buildStorageTests(): Promise<void> {
   for (const [name, pkg] of Object.entries(packages)) await kubernetesStorageTests(name, pkg);
+}
+
+/** Writes a script to `dir` that starts `binary` on a new shared log in `postgres` each time, and returns its path. */
+export function sharedLogWrapper(binary: string, postgres: PostgresServer, dir: string): string {
+  const path = join(dir, "on-shared-log");
+  const command = `exec '${binary}' "$@" --shared-log='${postgres.url()}&schema='"test_$$_$(date +%s)"`;
+  writeFileSync(path, `#!/bin/sh\n${command}\n`, { mode: 0o755 });
+  return path;
 }
 
 /** Some tests allow their goroutines only 100 ms, which is too short on a busy host. */

@@ -1,8 +1,9 @@
 /** Starts stores and API servers with kubeadm's configuration. */
 import { mkdirSync } from "node:fs";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { type ExecResult, exec, mustExec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
+import type { PostgresServer } from "../../support/postgres.ts";
 import { eventually } from "../../support/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
@@ -53,19 +54,34 @@ export class World {
   readonly files: Files;
   readonly binaries: KubeBinaries;
   readonly #etcdctl: string;
+  readonly #sharedLog: PostgresServer | undefined;
   #dirCount = 0;
 
-  private constructor(dir: string, store: string, files: Files, binaries: KubeBinaries, etcdctl: string) {
+  private constructor(
+    dir: string,
+    store: string,
+    files: Files,
+    binaries: KubeBinaries,
+    etcdctl: string,
+    sharedLog: PostgresServer | undefined,
+  ) {
     this.dir = dir;
     this.store = store;
     this.files = files;
     this.binaries = binaries;
     this.#etcdctl = etcdctl;
+    this.#sharedLog = sharedLog;
   }
 
-  static async create(dir: string, store: string, binaries: KubeBinaries): Promise<World> {
+  /** With `sharedLog`, every store keeps its log in a schema of that server instead of running Raft. */
+  static async create(
+    dir: string,
+    store: string,
+    binaries: KubeBinaries,
+    sharedLog?: PostgresServer,
+  ): Promise<World> {
     const files = await createFiles(join(dir, "pki"));
-    return new World(dir, store, files, binaries, await tool("etcdctl"));
+    return new World(dir, store, files, binaries, await tool("etcdctl"), sharedLog);
   }
 
   /** Creates a unique directory for the next process. */
@@ -75,8 +91,8 @@ export class World {
     return dir;
   }
 
-  /** Starts a cluster of `size` members and waits until all of them are serving. */
-  async startStore(size = 1, extraFlags: readonly string[] = []): Promise<Member[]> {
+  /** Starts a cluster of `size` members, empty or restored from the file `snapshot`, and waits until all of them are serving. */
+  async startStore(size = 1, extraFlags: readonly string[] = [], snapshot?: string): Promise<Member[]> {
     const dir = this.createDir("store");
     const specs = [];
     for (let i = 0; i < size; i++) {
@@ -93,10 +109,30 @@ export class World {
     }
     const cluster = specs.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();
     const members: Member[] = [];
+    if (snapshot !== undefined) await this.#restore(snapshot, specs, cluster);
     for (const spec of specs)
       members.push({ ...spec, server: await this.#launch(spec, cluster, extraFlags) });
     await Promise.all(members.map(serving));
     return members;
+  }
+
+  async #restore(snapshot: string, specs: readonly Omit<Member, "server">[], cluster: string): Promise<void> {
+    const restore = (...flags: string[]) =>
+      mustExec(this.store, ["utl", "snapshot", "restore", snapshot, ...flags]);
+    if (this.#sharedLog !== undefined) return void (await restore(...this.#logFlags(specs[0]!)));
+    for (const { name, dir, peerPort } of specs) {
+      await restore(
+        `--name=${name}`,
+        `--data-dir=${join(dir, "data")}`,
+        `--initial-cluster=${cluster}`,
+        `--initial-advertise-peer-urls=https://127.0.0.1:${peerPort}`,
+      );
+    }
+  }
+
+  /** The schema is named after the directory of the member's cluster. */
+  #logFlags({ dir }: Pick<Member, "dir">): string[] {
+    return this.#sharedLog ? [`--shared-log=${this.#sharedLog.url({ schema: basename(dirname(dir)) })}`] : [];
   }
 
   /** Restarts a member whose process has exited. */
@@ -142,6 +178,7 @@ export class World {
         "--snapshot-count=10000",
         `--trusted-ca-file=${path("etcd-ca.crt")}`,
         "--watch-progress-notify-interval=5s",
+        ...this.#logFlags(spec),
         ...extraFlags,
       ],
     });
