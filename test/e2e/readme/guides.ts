@@ -116,6 +116,20 @@ etclite utl check --data-dir NEW-DATA-DIR`;
   return script.replaceAll("/var/lib/", "");
 }
 
+/** Python writes kine's rows. The `kubernetes` suite imports the data of a real kine. */
+function kine(page: CodeBlocks): string {
+  const script = `${serverFunctions}python3 -c "
+import sqlite3
+sqlite3.connect('state.db').executescript('''
+CREATE TABLE kine (id INTEGER PRIMARY KEY, name, created, deleted, create_revision, prev_revision, lease, value);
+INSERT INTO kine VALUES (1, 'compact_rev_key', 1, 0, 0, 0, 0, NULL), (42, 'greeting', 1, 0, 0, 0, 0, 'hello');
+''')"
+${page.take("state.db --to", "snapshot restore")}
+start
+etclite ctl get greeting -w fields`;
+  return script.replaceAll(/\/var\/lib\/\S+\//g, "");
+}
+
 function grpcProxy(page: CodeBlocks): string {
   const commands = page
     .take("grpc-proxy start")
@@ -208,6 +222,16 @@ export const guides: readonly Document[] = [
       "a key survives the export and the import": /^greeting\nhello$/m,
       "the database file is restored": /^no problems found$/m,
     },
+  },
+  {
+    path: "docs/kine.md",
+    workDir: "empty",
+    script: kine,
+    notRun: {
+      "systemctl stop k3s": "needs k3s",
+      "--password-file": "needs PostgreSQL; the kubernetes suite runs such a command",
+    },
+    expected: { "a key keeps its revision": /^"ModRevision" : 42\n"Version" : 1\n"Value" : "hello"$/m },
   },
   {
     path: "docs/corruption.md",
