@@ -60,7 +60,7 @@ const more = {
   leaseExpiries: 0,
   hashesCompared: 0,
 };
-const recovery = { repairedEntries: 0, rebuilds: 0, takeovers: 0 };
+const recovery = { repairedEntries: 0, rebuilds: 0, restarts: 0, takeovers: 0 };
 const faults = new Map<string, number>();
 
 function add(report: SimulationReport): void {

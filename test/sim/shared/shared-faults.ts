@@ -46,7 +46,7 @@ export class SharedFaults {
     const { random, kinds } = options;
     this.#options = options;
     this.#kinds = kinds ?? sharedFaultKinds.filter(() => random.chance(0.5));
-    this.#everyMs = 400 + random.below(2_000);
+    this.#everyMs = 600 + random.below(2_500);
   }
 
   start(): void {
@@ -125,7 +125,7 @@ export class SharedFaults {
     const { world, random, onRollback } = this.#options;
     const { version } = world.database;
     if (version < 2 || this.counts.get("rollback") === rollbacksMax) return false;
-    const interruption = random.pick(["none", "kill", "pause"]);
+    const interruption = random.pick(["none", "none", "kill", "pause"]);
     const spares = random.chance(0.3);
     for (const member of world.cluster.running) {
       if (spares && member === survivor) continue;
@@ -134,7 +134,7 @@ export class SharedFaults {
       member.crash("kill");
       this.#later(3_000, () => member.start());
     }
-    world.rollBack(Math.max(1, version - 1 - Math.floor(random.float() ** 2 * 400)));
+    world.rollBack(Math.max(1, version - 1 - Math.floor(random.float() ** 3 * 300)));
     onRollback();
     return true;
   }

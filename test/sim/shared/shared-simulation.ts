@@ -36,6 +36,7 @@ export interface SharedReport extends SimulationReport {
   readonly recovery: {
     readonly repairedEntries: number;
     readonly rebuilds: number;
+    readonly restarts: number;
     readonly takeovers: number;
   };
 }
@@ -69,14 +70,25 @@ export class SharedSimulation {
     };
     const settings = { storeLimits, logBytesMax: 2_000, watchProgressIntervalMs: random.pick([300, 10_000]) };
     const historyBytesMax = random.pick([10_000, 1_000_000, 1_000_000]);
-    const world = new SharedWorld({ seed, settings, historyBytesMax, bug, log });
+    const world = new SharedWorld({
+      seed,
+      settings,
+      historyBytesMax,
+      snapshotScale: random.pick([0.05, 0.2]),
+      bug,
+      log,
+    });
     this.#options = options;
     this.#random = random;
     this.#world = world;
     this.#network = new ClientNetwork(world.cluster.events, new Prng(seed, 4));
+    this.#network.timeoutMs = 3_000;
     const { everyMs, weights } = faults ? planOf(faults.members) : planFaults(new Prng(seed, 8));
-    // There is no WAL.
-    const plan = { everyMs, weights: new Map([...weights].filter(([kind]) => kind !== "disk error")) };
+    // There is no WAL to fail. With two sources of faults at the full rate, the cluster would hardly make progress.
+    const plan = {
+      everyMs: 2 * everyMs,
+      weights: new Map([...weights].filter(([kind]) => kind !== "disk error")),
+    };
     this.#faults = new Faults(world.cluster, this.#network, new Prng(seed, 6), plan);
     this.#sharedFaults = new SharedFaults({
       world,
@@ -220,7 +232,7 @@ export class SharedSimulation {
   }
 
   #report(): SharedReport {
-    const { cluster, check, takenOver } = this.#world;
+    const { cluster, check, restarts, takenOver } = this.#world;
     const { elections, hashesCompared, repairedEntries, rebuilds } = check.counts;
     const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0);
     const leases = this.#epochs.map(({ workload }) => workload.leases);
@@ -242,7 +254,7 @@ export class SharedSimulation {
       histories: sum(this.#epochs.map(({ workload }) => [...workload.history.keys].length)),
       memberChanges: check.truth.entries.filter(({ entry }) => entry.type !== EntryType.normal).length,
       faults: new Map([...this.#faults.counts, ...this.#sharedFaults.counts]),
-      recovery: { repairedEntries, rebuilds, takeovers: takenOver.length },
+      recovery: { repairedEntries, rebuilds, restarts, takeovers: takenOver.length },
     };
   }
 }

@@ -22,6 +22,8 @@ export interface SharedWorldOptions {
   readonly historyBytesMax?: number;
   /** Default: three election timeouts. */
   readonly storeTimeoutMs?: number;
+  /** @see SimDatabaseOptions.snapshotScale */
+  readonly snapshotScale?: number;
   readonly bug?: SharedBug | undefined;
   readonly log?: ((line: string) => void) | undefined;
 }
@@ -36,6 +38,8 @@ export class SharedWorld {
   readonly runner: Runner;
   /** The members whose process has exited because another process took over its ID. */
   readonly takenOver: SimMember[] = [];
+  /** How often a member has restarted itself and kept its data. */
+  restarts = 0;
   readonly #options: SharedWorldOptions;
   readonly #hosts = new Map<SimMember, SimSharedHost>();
 
@@ -59,6 +63,7 @@ export class SharedWorld {
       events,
       random: new Prng(seed, 11),
       timeoutMs: options.storeTimeoutMs ?? 3 * electionTicks * (settings.tickMs ?? tickMs),
+      snapshotScale: options.snapshotScale ?? 1,
       omitted: bug?.omits,
       onDurable: (tables) => this.check.onDurable(tables),
     });
@@ -147,6 +152,7 @@ export class SharedWorld {
     };
     try {
       if (error instanceof DivergedError) this.check.onDiverged(member);
+      else if (error instanceof RestartError) this.restarts++;
       if (error instanceof RestartError)
         member.clock!.nextTurn(() => this.#hosts.get(member)!.restart(error));
       // A member without data gives up if the store stays unavailable.

@@ -3,7 +3,7 @@
  * connections to it.
  */
 import type { Prng } from "../../../src/lib/prng.ts";
-import type { LogStore } from "../../../src/replication/shared/log-store.ts";
+import type { LogStore, LogSummary } from "../../../src/replication/shared/log-store.ts";
 import {
   type AppendStep,
   MemoryDatabase,
@@ -44,6 +44,8 @@ export interface SimDatabaseOptions {
   readonly random: Prng;
   /** The time after which a statement fails. */
   readonly timeoutMs: number;
+  /** Multiplies the reported size of snapshots. Below 1, the leader uploads them more often. */
+  readonly snapshotScale: number;
   /** May name a `DatabaseRule`. */
   readonly omitted: string | undefined;
   /** Called with each state that has reached the standby. */
@@ -113,7 +115,17 @@ export class SimDatabase {
   connect(member: SimMember): LogStore {
     const connection: Connection = { member, primary: undefined, hasFailed: false };
     const clock = member.clock!;
-    return new MemoryLogStore((statement) => this.#send(connection, clock, statement), this.#options.omitted);
+    const { omitted, snapshotScale } = this.#options;
+    class ScalingStore extends MemoryLogStore {
+      override async inspect(): Promise<LogSummary | undefined> {
+        const summary = await super.inspect();
+        const newest = summary?.newestSnapshot;
+        return newest
+          ? { ...summary, newestSnapshot: { ...newest, bytes: newest.bytes * snapshotScale } }
+          : summary;
+      }
+    }
+    return new ScalingStore((statement) => this.#send(connection, clock, statement), omitted);
   }
 
   // Faults.
