@@ -179,7 +179,7 @@ function peerSettings(config: Config): TlsSettings {
     verifyClientAddress: !config.peerSkipClientSanVerification,
     ...common(config),
     // Without a CA bundle, peers found through DNS are verified against the discovery domain.
-    serverName: config.peerTrustedCaFile === "" ? config.discoverySrv : "",
+    serverName: config.peerServerName || (config.peerTrustedCaFile === "" ? config.discoverySrv : ""),
   };
 }
 

@@ -92,6 +92,11 @@ export const securityOptions = {
     yaml: peer("allowed-hostname"),
     help: "Accept only peer certificates that are valid for one of these hostnames.",
   }),
+  peerServerName: text("peer-server-name", {
+    default: "",
+    isExtension: true,
+    help: "Name to verify in the certificate of a dialed peer, instead of the host in its peer URL.",
+  }),
   peerAutoTls: bool("peer-auto-tls", {
     default: false,
     yaml: peer("auto-tls"),

@@ -74,6 +74,7 @@ const values: Readonly<Record<string, string>> = {
   "peer-client-cert-file": "@/server.crt",
   "peer-client-key-file": "@/server.key",
   "peer-crl-file": "@/revoked.crl",
+  "peer-server-name": "peer.example",
   "cipher-suites": "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
   "tls-min-version": "TLS1.3",
   "tls-max-version": "TLS1.3",
