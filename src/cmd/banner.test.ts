@@ -27,3 +27,8 @@ it("lists URLs that can be opened on this host", () => {
   const socket = { ...memory, listenClientUrls: "unix://a.sock" };
   assert.match(banner(configFromObject(socket), []), /^\n {2}Clients {3}unix:\/\/a\.sock\n {2}Data/);
 });
+
+it("names a shared log without its password", () => {
+  const config = configFromObject({ storageBackend: "memory", sharedLog: "postgres://me:secret@db/etclite" });
+  assert.match(banner(config, [1]), /Data {6}in postgres:\/\/\.\.\.@db\/etclite\n {2}Cache {5}in memory\n/);
+});

@@ -1,12 +1,15 @@
 /** The URLs that a user needs after starting a server: printed as a banner in a terminal, and logged otherwise. */
 import { resolve } from "node:path";
 import type { Config } from "../config/config.ts";
+import { redactValue } from "../config/redact.ts";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 
 /** Returns the banner text. `ports` are the ports bound for `--listen-client-urls`, in the same order. */
 export function banner(config: Config, ports: readonly number[]): string {
   const [first = "", ...rest] = clientUrls(config, ports);
-  const data = config.storageBackend === "memory" ? "in memory" : `in ${resolve(config.dataDir)}`;
+  const local = config.storageBackend === "memory" ? "in memory" : `in ${resolve(config.dataDir)}`;
+  const shared = redactValue("shared-log", config.sharedLog);
+  const data = shared === "" ? local : `in ${shared}\n  Cache     ${local}`;
   const more = rest.length === 0 ? "" : ` (and ${rest.join(", ")})`;
   const url = consoleUrl(config, ports);
   return `

@@ -231,6 +231,16 @@ describe("deprecated flags", () => {
   });
 });
 
+it("warns about Raft's settings only with --shared-log", async () => {
+  const args = ["--name=a", "--data-dir=a", "--initial-cluster-token=a", "--pre-vote=false"];
+  assert.deepEqual(warnings((await loadValid({ args })).notices), []);
+  const { notices } = await loadValid({ args: [...args, "--shared-log=postgres://db/etclite"] });
+  assert.deepEqual(warnings(notices), [
+    "--initial-cluster-token has no effect: --shared-log replaces Raft",
+    "--pre-vote has no effect: --shared-log replaces Raft",
+  ]);
+});
+
 describe("feature gates without effect", () => {
   it("warn once each", async () => {
     const idle = gateEntries.filter(([, gate]) => gate.accepted !== undefined);

@@ -108,16 +108,32 @@ function raiseTimeouts(settings: Settings, explicit: ReadonlySet<string>): Notic
     });
 }
 
+/** The settings that only Raft uses. Those that contradict `--shared-log` are rejected by `checkSettings`. */
+const raftOnly: readonly FieldName[] = [
+  "initialCluster",
+  "initialClusterState",
+  "initialClusterToken",
+  "initialElectionTickAdvance",
+  "replaceDamagedData",
+  "strictReconfigCheck",
+  "preVote",
+  "maxLearners",
+  "maxWals",
+  "snapshotCatchupEntries",
+  "backupBacklogBytes",
+];
+
 /** Returns a warning for each setting that differs from its default but has no effect. */
 function noEffectWarnings(settings: Settings): Notice[] {
   return entries.flatMap(([field, option]): Notice[] => {
     const { status } = option;
     if (sameValue(settings[field], option.default)) return [];
-    if (status.is === "accepted") {
-      const message = `--${option.flag} has no effect: ${status.why}`;
-      return [{ level: "warn", message, fields: { flag: option.flag } }];
-    }
-    return [];
+    const isUnused = settings.sharedLog !== "" && raftOnly.includes(field);
+    const why = status.is === "accepted" ? status.why : isUnused && "--shared-log replaces Raft";
+    if (!why) return [];
+    return [
+      { level: "warn", message: `--${option.flag} has no effect: ${why}`, fields: { flag: option.flag } },
+    ];
   });
 }
 

@@ -23,7 +23,7 @@ export function announceStart(config: Config, data: MemberData, logger: Logger):
     "go-version": goVersion(),
     "go-os": goOs,
     "go-arch": goArch,
-    "member-initialized": data.hasWal,
+    "member-initialized": config.sharedLog === "" ? data.hasWal : undefined,
     ...memberFields(config, data),
     ...clusterFields(config),
     ...limitFields(config),
@@ -86,10 +86,13 @@ const clusterFields = (config: Config) => ({
   ...urlFields(config),
   cors: config.cors,
   "host-whitelist": config.hostWhitelist,
-  "initial-cluster": config.initialCluster,
-  "initial-cluster-state": config.initialClusterState,
-  "initial-cluster-token": config.initialClusterToken,
-  "shared-log": redactValue("shared-log", config.sharedLog) || undefined,
+  ...(config.sharedLog === ""
+    ? {
+        "initial-cluster": config.initialCluster,
+        "initial-cluster-state": config.initialClusterState,
+        "initial-cluster-token": config.initialClusterToken,
+      }
+    : { "shared-log": redactValue("shared-log", config.sharedLog) }),
 });
 
 const limitFields = (config: Config) => ({

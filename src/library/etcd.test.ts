@@ -104,6 +104,10 @@ describe("the library", () => {
     await assert.rejects(kv.get("a", { signal: AbortSignal.abort() }), { name: "AbortError" });
     await assert.rejects(Etcd.start({}), /either \{ memory: true \}/);
     await assert.rejects(Etcd.start({ memory: true, nmae: "a" } as object), /did you mean "name"/);
+    await assert.rejects(
+      Etcd.start({ memory: true, sharedLog: "postgres://db/a" }),
+      /sharedLog cannot be set/,
+    );
   });
 
   it("runs several servers in one process and closes them completely", { timeout }, async () => {

@@ -8,7 +8,7 @@
 
 import type { EtcdClient } from "../client/api/etcd-client.ts";
 import type { User } from "../client/rpc-client.ts";
-import type { Config } from "../config/config.ts";
+import { type Config, ConfigError } from "../config/config.ts";
 import { configFromObject, type SettingsInput } from "../config/from-object.ts";
 import { type RunningMember, startMember } from "../embed/member.ts";
 import { createLogger, type Logger, type LogLevel, silentLogger } from "../lib/logger.ts";
@@ -108,6 +108,12 @@ export class Etcd implements AsyncDisposable {
 function configOf({ memory, ...settings }: Omit<EtcdOptions, "onLog" | "logLevel" | "onFatal">): Config {
   if (memory !== true && settings.dataDir === undefined) {
     throw new TypeError('Etcd.start: either { memory: true } or { dataDir: "..." } is required');
+  }
+  // Such a member must be able to restart itself, which would invalidate its in-process clients.
+  if (settings.sharedLog) {
+    throw new ConfigError(
+      "sharedLog cannot be set for an embedded server: run `etclite --shared-log URL` instead",
+    );
   }
   const urls = settings.listenClientUrls ?? anyPort;
   return configFromObject({

@@ -219,6 +219,7 @@ describe("the options of a cluster", { timeout: 120_000 }, () => {
       [{ users: { app: "secret" } }, /^users: expected a list like/],
       [{ listenClientUrls: "http://127.0.0.1:1" }, /set the client port with port$/],
       [{ walDir: "wal" }, /^walDir cannot be shared by 3 members/],
+      [{ sharedLog: "postgres://db/etclite" }, /^sharedLog cannot be set for a local cluster/],
       [{ clientCertAuth: true }, /^clientCertAuth requires tls$/],
       [{ quotaBackendByte: 1 }, /did you mean "quotaBackendBytes"/],
       [

@@ -85,6 +85,7 @@ const reserved: readonly (readonly [flags: RegExp, reason: (spell: Spelling) => 
     /^(name$|initial-(cluster|advertise)|listen-peer|peer-|discovery|force-new-cluster)/,
     (spell) => `the members and their peer URLs follow from ${spell("members")}`,
   ],
+  [/^shared-log/, () => "its members replicate with Raft; run `etclite --shared-log URL` once per member"],
   [/^storage-backend$/, (spell) => `the data is kept in memory unless ${spell("dataDir")} is set`],
   [/^(enable-authorization|root-password-file)$/, (spell) => `enable authentication with ${spell("users")}`],
   [/^(log-outputs|enable-log-rotation|log-rotation)/, () => "its members share one log output"],
