@@ -79,6 +79,13 @@ export class ClusterPoller {
     return members.find(({ member }) => member.ID === header?.memberId)?.member.name || "this member";
   }
 
+  /** The shared log as the member that serves the page sees it; undefined in a Raft cluster. */
+  get sharedLog(): SharedLogState | undefined {
+    const { header, members = [] } = this.state ?? {};
+    const own = members.find(({ member }) => member.ID === header?.memberId);
+    return own && sharedLogOf(own);
+  }
+
   /** Calls `listener` after each poll. Returns a function that unsubscribes it. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
@@ -178,6 +185,17 @@ export function problemsOf(state: MemberState): string[] {
  */
 export const isDiskFull = ({ metrics = "" }: MemberState): boolean =>
   [...samplesIn(metrics)].some(({ name, value }) => name === "etclite_disk_full" && value > 0);
+
+export interface SharedLogState {
+  /** The URL of the database, without credentials. */
+  readonly store: string;
+  readonly isAvailable: boolean;
+}
+
+export function sharedLogOf({ metrics = "" }: MemberState): SharedLogState | undefined {
+  const sample = [...samplesIn(metrics)].find(({ name }) => name === "etclite_shared_log_available");
+  return sample && { store: sample.labels["store"] ?? "", isAvailable: sample.value > 0 };
+}
 
 /** Whether a member is healthy, or undefined if it has not been polled yet. */
 export function isHealthy(state: MemberState): boolean | undefined {

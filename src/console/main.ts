@@ -153,7 +153,7 @@ async function logIn(): Promise<void> {
 /** Checks for a leader through /health, which needs no authentication. */
 async function isLeaderless(): Promise<boolean> {
   const response = await fetchRelative("health", {}, 1_000).catch(() => undefined);
-  return /NO LEADER/.test((await response?.text()) ?? "");
+  return /NO LEADER|SHARED LOG/.test((await response?.text()) ?? "");
 }
 
 function showAccount(): void {

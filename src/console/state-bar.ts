@@ -64,6 +64,13 @@ function currentProblem(): ClusterProblem | undefined {
       recoveryMessage: `${ownName} is responding again.`,
     };
   }
+  if (cluster.sharedLog?.isAvailable === false) {
+    return {
+      title: `${ownName} cannot use the shared log.`,
+      text: "It accepts no writes, and the data shown may be stale.",
+      recoveryMessage: "The shared log is available again.",
+    };
+  }
   if (!hasLeader) {
     return {
       title: "The cluster has no leader",

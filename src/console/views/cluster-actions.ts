@@ -38,7 +38,7 @@ export function clusterActions(results: HTMLElement): HTMLElement {
     button("Take snapshot", takeSnapshot),
     button("Compact", compactHistory),
     button("Defragment all", () => defragmentMembers(startedMembers(currentState()))),
-    button("Add member", () => addMember(results)),
+    button("Add member", async () => (cluster.sharedLog ? explainJoining(results) : addMember(results))),
     button("Recovery points", () => showRecoveryPoints(results)),
   );
 }
@@ -173,6 +173,13 @@ function quorumAfter(change: number): string {
   return `The cluster will have ${voters} ${voters === 1 ? "voter" : "voters"}, need ${quorum} for a quorum, and tolerate ${failures}.`;
 }
 
+function explainJoining(results: HTMLElement): void {
+  const text =
+    "Members of a shared log join by themselves. Start another one with the same --shared-log, " +
+    "and with its own --name, --initial-advertise-peer-urls and data directory.";
+  showCard(results, "Add a member", [h("p", {}, text)]);
+}
+
 function addMember(results: HTMLElement): Promise<void> {
   return confirm({
     title: "Add a member?",
@@ -244,8 +251,12 @@ function remove(member: Member): Promise<void> {
   return confirm({
     title: `Remove ${name}?`,
     text: [
-      `${name} leaves the cluster and shuts down. It cannot rejoin with its current data directory.`,
-      member.isLearner ? "It is a learner, so the quorum does not change." : quorumAfter(-1),
+      ...(cluster.sharedLog
+        ? [`${name} leaves the cluster and shuts down. It joins again if it is restarted.`]
+        : [
+            `${name} leaves the cluster and shuts down. It cannot rejoin with its current data directory.`,
+            member.isLearner ? "It is a learner, so the quorum does not change." : quorumAfter(-1),
+          ]),
       ...(member.ID === leader ? ["It is the leader, so writes pause until another member is elected."] : []),
       ...(member.ID === header?.memberId
         ? ["It serves this console. Afterwards, open the console of another member."]

@@ -9,6 +9,7 @@ import {
   isHealthy,
   type MemberState,
   problemsOf,
+  sharedLogOf,
 } from "../cluster.ts";
 import { action, h, notify, replace, showDialog } from "../dom.ts";
 import { type Fact, factList } from "../facts.ts";
@@ -87,6 +88,8 @@ const quorumOf = (voters: readonly MemberState[]): number => Math.floor(voters.l
 
 /** Describes whether the cluster can tolerate another failure. */
 function spareText(members: readonly MemberState[]): string {
+  if (cluster.sharedLog)
+    return "One member is enough to serve all requests. A member that does not respond for five minutes is removed.";
   const voters = votersOf(members);
   const spare = voters.filter(({ status }) => status !== undefined).length - quorumOf(voters);
   return spare > 0
@@ -103,11 +106,20 @@ function withoutLeader(members: readonly MemberState[]): HTMLElement[] {
     .map(({ member }) => member.name || "(unnamed)");
   const responding = voters.length - missing.length;
   const text = `${responding} of ${voters.length} members responding`;
-  const advice =
-    responding < needed
+  const advice = cluster.sharedLog
+    ? sharedLogAdvice(members)
+    : responding < needed
       ? `A quorum requires ${needed}. ${cluster.ownName} cannot reach ${missing.join(" and ")}.`
       : "That is a quorum, so a leader should be elected soon.";
   return [h("h1", { class: "headline bad" }, text), h("p", {}, advice)];
+}
+
+function sharedLogAdvice(members: readonly MemberState[]): string {
+  if (cluster.sharedLog?.isAvailable)
+    return `${cluster.ownName} reaches the shared log. If it stays without a leader, check the network between the members.`;
+  return members.some((member) => sharedLogOf(member)?.isAvailable)
+    ? `${cluster.ownName} cannot use the shared log, but another member can.`
+    : "No responding member reaches the shared log. The cluster resumes when the database is available again.";
 }
 
 /** Returns the product and its version, or undefined if the member has not reported one. */
@@ -131,6 +143,7 @@ function clusterFacts({ members = [], leader = "0", alarms = [] }: ClusterState)
     leading
       ? { name: "Leader", text: leading.member.name || "not started", more: `for ${humanSeconds(seconds)}` }
       : { name: "Leader", text: "none", more: `for ${humanSeconds(seconds)}`, isBad: true },
+    ...sharedLogFacts(),
     { name: versions.length > 1 ? "Versions" : "Version", text: versions.join(", ") || "–" },
     ...(fullest ? [quotaFact(...fullest)] : []),
     {
@@ -138,6 +151,14 @@ function clusterFacts({ members = [], leader = "0", alarms = [] }: ClusterState)
       text: [...new Set(alarms.map(({ alarm = "" }) => alarm))].join(", ") || "none",
       isBad: alarms.length > 0,
     },
+  ];
+}
+
+function sharedLogFacts(): Fact[] {
+  if (cluster.sharedLog === undefined) return [];
+  const { store, isAvailable } = cluster.sharedLog;
+  return [
+    { name: "Shared log", text: isAvailable ? "available" : "unavailable", more: store, isBad: !isAvailable },
   ];
 }
 

@@ -45,28 +45,22 @@ const quantileOf =
   (before, now) =>
     quantile(before, now, name, q);
 
-const charts: readonly Chart[] = [
+const durationChart = (title: string, name: string): Chart => ({
+  title,
+  format: seconds,
+  lines: { median: quantileOf(name, 0.5), "99 %": quantileOf(name, 0.99) },
+});
+
+const chartsOf = (hasSharedLog: boolean): readonly Chart[] => [
   {
     title: "Requests",
     format: perSecond,
     lines: { puts: rateOf("etcd_mvcc_put_total"), gets: rateOf("etcd_mvcc_range_total") },
   },
-  {
-    title: "WAL fsync duration",
-    format: seconds,
-    lines: {
-      median: quantileOf("etcd_disk_wal_fsync_duration_seconds", 0.5),
-      "99 %": quantileOf("etcd_disk_wal_fsync_duration_seconds", 0.99),
-    },
-  },
-  {
-    title: "Event-loop delay",
-    format: seconds,
-    lines: {
-      median: quantileOf("etclite_event_loop_delay_seconds", 0.5),
-      "99 %": quantileOf("etclite_event_loop_delay_seconds", 0.99),
-    },
-  },
+  hasSharedLog
+    ? durationChart("Shared log call duration", "etclite_shared_log_call_duration_seconds")
+    : durationChart("WAL fsync duration", "etcd_disk_wal_fsync_duration_seconds"),
+  durationChart("Event-loop delay", "etclite_event_loop_delay_seconds"),
   {
     title: "Database",
     format: humanBytes,
@@ -99,7 +93,7 @@ class MetricsView implements View {
   readonly element: HTMLElement;
   readonly #problem = h("p", { class: "problem", role: "alert" });
   readonly #source = h("p", { class: "dim" });
-  readonly #shown = charts.map((chart) => ({
+  readonly #shown = chartsOf(cluster.sharedLog !== undefined).map((chart) => ({
     chart,
     plot: new Plot(chart),
     lines: Object.keys(chart.lines).map((name): Line & { values: (number | undefined)[] } => ({

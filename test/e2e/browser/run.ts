@@ -8,6 +8,7 @@ import { checkConsole } from "./console.ts";
 import { checkFaults } from "./faults.ts";
 import { checkMaintenance } from "./maintenance.ts";
 import { checkProtocols } from "./protocols.ts";
+import { checkSharedLog } from "./shared-log.ts";
 import { checkWithoutQuorum } from "./without-quorum.ts";
 
 const { options, binary, dir } = setUpSuite(
@@ -24,6 +25,7 @@ await checkProtocols(suite);
 const pictures = options.pictures ?? join(dir, "pictures");
 await checkConsole({ ...suite, pictures });
 await checkWithoutQuorum({ ...suite, pictures });
+await checkSharedLog({ ...suite, pictures });
 await checkFaults({ ...suite, pictures });
 await checkMaintenance({ ...suite, pictures });
 await browser.close();
