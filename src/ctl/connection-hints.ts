@@ -16,6 +16,9 @@ const firstRetryMs = 100;
 /** Timeout for the leader check. */
 const statusMs = 1_000;
 
+/** Overrides for the clients that make diagnostic calls. */
+const anonymous = { user: undefined, token: undefined, onConnect: undefined };
+
 const notLoggedIn =
   "authentication is enabled and no user was given: pass --user NAME with a non-empty password";
 
@@ -147,6 +150,8 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
   const leaderStates = await Promise.all(options.endpoints.map((endpoint) => hasLeader(options, endpoint)));
   const leaderless = options.endpoints.filter((_, at) => leaderStates[at] === false);
   if (leaderless.length === 0) return undefined;
+  const shared = await sharedLogHint(options, leaderless[0]!);
+  if (shared !== undefined) return shared;
   if (leaderStates.includes(true)) {
     return `no leader at ${leaderless.join(" and ")}, although other members have one: list only those in --endpoints, and check the log`;
   }
@@ -157,6 +162,27 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
       ? "Authentication is unavailable until then. The members' logs show which peers are unreachable"
       : "Run `etclite ctl top` to see which are up")
   );
+}
+
+/** Explains why a member has no leader if it runs on a shared log. The health service needs no credentials. */
+async function sharedLogHint(options: ClientOptions, endpoint: string): Promise<string | undefined> {
+  const { Client } = await import("../client/client.ts");
+  const { check } = await import("../client/methods/health.ts");
+  const { sharedLogService } = await import("../rpc/health/health-status.ts");
+  const { HealthCheckResponse_ServingStatus: Status } = await import(
+    "../gen/tables/grpc/health/v1/health.ts"
+  );
+  const client = new Client({ ...options, ...anonymous, endpoints: [endpoint], onFailedAttempt: undefined });
+  try {
+    const { status } = await client.unary(check, { service: sharedLogService }, { timeoutMs: statusMs });
+    return status === Status.SERVING
+      ? `${endpoint} reaches its shared log but has no leader: if this persists, check that the members reach each other's peer URLs`
+      : `${endpoint} responds, but cannot use the database of its shared log: the member's log and its /readyz give the reason`;
+  } catch {
+    return undefined;
+  } finally {
+    client.close();
+  }
 }
 
 /**
@@ -171,10 +197,8 @@ async function hasLeader(options: ClientOptions, endpoint: string): Promise<bool
   let rejection: EtcdError | undefined;
   const client = new Client({
     ...options,
+    ...anonymous,
     endpoints: [endpoint],
-    user: undefined,
-    token: undefined,
-    onConnect: undefined,
     onFailedAttempt: ({ error, peer }) => {
       if (peer !== undefined && error.code !== GrpcCode.deadlineExceeded) rejection = error;
       responded.abort();

@@ -62,7 +62,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   registerProcessMetrics(metrics, () => systemClock.monotonicMs());
   registerVersionMetrics(metrics, config.featureGates);
   if (config.enablePprof) logger.info("pprof is enabled", { path: "/debug/pprof" });
-  const health = new HealthStatus(Status.UNKNOWN);
+  const health = healthStatusOf(server);
   const plainRoutes = createRoutes(server, health, metrics);
   const routes = tracer ? traceRoutes(plainRoutes, tracer) : plainRoutes;
   const times = callTimes({
@@ -110,9 +110,11 @@ export function registerCorruptionMetric(metrics: Metrics, isCorrupt: () => bool
   metrics.observed("gauge", "etclite_backend_corrupt", help, () => (isCorrupt() ? 1 : 0));
 }
 
-/** Returns the disk, backup, certificate and clock metrics that each member reports for the console's overview page. */
+/** Returns the metrics that each member reports for the console's overview page. */
 export const reportedMetrics = (metrics: Metrics): string =>
-  metrics.expose((name) => /^etclite_(backup_newest|disk|certificate|peer_clock)_/.test(name));
+  metrics.expose((name) =>
+    /^etclite_(backup_newest|disk|certificate|peer_clock)_|^etclite_shared_log_available$/.test(name),
+  );
 
 function gaugesOf(server: EtcdServer) {
   return {
@@ -142,6 +144,15 @@ function gaugesOf(server: EtcdServer) {
 
 const alarmName = (alarm: AlarmType): string => (alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT");
 
+function healthStatusOf({ log: { storeHealth } }: EtcdServer): HealthStatus {
+  const health = new HealthStatus(Status.UNKNOWN);
+  if (storeHealth === undefined) return health;
+  const update = () => health.setSharedLog(storeHealth.problem === undefined);
+  storeHealth.watch(update);
+  update();
+  return health;
+}
+
 function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
   return {
     alarms: () =>
@@ -152,6 +163,7 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
     isCorrupt: () => server.corruption.alarm !== undefined,
     hasLeader: () => server.hasLeader,
     isLearner: () => server.cluster.isLearner,
+    sharedLogProblem: server.log.storeHealth && (() => server.sharedLogProblem),
     tryRead: async (serializable) => {
       // A serializable check tests only that this member is alive, not that it has a quorum.
       if (serializable) return;

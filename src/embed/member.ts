@@ -63,6 +63,8 @@ export interface MemberOptions {
   readonly signal?: AbortSignal | undefined;
   /** With `--initial-cluster-state auto` or `--shared-log`: the error that stopped this member's previous run. */
   readonly lost?: Error | undefined;
+  /** With `--shared-log`: holds the metrics that continue when the member restarts within its process. */
+  readonly lastingMetrics?: Metrics | undefined;
   /** Set only for a member of a local cluster with fault injection. See local/DESIGN.md. */
   readonly faults?: FaultHooks | undefined;
 }
@@ -110,8 +112,9 @@ export interface RunningMember {
 export async function startMember(options: MemberOptions): Promise<RunningMember> {
   const { config, logger } = options;
   if (config.sharedLog !== "") {
-    const shared = await (await import("./shared-host.ts")).prepareShared(options);
-    return startOn(options, shared.data, { shared });
+    const withMetrics = { ...options, lastingMetrics: options.lastingMetrics ?? new Metrics() };
+    const shared = await (await import("./shared-host.ts")).prepareShared(withMetrics);
+    return startOn(withMetrics, shared.data, { shared });
   }
   if (config.initialClusterState !== "auto")
     return startOn(options, await openData(config, logger, options.faults?.volume));
@@ -149,7 +152,7 @@ async function startOn(options: MemberOptions, data: DataDir, mode: StartMode = 
       ...options,
       ...mode,
       data,
-      metrics: new Metrics(),
+      metrics: new Metrics().include(options.lastingMetrics ?? new Metrics()),
       shutdown,
       onFatal,
       onRemoved: removed.resolve,

@@ -3,6 +3,7 @@ import { BackendCopyError } from "../backend/errors.ts";
 import type { Config } from "../config/config.ts";
 import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
+import { Metrics } from "../lib/metrics.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { RestartError } from "../replication/shared/restart-error.ts";
 import { releaseExecutablePages } from "../runtime/executable-pages.ts";
@@ -36,9 +37,10 @@ export async function runMember(options: RunOptions): Promise<void> {
     else signal.addEventListener("abort", () => resolve(), { once: true });
   });
   await probePorts(config);
+  const lastingMetrics = new Metrics();
   try {
     for (let lost: Error | undefined; ; ) {
-      const member = await startMember({ config, logger, peers: true, signal, lost });
+      const member = await startMember({ config, logger, peers: true, signal, lost, lastingMetrics });
       try {
         return await supervise(member, options, stopRequested);
       } catch (error) {

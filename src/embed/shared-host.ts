@@ -7,6 +7,7 @@ import { checkLogKind, type SharedLogMarker, writeMarker } from "../datadir/shar
 import type { ClusterId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
+import { createSharedLogMetrics, type SharedLogMetrics } from "../metrics/shared-log-metrics.ts";
 import { SnapshotDir } from "../peers/snapshot/snapshot-dir.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { findCluster, prepareMember } from "../replication/shared/bootstrap.ts";
@@ -28,6 +29,8 @@ export interface SharedHostOptions {
   readonly signal?: AbortSignal | undefined;
   /** Why the member stopped, if this process has run it before. */
   readonly lost?: Error | undefined;
+  /** Receives the metrics of the shared log. */
+  readonly lastingMetrics: Metrics;
 }
 
 /** A member that is ready to be assembled. Closing `data` also closes the connections to the store. */
@@ -52,14 +55,19 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
   const open = () => openLogStore({ url, passwordFile, timeoutMs: 3 * electionTimeoutMs, logger });
   const [store, bulkStore] = [await open(), await open()];
   const closeStores = () => Promise.all([store.close(), bulkStore.close()]);
-  const probes = await openStartupProbes(config, options.logger);
+  const sharedMetrics = createSharedLogMetrics(options.lastingMetrics, store.displayName);
+  const probes = await openStartupProbes(config, options.logger, {
+    metrics: options.lastingMetrics,
+    sharedLogProblem: () =>
+      sharedMetrics.available.value === 1 ? undefined : "the shared log is unavailable",
+  });
   // The clock's timers do not keep the process alive between two attempts to connect.
   const keepAlive = setInterval(() => {}, 60_000);
   signal?.addEventListener("abort", closeStores);
   try {
     const retry = { settings: settingsOf(config), clock: systemClock, logger, signal, random64: randomU64 };
-    const clusterId = await findCluster(store, marker?.clusterId, retry);
-    const found = { store, bulkStore, clusterId, marker };
+    const clusterId = await findCluster(store, marker?.clusterId, { ...retry, sharedMetrics });
+    const found = { store, bulkStore, clusterId, marker, sharedMetrics };
     const start = await prepareData(options, found).catch((error: Error) => {
       if (!isLostData(error)) throw error;
       return prepareData({ ...options, lost: error }, found);
@@ -80,6 +88,7 @@ interface FoundLog {
   readonly bulkStore: LogStore;
   readonly clusterId: ClusterId;
   readonly marker: SharedLogMarker | undefined;
+  readonly sharedMetrics: SharedLogMetrics;
 }
 
 async function prepareData(options: SharedHostOptions, found: FoundLog): Promise<SharedStart> {
@@ -87,7 +96,10 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
   const logger = options.logger.at("shared-log");
   const lost = (cause instanceof RestartError ? cause.lost : undefined) ?? found.marker?.lost;
   if (cause !== undefined) logger.warn("restarting the member", { reason: cause.message });
-  if (cause instanceof DivergedError || isLostData(cause)) await discardData(options);
+  if (cause instanceof DivergedError || isLostData(cause)) {
+    found.sharedMetrics.rebuilds[cause instanceof DivergedError ? "lostWrites" : "corruption"].inc();
+    await discardData(options);
+  }
   const data = await openData(config, options.logger);
   try {
     const files = await SnapshotDir.open({

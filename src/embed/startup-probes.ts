@@ -18,14 +18,23 @@ const health: HealthSource = {
   },
 };
 
+/** What a member of a shared log adds to the probes. */
+export interface SharedLogProbes extends Pick<HealthSource, "sharedLogProblem"> {
+  readonly metrics: Metrics;
+}
+
 /** Reports live but not ready, so that a kubelet does not kill the member while it waits for its peers or its data. */
-export async function openStartupProbes(config: Config, logger: Logger): Promise<Pick<Ports, "stop">> {
+export async function openStartupProbes(
+  config: Config,
+  logger: Logger,
+  shared?: SharedLogProbes,
+): Promise<Pick<Ports, "stop">> {
   const isSecure = config.listenMetricsUrls.some(({ scheme }) => scheme === "https" || scheme === "unixs");
   const fixturesDir = join(resolve(config.dataDir), "fixtures");
   const tls = isSecure ? (await openTls(config, logger, fixturesDir)).client : undefined;
   const fetchMetrics = createMetricsHandler({
-    metrics: new Metrics(),
-    health,
+    metrics: shared ? new Metrics().include(shared.metrics) : new Metrics(),
+    health: { ...health, sharedLogProblem: shared?.sharedLogProblem },
     logger: logger.at("http"),
   });
   const served = {

@@ -19,6 +19,8 @@ export interface HealthSource {
   tryRead(serializable: boolean): Promise<void>;
   /** Describes a peer that serves a separate cluster, if there is one. Without this function `/readyz` has only etcd's checks. */
   readonly splitBrain?: (() => string | undefined) | undefined;
+  /** Set with `--shared-log`. Describes why this member cannot use the log's store, if it cannot. */
+  readonly sharedLogProblem?: (() => string | undefined) | undefined;
 }
 
 type Check = () => Promise<void>;
@@ -62,6 +64,13 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
           if (peer !== undefined) throw new Error(`split brain: ${peer}`);
         },
       }),
+      // On a shared log, a linearizable read succeeds without a leader, but a write does not.
+      ...(source.sharedLogProblem && {
+        shared_log: async () => {
+          const problem = source.sharedLogProblem?.() ?? (source.hasLeader() ? undefined : "no leader");
+          if (problem !== undefined) throw new Error(problem);
+        },
+      }),
     },
     metrics,
   );
@@ -74,12 +83,13 @@ async function healthReason(context: Context, source: HealthSource): Promise<str
   const alarm = source.alarms().find((name) => !excluded.has(name));
   if (alarm) return `ALARM ${alarm}`;
   if (!serializable && source.splitBrain?.() !== undefined) return "SPLIT BRAIN";
-  if (!serializable && !source.hasLeader()) return "RAFT NO LEADER";
+  const outage = () => (source.sharedLogProblem?.() === undefined ? undefined : "SHARED LOG UNAVAILABLE");
+  if (!serializable && !source.hasLeader()) return outage() ?? "RAFT NO LEADER";
   try {
     await source.tryRead(serializable);
     return "";
   } catch (error) {
-    return `RANGE ERROR:${error instanceof Error ? error.message : error}`;
+    return outage() ?? `RANGE ERROR:${error instanceof Error ? error.message : error}`;
   }
 }
 

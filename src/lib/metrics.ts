@@ -105,6 +105,12 @@ export class Metrics {
     this.#family(name, help, kind).collect = collect;
   }
 
+  /** Also exposes the families that `other` has now. Their series are shared, not copied. */
+  include(other: Metrics): this {
+    for (const [name, family] of other.#families) this.#families.set(name, family);
+    return this;
+  }
+
   #family(name: string, help: string, kind: Kind): Family {
     let family = this.#families.get(name);
     if (!family) {

@@ -26,6 +26,8 @@ export interface ReplicatedLog {
   readonly sizeBytes: number;
   /** Undefined if members cannot be added or removed. */
   readonly reconfiguration: Reconfiguration | undefined;
+  /** Set only if the log is kept in an external store. */
+  readonly storeHealth?: StoreHealth;
 
   /** Starts replication and the calls to the listener. */
   start(): void;
@@ -83,6 +85,14 @@ export interface ReplicatedLog {
 
   /** Releases the log's resources. Call after `stop`. */
   close(): Promise<void>;
+}
+
+/** Whether a member can use the external store of its log. */
+export interface StoreHealth {
+  /** Undefined while calls to the store succeed. Names the store, without a password, and the cause. */
+  readonly problem: string | undefined;
+  /** Calls `listener` when a problem starts or ends. */
+  watch(listener: () => void): void;
 }
 
 /** Reads committed entries in order, as encoded records. It holds no resource that must be closed. */

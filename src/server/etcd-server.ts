@@ -394,13 +394,13 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   }
 
   memberRemoved(safeToExit: Promise<void>): void {
-    const { logger, onRemoved } = this.#options;
+    const { logger, settings, onRemoved } = this.#options;
     this.#isRemoved = true;
     this.#removal.resolve();
     void safeToExit.then(() => {
       if (this.#isStopping) return;
       logger.warn("server error", { error: "the member has been permanently removed from the cluster" });
-      logger.warn("data-dir used by this member must be removed");
+      if (!settings.hasSharedLog) logger.warn("data-dir used by this member must be removed");
       onRemoved();
     });
   }
@@ -499,11 +499,16 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   }
 
   /**
-   * Whether a WAL write has been pending for longer than the request timeout. No write can complete in that
-   * state.
+   * Whether a WAL write or, on a shared log, a backend write has been pending for longer than the request
+   * timeout. No write can complete in that state.
    */
   get isWalStalled(): boolean {
     return this.log.stalledMs > this.requestTimeoutMs;
+  }
+
+  /** @see StoreHealth.problem */
+  get sharedLogProblem(): string | undefined {
+    return this.log.storeHealth?.problem;
   }
 
   /** Milliseconds since this member learned of the current leader, or since it lost the last one. */
@@ -513,7 +518,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
 
   /** Returns this member's own status report. */
   report(): MemberReport {
-    const problem = this.isWalStalled ? "WAL writes are stalled" : "";
+    const writes = this.#options.settings.hasSharedLog ? "backend writes" : "WAL writes";
+    const problem = this.isWalStalled ? `${writes} are stalled` : "";
     return { status: statusFields(this), problem, ...this.#options.reportDetails?.() };
   }
 

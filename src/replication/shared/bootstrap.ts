@@ -6,6 +6,7 @@ import { type ClusterId, noMember, type RaftIndex, type Term } from "../../lib/i
 import type { Logger } from "../../lib/logger.ts";
 import { Cluster, membershipBuckets } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
+import type { SharedLogMetrics } from "../../metrics/shared-log-metrics.ts";
 import { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
 import { type LoadedState, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
@@ -29,20 +30,24 @@ export interface RetryOptions {
   readonly settings: Timing;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly sharedMetrics?: SharedLogMetrics | undefined;
   /** Aborts the wait for the store. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /** Repeats `action` after each transient error of the store, for at most `timeoutMs`. */
 async function retrying<T>(
-  { settings, clock, logger, signal }: RetryOptions,
+  { settings, clock, logger, sharedMetrics, signal }: RetryOptions,
   action: () => Promise<T>,
   timeoutMs = Number.POSITIVE_INFINITY,
 ): Promise<T> {
   for (const startMs = clock.monotonicMs(); ; ) {
     try {
-      return await action();
+      const result = await action();
+      sharedMetrics?.available.set(1);
+      return result;
     } catch (error) {
+      sharedMetrics?.available.set(0);
       signal?.throwIfAborted();
       const isTransient = error instanceof LogStoreError && !error.isPermanent;
       if (!isTransient || clock.monotonicMs() - startMs >= timeoutMs) throw error;

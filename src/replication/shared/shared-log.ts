@@ -8,8 +8,10 @@ import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { type MemberId, noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { Metrics } from "../../lib/metrics.ts";
 import { formatId } from "../../membership/member.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import { createSharedLogMetrics, type SharedLogMetrics } from "../../metrics/shared-log-metrics.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
 import {
   electionTimeoutMs,
@@ -29,6 +31,7 @@ import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
 import { idsAfter, SharedMembers, silentRemoval } from "./members.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
 import { SnapshotUploader } from "./snapshots.ts";
+import { StoreMonitor } from "./store-monitor.ts";
 
 /** The leader removes a member that has not responded for this long. */
 const silentMemberMs = 5 * 60_000;
@@ -58,10 +61,12 @@ export interface SharedLogOptions extends Pick<AdmissionOptions, "plan" | "lost"
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<ServerMetrics, "leaderChanges">;
+  readonly sharedMetrics?: SharedLogMetrics | undefined;
 }
 
 export class SharedLog implements ReplicatedLog, EntrySource {
   readonly reconfiguration: SharedMembers;
+  readonly storeHealth: StoreMonitor;
   readonly sizeBytes = 0;
   readonly #options: SharedLogOptions;
   readonly #node: LogNode;
@@ -106,7 +111,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     this.#reads = new ConfirmedReads(machine, clock);
     this.#admission = new Admission({ ...options, proposals, listener });
     const logBytesMin = settings.logBytesMax;
-    this.#snapshots = new SnapshotUploader({ store: options.bulkStore, machine, clock, logger, logBytesMin });
+    const { bulkStore: store } = options;
+    const metrics = options.sharedMetrics ?? createSharedLogMetrics(new Metrics(), store.displayName);
+    this.storeHealth = new StoreMonitor(store.displayName, metrics, clock);
+    this.#snapshots = new SnapshotUploader({ store, machine, clock, logger, metrics, logBytesMin });
     this.#peerSet = new PeerSet({ cluster, peers, clock, removalDelayMs: 2 * electionTimeoutMs(settings) });
     this.reconfiguration = new SharedMembers({ proposals, clock, propose: (entry) => this.propose(entry) });
     machine.attach(this);
@@ -354,7 +362,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
         input();
       });
     if (call.kind === "read") {
-      readAfter(store, call.after, readBytesMax).then((read) => {
+      this.storeHealth.measure(call, readAfter(store, call.after, readBytesMax)).then((read) => {
         completed(() => {
           checkCluster(store, read.clusterId, this.#machine.cluster.id);
           node.readCompleted(read);
@@ -368,7 +376,9 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       const fields = { "last-index": record.lastIndex };
       this.#options.logger.warn("appending again the entries that the shared log has lost", fields);
     }
-    store.append(record, previousTerm).then((ok) => completed(() => node.appendCompleted(ok)), failed);
+    this.storeHealth
+      .measure(call, store.append(record, previousTerm))
+      .then((ok) => completed(() => node.appendCompleted(ok)), failed);
   }
 
   /** Even a permanent error is retried: an operator may fix a password or a privilege while the member serves stale reads. */
@@ -400,6 +410,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 
   #reportStatus(): void {
+    this.storeHealth.setAvailable(this.#node.isConnected);
     const { leader, term } = this;
     const before = this.#status;
     if (leader === before.leader && (leader === noMember || term === before.term)) return;

@@ -6,6 +6,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
+import type { SharedLogMetrics } from "../../metrics/shared-log-metrics.ts";
 import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
 import { fillNextStore, type NextStoreOptions } from "../../state/snapshot/next-store.ts";
 import { nextBlock, type SnapshotChunks } from "../../state/snapshot/snapshot-spool.ts";
@@ -36,6 +37,7 @@ export interface SnapshotUploaderOptions {
   readonly machine: Pick<StateMachine, "snapshot" | "scheduler">;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly metrics: Pick<SharedLogMetrics, "leader" | "snapshotFailures">;
   /** The log grows by at least this much between two snapshots, unless a day passes first. */
   readonly logBytesMin: number;
 }
@@ -47,6 +49,8 @@ export class SnapshotUploader {
   #due: { readonly atBytes: number; readonly atMs: number } | undefined;
   /** The size of the log after the newest snapshot. */
   #bytes = 0;
+  /** Undefined until this leader has inspected the log. Unlike `#due`, it stays set while uploads fail. */
+  #newest: { readonly publishedMs: number | undefined } | undefined;
   #retryAtMs = 0;
   #running: Promise<void> | undefined;
   #isStopped = false;
@@ -61,6 +65,8 @@ export class SnapshotUploader {
 
   /** Call once per tick. */
   tick(isLeader: boolean, nowMs: number): void {
+    if (!isLeader) this.#newest = undefined;
+    this.#options.metrics.leader.snapshot = this.#newest && { ...this.#newest, bytesAfter: this.#bytes };
     if (this.#running !== undefined) return;
     if (!isLeader) this.#due = undefined;
     if (!isLeader || nowMs < this.#retryAtMs) return;
@@ -86,6 +92,7 @@ export class SnapshotUploader {
     if (summary === undefined) throw new Error(`${store.displayName} has no log`);
     const { bytes = 0, ageMs = 0 } = summary.newestSnapshot ?? {};
     this.#bytes = summary.bytesAfterSnapshot;
+    this.#newest = { publishedMs: summary.newestSnapshot && clock.wallMs() - ageMs };
     this.#due = { atBytes: Math.max(logBytesMin, bytes), atMs: clock.monotonicMs() + dayMs - ageMs };
   }
 
@@ -105,7 +112,8 @@ export class SnapshotUploader {
 
   #retryLater(error: string): void {
     if (this.#isStopped) return;
-    const { clock, logger } = this.#options;
+    const { clock, logger, metrics } = this.#options;
+    metrics.snapshotFailures.inc();
     this.#retryAtMs = clock.monotonicMs() + retryMs;
     logger.warn("failed to snapshot and trim the shared log; retrying later", { error });
   }

@@ -19,7 +19,8 @@ export const healthCheckMethod: RpcMethod = {
 
 function checkHandler(health: HealthStatus): SingleRequestHandler {
   return unaryMessages(HealthCheckRequestSchema, HealthCheckResponseSchema, async ({ service }) => {
-    if (service !== "") throw new EtcdError(GrpcCode.notFound, "unknown service");
-    return { status: health.current };
+    const status = health.of(service);
+    if (status === undefined) throw new EtcdError(GrpcCode.notFound, "unknown service");
+    return { status };
   });
 }

@@ -7,7 +7,7 @@ import {
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { parse, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { HealthStatus } from "./health-status.ts";
+import { type HealthStatus, sharedLogService } from "./health-status.ts";
 
 export const healthListMethod: RpcMethod = {
   path: "/grpc.health.v1.Health/List",
@@ -19,16 +19,18 @@ export const healthListMethod: RpcMethod = {
 function listHandler(health: HealthStatus): SingleRequestHandler {
   return unary((call, message) => {
     parse(HealthListRequestSchema, message);
-    const response = create(HealthCheckResponseSchema, { status: health.current });
-    call.respond(listOfOne(toBinary(HealthCheckResponseSchema, response)));
+    call.respond(Uint8Array.from(["", sharedLogService].flatMap((service) => entryOf(health, service))));
   });
 }
 
 /**
- * Encodes a HealthListResponse with one entry for the empty service name, because the table-driven codec does
- * not support maps. Every length fits in one byte.
+ * Encodes a service's entry in a HealthListResponse, if it exists, because the table-driven codec does not
+ * support maps. Every length fits in one byte.
  */
-function listOfOne(status: Uint8Array): Uint8Array {
-  const entry = [0x0a, 0, 0x12, status.length, ...status];
-  return Uint8Array.from([0x0a, entry.length, ...entry]);
+function entryOf(health: HealthStatus, service: string): number[] {
+  const status = health.of(service);
+  if (status === undefined) return [];
+  const value = toBinary(HealthCheckResponseSchema, create(HealthCheckResponseSchema, { status }));
+  const entry = [0x0a, service.length, ...Buffer.from(service), 0x12, value.length, ...value];
+  return [0x0a, entry.length, ...entry];
 }

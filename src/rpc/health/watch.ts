@@ -20,9 +20,9 @@ export const healthWatchMethod: RpcMethod = {
 function watchHandler(health: HealthStatus): SingleRequestHandler {
   return unary((call, message) => {
     const { service } = parse(HealthCheckRequestSchema, message);
-    if (service !== "") return sendStatus(call, Status.SERVICE_UNKNOWN);
-    sendStatus(call, health.current);
-    call.onCancel(health.watch((status) => sendStatus(call, status)));
+    const current = health.of(service);
+    sendStatus(call, current ?? Status.SERVICE_UNKNOWN);
+    if (current !== undefined) call.onCancel(health.watch((status) => sendStatus(call, status), service));
   });
 }
 

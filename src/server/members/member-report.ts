@@ -27,6 +27,8 @@ export interface StatusSource {
   readonly store: { readonly revision: number };
   readonly versions: Pick<MemberVersions, "server" | "storage">;
   readonly quotaBackendBytes: number;
+  /** Why the store of a shared log is unavailable, if it is. */
+  readonly sharedLogProblem?: string | undefined;
   raftStatus(): {
     readonly term: Term;
     readonly leader: MemberId;
@@ -43,6 +45,7 @@ export function statusFields(server: StatusSource): StatusFields {
   const sizes = server.backendSizes();
   const { id: clusterId, localId: memberId, downgrade, isLearner } = server.cluster;
   const statusErrors = raft.leader === noMember ? [errors.noLeader.text] : [];
+  if (server.sharedLogProblem !== undefined) statusErrors.push(server.sharedLogProblem);
   for (const { memberID, alarm } of server.alarms()) statusErrors.push(alarmText(memberID, alarm));
   const raftTerm = BigInt(raft.term);
   return {

@@ -1,4 +1,4 @@
-/** Publishes this member's name and client URLs through Raft, retrying until it succeeds. */
+/** Publishes this member's name and client URLs through the log, retrying until it succeeds. */
 import { formatId } from "../../membership/member.ts";
 import { electionTimeoutMs, requestTimeoutMs } from "../../replication/log.ts";
 import { clusterMemberAttrSet } from "../../requests/cluster/member-attr-set.ts";
@@ -22,6 +22,7 @@ export function publish(
     memberAttributes: { name, clientUrls: [...advertiseClientUrls] },
   });
   const ids = { "local-member-id": formatId(cluster.localId), "cluster-id": formatId(cluster.id) };
+  const through = settings.hasSharedLog ? "the shared log" : "raft";
   return new Promise((resolve) => {
     let isDone = false;
     let retryDelayMs = electionTimeoutMs(settings);
@@ -36,11 +37,11 @@ export function publish(
         if (!error) {
           isDone = true;
           retry.cancel();
-          logger.info("published local member to cluster through raft", ids);
+          logger.info(`published local member to cluster through ${through}`, ids);
           resolve();
           return;
         }
-        logger.warn("failed to publish local member to cluster through raft", {
+        logger.warn(`failed to publish local member to cluster through ${through}`, {
           ...ids,
           error: error.message,
         });

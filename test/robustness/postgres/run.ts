@@ -8,6 +8,7 @@ import { Report } from "../../support/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
 import { migrationByBackup } from "./migration/backups.ts";
 import { migrationBySnapshot } from "./migration/snapshots.ts";
+import { operations } from "./operations.ts";
 import type { Part } from "./part.ts";
 import { contractOverTls, contractThroughPgBouncer, plainContract } from "./store-contract.ts";
 import { storeErrors } from "./store-errors.ts";
@@ -15,6 +16,7 @@ import { storeFailovers, storeRaces, storeWithStandby } from "./store-failures.t
 
 /** `--only a` selects the part `a` and every part `a/b`. */
 const parts: Readonly<Record<string, Part>> = {
+  operations,
   "store/contract": plainContract,
   "store/tls": contractOverTls,
   "store/pgbouncer": contractThroughPgBouncer,
