@@ -2,7 +2,7 @@ groups:
   - name: etclite
     rules:
       - alert: MemberDown
-        expr: up{job="etclite"} == 0
+        expr: up{job="etclite"} == 0 unless on (job) etclite_shared_log_available
         for: 2m
         labels: { severity: critical }
         annotations: { summary: "Member {{ $labels.instance }} is down or cannot be scraped." }
@@ -10,7 +10,7 @@ groups:
         expr: etcd_server_has_leader == 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} has no leader. Writes and linearizable reads fail." }
+        annotations: { summary: "Member {{ $labels.instance }} has no leader and cannot accept writes." }
       - alert: SplitBrain
         expr: etclite_split_brain == 1
         labels: { severity: critical }
@@ -27,7 +27,7 @@ groups:
         expr: rate(etcd_server_proposals_failed_total[5m]) > 0.1
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "Raft proposals are failing on {{ $labels.instance }}." }
+        annotations: { summary: "Proposals are failing on {{ $labels.instance }}." }
       - alert: HighFsyncDurations
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
@@ -75,3 +75,34 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "The latest recovery point is {{ $value | humanizeDuration }} old. Later writes are not backed up." }
+  # These fire only for members with --shared-log. See docs/shared-log.md.
+  - name: etclite-shared-log
+    rules:
+      - alert: SharedLogUnavailable
+        expr: etclite_shared_log_available == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "Member {{ $labels.instance }} cannot use {{ $labels.store }}. Its writes and linearizable reads fail." }
+      - alert: SharedLogLostWrites
+        expr: increase(etclite_shared_log_rebuilds_total{reason="lost_writes"}[1h]) > 0
+        labels: { severity: critical }
+        annotations: { summary: "The database has lost writes that {{ $labels.instance }} had applied. The member's log names the revision." }
+      - alert: SharedLogRepaired
+        expr: increase(etclite_shared_log_repaired_entries_total[1h]) > 0
+        labels: { severity: warning }
+        annotations: { summary: "The database lost committed entries, and {{ $labels.instance }} restored them. Check that its replication is synchronous." }
+      - alert: SharedLogMemberDown
+        expr: up{job="etclite"} == 0 and on (job) etclite_shared_log_available
+        for: 2m
+        labels: { severity: warning }
+        annotations: { summary: "Member {{ $labels.instance }} is down or cannot be scraped. One member is enough to serve requests." }
+      - alert: SharedLogSnapshotsFailing
+        expr: increase(etclite_shared_log_snapshot_failures_total[15m]) > 0
+        for: 20m
+        labels: { severity: warning }
+        annotations: { summary: "Member {{ $labels.instance }} fails to upload snapshots or trim the log, so the database keeps growing." }
+      - alert: SharedLogHighLatency
+        expr: histogram_quantile(0.99, sum by (instance, le) (rate(etclite_shared_log_call_duration_seconds_bucket[5m]))) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "The p99 latency of the shared log on {{ $labels.instance }} is {{ $value | humanizeDuration }}." }

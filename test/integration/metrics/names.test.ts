@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
+import { createSharedLogMetrics } from "../../../src/metrics/shared-log-metrics.ts";
 import { PeerMetrics } from "../../../src/peers/peer-metrics.ts";
 import { httpGet, postJson } from "../../support/http.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
@@ -115,7 +116,9 @@ describe("/metrics", () => {
   });
 
   it("exposes every series that deploy/monitoring uses", () => {
-    const families = familiesOf(text);
+    const shared = new Metrics();
+    createSharedLogMetrics(shared, "store").leader.snapshot = { publishedMs: 0, bytesAfter: 0 };
+    const families = familiesOf(text + shared.expose());
     for (const file of ["dashboard.json", "alerts.yml"]) {
       const used = [
         ...read(`../../../deploy/monitoring/${file}`).matchAll(/\b(?:etcd|etclite|process|grpc_server)_\w+/g),
