@@ -12,7 +12,7 @@ image:
   # Image pull Secrets: [{name: ...}].
   pullSecrets: []
 
-# Number of members: 3 tolerate one failure, 5 tolerate two. After installation, change it by one at a time.
+# Number of members. With Raft, 3 tolerate one failure and 5 tolerate two; change it by one at a time. With sharedLog, 2 are enough.
 replicas: 3
 # With `auto`, members join, and rejoin after losing their data, automatically. `new` and `existing` behave as in etcd.
 initialClusterState: auto
@@ -22,6 +22,20 @@ initialClusterToken: ""
 fullnameOverride: ""
 # Namespace of all objects. Defaults to the release namespace.
 namespaceOverride: ""
+
+sharedLog:
+  # Keep the log in PostgreSQL and run a Deployment without volumes: postgres://USER@HOST/DATABASE, without a password. Empty selects Raft.
+  url: ""
+  # Secret with the password of the database user.
+  passwordSecret: ""
+  # Key of the password in that Secret.
+  passwordKey: password
+  # Secret with the CA that signed the database's certificate. Defaults to the system's CAs.
+  caSecret: ""
+  # Key of the CA certificate in that Secret.
+  caKey: ca.crt
+  # Set it if the primary address of a Pod is an IPv6 address.
+  ipv6: false
 
 auth:
   # Secret with the password of the root user. If set, authentication is enabled before the first client is served.
@@ -82,7 +96,7 @@ restore:
 serviceAccount:
   # Create a ServiceAccount for the members. It has no permissions in the Kubernetes API.
   create: true
-  # Name of the ServiceAccount. Defaults to the name of the StatefulSet if create is true.
+  # Name of the ServiceAccount. Defaults to the name of the StatefulSet or Deployment if create is true.
   name: ""
   # Annotations of the created ServiceAccount, such as eks.amazonaws.com/role-arn.
   annotations: {}

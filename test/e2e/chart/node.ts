@@ -24,15 +24,19 @@ export type Secrets = Readonly<Record<string, Readonly<Record<string, string>>>>
 interface Container {
   readonly command: readonly string[];
   readonly args?: readonly string[];
-  readonly env: readonly { readonly name: string; readonly value?: string }[];
-  readonly envFrom: readonly { configMapRef?: { name: string }; secretRef?: { name: string } }[];
+  readonly env: readonly {
+    readonly name: string;
+    readonly value?: string;
+    readonly valueFrom?: KubeObject;
+  }[];
+  readonly envFrom: readonly { configMapRef?: { name: string }; secretRef?: { name: string } }[] | null;
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly securityContext: KubeObject;
   readonly volumeMounts: readonly { name: string; mountPath: string; readOnly?: boolean }[];
   readonly [field: string]: unknown;
 }
 
-/** A Pod of the StatefulSet and the objects that it references. */
+/** A Pod of the release and the objects that it references. */
 export interface PodSource {
   readonly objects: readonly KubeObject[];
   readonly secrets: Secrets;
@@ -89,7 +93,7 @@ export class Pod {
     this.address = address;
     this.#id = id;
     this.#node = node;
-    const set = statefulSetOf(source);
+    const set = workloadOf(source);
     this.#container = set["spec"].template.spec.containers[0];
     const directory = join(node.dir, id);
     const { initContainers = [] } = set["spec"].template.spec;
@@ -107,7 +111,7 @@ export class Pod {
   /** Rewrites the Secret volumes of the running Pod, as the kubelet does some time after a Secret has changed. */
   syncSecrets(source: PodSource): void {
     for (const { name } of this.#container.volumeMounts)
-      this.#volume(source, statefulSetOf(source), name, join(this.#node.dir, this.#id));
+      this.#volume(source, workloadOf(source), name, join(this.#node.dir, this.#id));
   }
 
   get #runc(): string[] {
@@ -119,8 +123,8 @@ export class Pod {
    * @see https://github.com/opencontainers/runtime-spec
    */
   #config(source: PodSource, container: Container, bundle: string): object {
-    const set = statefulSetOf(source);
-    const variables = environmentOf(source, container);
+    const set = workloadOf(source);
+    const variables = environmentOf(source, container, this.address);
     const { runAsUser, runAsGroup, fsGroup } = set["spec"].template.spec.securityContext;
     const { securityContext, command, args = [] } = container;
     assert.deepEqual(securityContext["capabilities"], { drop: ["ALL"] });
@@ -220,8 +224,9 @@ export class Pod {
   }
 }
 
-export function statefulSetOf({ objects }: Pick<PodSource, "objects">): KubeObject {
-  return find(objects, "StatefulSet", "etclite");
+/** The StatefulSet or, with a shared log, the Deployment. */
+export function workloadOf({ objects }: Pick<PodSource, "objects">): KubeObject {
+  return objects.find(({ kind }) => kind === "Deployment") ?? find(objects, "StatefulSet", "etclite");
 }
 
 /** Replaces `$(NAME)` as the kubelet does. */
@@ -231,16 +236,17 @@ const expand = (text: string, variables: ReadonlyMap<string, string>): string =>
 function environmentOf(
   { objects, secrets, name }: PodSource,
   { env, envFrom }: Container,
+  address: string,
 ): Map<string, string> {
   const variables = new Map<string, string>();
-  for (const { configMapRef, secretRef } of envFrom) {
+  for (const { configMapRef, secretRef } of envFrom ?? []) {
     const data = configMapRef
       ? find(objects, "ConfigMap", configMapRef.name)["data"]
       : secrets[secretRef!.name];
     for (const [key, value] of Object.entries(data as Record<string, string>)) variables.set(key, value);
   }
-  // The only variable without a literal value is the Pod's name.
-  for (const { name: key, value } of env)
-    variables.set(key, value === undefined ? name : expand(value, variables));
+  const fields: Record<string, string> = { "metadata.name": name, "status.podIP": address };
+  for (const { name: key, value, valueFrom } of env)
+    variables.set(key, valueFrom ? fields[valueFrom["fieldRef"].fieldPath]! : expand(value!, variables));
   return variables;
 }

@@ -1,21 +1,18 @@
 /** Runs the chart's containers and tests bootstrap and the commands in the chart's documentation. */
 import assert from "node:assert/strict";
-import { mkdirSync } from "node:fs";
-import { join } from "node:path";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { commandsOf } from "../../support/script-run.ts";
 import { backupChecks } from "./backups.ts";
 import type { Helm } from "./helm.ts";
-import type { Image } from "./image.ts";
-import { Node, type Secrets } from "./node.ts";
+import type { Node, Secrets } from "./node.ts";
 import { assertOnlyMembersReachPeerPort } from "./peer-port.ts";
 import { Release } from "./release.ts";
 import { valueSets } from "./values.ts";
 
 export interface PodSuite {
   readonly helm: Helm;
-  readonly image: Image;
+  readonly node: Node;
   readonly dir: string;
   readonly report: Report;
 }
@@ -23,10 +20,7 @@ export interface PodSuite {
 const readme = "deploy/helm/etclite/README.md";
 const minutes = 60_000;
 
-export async function podChecks({ helm, image, dir, report }: PodSuite): Promise<void> {
-  const nodeDir = join(dir, "node");
-  mkdirSync(nodeDir);
-  const node = await Node.start(nodeDir, image);
+export async function podChecks({ helm, node, dir, report }: PodSuite): Promise<void> {
   const install = (name: string, secrets?: Secrets): Promise<Release> =>
     Release.install({ helm, node, values: valueSets[name]!.values, ...(secrets && { secrets }) });
 
@@ -213,7 +207,7 @@ const commands = (mark: string): string[] =>
     .filter((line) => line !== "");
 
 /** Runs the commands that Helm prints after an installation. */
-async function runNotesCommands(release: Release): Promise<void> {
+export async function runNotesCommands(release: Release): Promise<void> {
   const notes = await release.notes();
   const lines = notes.split("\n").filter((line) => line.startsWith("  kubectl "));
   assert.ok(lines.length > 0, notes);

@@ -7,7 +7,7 @@ import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
 import type { ExecResult } from "../../support/exec.ts";
 import { eventually } from "../../support/report.ts";
 import { find, type Helm, type Values } from "./helm.ts";
-import { type Node, type Pod, type PodSource, type Secrets, statefulSetOf } from "./node.ts";
+import { type Node, type Pod, type PodSource, type Secrets, workloadOf } from "./node.ts";
 
 export interface ReleaseOptions {
   readonly helm: Helm;
@@ -36,7 +36,7 @@ export class Release {
   }
 
   get #spec(): KubeObject["spec"] {
-    return statefulSetOf({ objects: this.#objects })["spec"];
+    return workloadOf({ objects: this.#objects })["spec"];
   }
 
   async ready(): Promise<void> {
@@ -95,6 +95,7 @@ export class Release {
   /** Publishes the DNS records that the chart's Services define for the Pod. */
   publishDns({ name, address }: Pod): void {
     const { node } = this.#options;
+    if (this.#spec.serviceName === undefined) return; // the Pods of a Deployment have no DNS names
     const service = find(this.#objects, "Service", this.#spec.serviceName);
     assert.equal(service["spec"].publishNotReadyAddresses, true);
     node.names.set(`${name}.${service.metadata.name}.default.svc.cluster.local`, [address]);
@@ -149,7 +150,8 @@ export class Release {
       await this.upgrade(valuesOf(args, this.#values));
     } else if (binary === "kubectl" && verb === "exec") {
       const end = args.indexOf("--");
-      const pod = this.pod(args.slice(0, end).find((arg) => arg.startsWith("etclite-")) ?? "");
+      const target = args.slice(0, end).find((arg) => /^(etclite-|deployment\/)/.test(arg)) ?? "";
+      const pod = this.pod(target === "deployment/etclite" ? [...this.pods.keys()][0]! : target);
       const { status, stdout, stderr }: ExecResult = await pod.exec(args.slice(end + 1));
       assert.equal(status, 0, `${line}\n${stderr}${stdout}`);
       return stdout;

@@ -109,7 +109,7 @@ async function withApi<T>(
 ): Promise<T> {
   const kinds = {
     v1: ["Secret", "ConfigMap", "Service", "ServiceAccount"],
-    "apps/v1": ["StatefulSet"],
+    "apps/v1": ["StatefulSet", "Deployment"],
     "policy/v1": ["PodDisruptionBudget"],
     "networking.k8s.io/v1": ["NetworkPolicy"],
   };
@@ -130,7 +130,8 @@ async function withApi<T>(
   }
   for (const object of objects) {
     const { namespace, name } = object.metadata;
-    paths.set(`/api/v1/namespaces/${namespace}/${object.kind?.toLowerCase()}s/${name}`, object);
+    const base = object["apiVersion"] === "v1" ? "/api/v1" : `/apis/${object["apiVersion"]}`;
+    paths.set(`${base}/namespaces/${namespace}/${object.kind?.toLowerCase()}s/${name}`, object);
   }
   const api = createServer((request, response) => {
     const found = paths.get(request.url!.split("?")[0]!);
@@ -172,6 +173,16 @@ async function upgradeChecks(helm: Helm, kubeconfig: string, report: Report): Pr
       assert.deepEqual(setsOf(regenerated), setsOf(installed));
     },
   );
+  await report.check("an upgrade cannot switch between Raft and a shared log", async () => {
+    const shared = { image, sharedLog: { url: "postgres://db/etclite" } };
+    const installed = await helm.objects(shared);
+    await upgrade(installed, { ...shared, replicas: 7 });
+    await assert.rejects(upgrade(installed, { image }), /sharedLog.url cannot be added or removed/);
+    await assert.rejects(
+      upgrade(await helm.objects({ image }), shared),
+      /sharedLog.url cannot be added or removed/,
+    );
+  });
   await report.check("an upgrade cannot switch peer TLS on", async () => {
     const installed = await helm.objects({ image, tls: { members: { enabled: false } } });
     await assert.rejects(upgrade(installed, { image }), /tls.members.enabled cannot change/);

@@ -3,6 +3,7 @@
  * private network namespace in which members have addresses and DNS names as in Kubernetes.
  */
 import { spawn } from "node:child_process";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { exec, killOnExit, mustExec } from "../../support/exec.ts";
 import { Report } from "../../support/report.ts";
@@ -12,19 +13,21 @@ import { weed } from "../backup/seaweed.ts";
 import { Helm } from "./helm.ts";
 import { imageOfBinary, imageOfRelease } from "./image.ts";
 import { installationChecks, prepareKubernetes } from "./installations.ts";
+import { Node } from "./node.ts";
 import { podChecks } from "./pods.ts";
 import { renderingChecks } from "./rendering.ts";
+import { sharedLogPodChecks, sharedLogRenderingChecks } from "./shared-log.ts";
 import { valueChecks } from "./values.ts";
 
-const parts = ["values", "pods", "kubernetes"];
+const parts = ["values", "pods", "shared-log", "kubernetes"];
 const { options, binary, dir } = setUpSuite(
   "chart",
   {
-    only: { type: "string", default: "values,pods" },
+    only: { type: "string", default: "values,pods,shared-log" },
     run: { type: "string" },
     image: { type: "string" },
   },
-  `  --only LIST     any of ${parts.join()} (values,pods); kubernetes needs the kubernetes suite's builds
+  `  --only LIST     any of ${parts.join()} (all but the last); kubernetes needs the kubernetes suite's builds
   --run REGEX     only checks whose name matches
   --image PATH    run the containers from a release's image for this architecture (needs skopeo and umoci)`,
 );
@@ -43,15 +46,19 @@ if (missing === undefined && process.env[insideVariable] === undefined) process.
 if (missing === undefined) await mustExec("ip", ["link", "set", "lo", "up"]);
 const helm = new Helm(helmBinary, join(dir, "helm"));
 const reports = parts.map((prefix) => new Report({ prefix, filter }));
-const [values, pods, installations] = reports as [Report, Report, Report];
+const [values, pods, sharedLog, installations] = reports as [Report, Report, Report, Report];
 if (only.includes("values")) {
   await valueChecks(helm, values);
   await renderingChecks(helm, dir, values);
+  await sharedLogRenderingChecks(helm, values);
 }
-if (only.includes("pods")) {
+if (only.includes("pods") || only.includes("shared-log")) {
   if (missing === undefined) {
     const image = options.image ? await imageOfRelease(options.image, dir) : imageOfBinary(binary, dir);
-    await podChecks({ helm, image, dir, report: pods });
+    mkdirSync(join(dir, "node"));
+    const suite = { helm, node: await Node.start(join(dir, "node"), image), dir };
+    if (only.includes("pods")) await podChecks({ ...suite, report: pods });
+    if (only.includes("shared-log")) await sharedLogPodChecks({ ...suite, report: sharedLog });
   } else pods.skipped("members", missing);
 }
 if (kubernetes) await installationChecks({ helm, binary, dir, kubernetes, report: installations });

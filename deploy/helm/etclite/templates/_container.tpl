@@ -6,15 +6,30 @@ and the server rejects a setting that is given both ways.
 {{- $host := printf "$(ETCD_NAME).%s" (include "etclite.membersHost" .) }}
 {{- $clients := include "etclite.clientsScheme" . }}
 {{- $members := include "etclite.membersScheme" . }}
+{{- $clientsHost := $host }}
+{{- $shared := .Values.sharedLog }}
+{{- if $shared.url }}
+{{- /* The Pods of a Deployment have no DNS names, and no certificate lists their addresses. */}}
+{{- $host = ternary "[$(POD_IP)]" "$(POD_IP)" $shared.ipv6 }}
+{{- $clientsHost = ternary (printf "%s.%s.svc" (include "etclite.name" .) (include "etclite.namespace" .)) $host (eq $clients "https") }}
+{{- end }}
 ETCD_DATA_DIR: /var/lib/etclite/{{ .Values.dataDirectory }}
 ETCD_LISTEN_CLIENT_URLS: {{ $clients }}://0.0.0.0:2379
-ETCD_ADVERTISE_CLIENT_URLS: {{ $clients }}://{{ $host }}:2379
+ETCD_ADVERTISE_CLIENT_URLS: {{ $clients }}://{{ $clientsHost }}:2379
 ETCD_LISTEN_PEER_URLS: {{ $members }}://0.0.0.0:2380
 ETCD_INITIAL_ADVERTISE_PEER_URLS: {{ $members }}://{{ $host }}:2380
+{{- if $shared.url }}
+{{- $ca := printf "%ssslrootcert=/etc/etclite/shared-log-ca/ca.crt" (ternary "&" "?" (contains "?" $shared.url)) }}
+ETCD_SHARED_LOG: {{ print $shared.url (ternary $ca "" (ne $shared.caSecret "")) | quote }}
+{{- if $shared.passwordSecret }}
+ETCD_SHARED_LOG_PASSWORD_FILE: /etc/etclite/shared-log-password/password
+{{- end }}
+{{- else }}
 ETCD_INITIAL_CLUSTER_TOKEN: {{ .Values.initialClusterToken | default (printf "%s.%s" (include "etclite.namespace" .) (include "etclite.name" .)) | quote }}
+{{- end }}
 # Plain HTTP, so that the kubelet can run the probes when clients need a certificate.
 ETCD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
-{{- if eq .Values.initialClusterState "auto" }}
+{{- if and (eq .Values.initialClusterState "auto") (not $shared.url) }}
 # Not in the ConfigMap: switching to auto has to restart the members, or they could not admit new ones.
 ETCD_INITIAL_CLUSTER_STATE: auto
 {{- end }}
@@ -34,6 +49,9 @@ ETCD_PEER_CLIENT_CERT_AUTH: "true"
 # The certificate identifies a member, not its IP address: a restarted Pod has a new address, and DNS may return the old one for 30 s.
 ETCD_PEER_CERT_ALLOWED_HOSTNAME: {{ include "etclite.peerIdentity" . }}
 ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION: "true"
+{{- if $shared.url }}
+ETCD_PEER_SERVER_NAME: {{ include "etclite.peerIdentity" . }}
+{{- end }}
 {{- end }}
 {{- with .Values.backup }}
 # Backups are suspended during a restore, so that a slow member restores the same recovery point as the members that already run.
@@ -61,6 +79,9 @@ image: {{ include "etclite.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 env:
   - {name: ETCD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+  {{- if .Values.sharedLog.url }}
+  - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+  {{- end }}
   {{- range $name, $value := $settings }}
   {{- with $value }}
   - {name: {{ $name }}, value: {{ . | quote }}}
@@ -68,7 +89,9 @@ env:
   {{- end }}
   {{- with .Values.extraEnv }}{{ toYaml . | nindent 2 }}{{ end }}
 envFrom:
+  {{- if not .Values.sharedLog.url }}
   - configMapRef: {name: {{ include "etclite.name" . }}-cluster}
+  {{- end }}
   {{- with .Values.backup.s3.credentialsSecret }}
   - secretRef: {name: {{ . | quote }}}
   {{- end }}
@@ -88,6 +111,12 @@ volumeMounts:
   {{- end }}
   {{- if .Values.auth.rootPasswordSecret }}
   - {name: root-password, mountPath: /etc/etclite/root, readOnly: true}
+  {{- end }}
+  {{- if .Values.sharedLog.passwordSecret }}
+  - {name: shared-log-password, mountPath: /etc/etclite/shared-log-password, readOnly: true}
+  {{- end }}
+  {{- if .Values.sharedLog.caSecret }}
+  - {name: shared-log-ca, mountPath: /etc/etclite/shared-log-ca, readOnly: true}
   {{- end }}
   {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}

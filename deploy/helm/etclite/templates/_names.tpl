@@ -93,7 +93,7 @@ members' host names and may have the same issuer, so the chart's peer certificat
 
 {{/* The command that runs etcdctl in the first Pod, without a subcommand. It prompts for the root password if there is one. */}}
 {{- define "etclite.ctl" -}}
-kubectl exec {{ if .Values.auth.rootPasswordSecret }}-it {{ end }}--namespace {{ include "etclite.namespace" . }} {{ include "etclite.name" . }}-0 -- etcdctl
+kubectl exec {{ if .Values.auth.rootPasswordSecret }}-it {{ end }}--namespace {{ include "etclite.namespace" . }} {{ printf (ternary "deployment/%s" "%s-0" (ne .Values.sharedLog.url "")) (include "etclite.name" .) }} -- etcdctl
 {{- if include "etclite.clientsSecret" . }} --endpoints=https://localhost:2379 --cacert=/etc/etclite/clients/ca.crt
 {{- if .Values.tls.clients.requireCertificate }} --cert=/etc/etclite/clients/tls.crt --key=/etc/etclite/clients/tls.key{{ end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{/* Bootstrap settings. They are not in the Pod template, so that adding a member does not restart its peers. */}}
+{{- if not .Values.sharedLog.url }}
 {{- $name := printf "%s-cluster" (include "etclite.name" .) }}
 {{- $members := include "etclite.initialCluster" . }}
 {{- with (lookup "v1" "ConfigMap" (include "etclite.namespace" .) $name) }}
@@ -32,3 +33,4 @@ data:
   {{- if ne .Values.initialClusterState "auto" }}
   ETCD_INITIAL_CLUSTER_STATE: {{ .Values.initialClusterState }}
   {{- end }}
+{{- end }}

@@ -3,6 +3,17 @@
 {{- $global := .Values.global | default dict }}
 {{- $clientsSecret := include "etclite.clientsSecret" . }}
 {{- $membersSecret := include "etclite.membersSecret" . }}
+{{- $isShared := ne .Values.sharedLog.url "" }}
+{{- $hasVolumeClaims := and .Values.persistence.enabled (not $isShared) }}
+{{- if lookup "apps/v1" (ternary "StatefulSet" "Deployment" $isShared) (include "etclite.namespace" .) $name }}
+{{- fail "sharedLog.url cannot be added or removed after installation, because the data would not move; see docs/shared-log.md" }}
+{{- end }}
+{{- if and $isShared .Values.restore.enabled }}
+{{- fail "restore.enabled cannot be combined with sharedLog.url; load the data into the database first (see docs/shared-log.md)" }}
+{{- end }}
+{{- if and (not $isShared) (or .Values.sharedLog.passwordSecret .Values.sharedLog.caSecret) }}
+{{- fail "sharedLog.passwordSecret and sharedLog.caSecret require sharedLog.url" }}
+{{- end }}
 {{- if and .Values.tls.clients.requireCertificate (not $clientsSecret) }}
 {{- fail "tls.clients.requireCertificate: client certificates require TLS; also set tls.clients.secretName or tls.certManager.issuerRef" }}
 {{- end }}
@@ -11,15 +22,21 @@
 {{- $pullSecrets = append $pullSecrets (ternary (dict "name" .) . (kindIs "string" .)) | uniq }}
 {{- end }}
 apiVersion: apps/v1
-kind: StatefulSet
+kind: {{ ternary "Deployment" "StatefulSet" $isShared }}
 metadata:
   name: {{ $name }}
   {{- include "etclite.metadata" . | nindent 2 }}
 spec:
-  serviceName: {{ $name }}-members
   replicas: {{ .Values.replicas }}
+  {{- if $isShared }}
+  # A member stops only after its replacement has loaded the data.
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  {{- else }}
+  serviceName: {{ $name }}-members
   # Bootstrap needs all members at once. Updates still replace one Pod at a time.
   podManagementPolicy: Parallel
+  {{- end }}
   selector:
     matchLabels: {{- $selector | nindent 6 }}
   template:
@@ -100,7 +117,8 @@ spec:
             - {name: clients, containerPort: 2379}
             - {name: members, containerPort: 2380}
             - {name: metrics, containerPort: 2381}
-          # Replaying a long WAL can take minutes. A member that waits for its peers is live but not ready.
+          # Replaying a long WAL can take minutes. A member that waits for its peers or its database, or that
+          # loads a snapshot from the shared log, is live but not ready.
           startupProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 2
@@ -117,7 +135,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
       volumes:
-        {{- if not .Values.persistence.enabled }}
+        {{- if not $hasVolumeClaims }}
         - name: data
           emptyDir: {}
         {{- end }}
@@ -136,8 +154,22 @@ spec:
             defaultMode: 0440
             items: [{key: {{ $.Values.auth.rootPasswordKey }}, path: password}]
         {{- end }}
+        {{- with .Values.sharedLog.passwordSecret }}
+        - name: shared-log-password
+          secret:
+            secretName: {{ . }}
+            defaultMode: 0440
+            items: [{key: {{ $.Values.sharedLog.passwordKey | quote }}, path: password}]
+        {{- end }}
+        {{- with .Values.sharedLog.caSecret }}
+        - name: shared-log-ca
+          secret:
+            secretName: {{ . }}
+            defaultMode: 0440
+            items: [{key: {{ $.Values.sharedLog.caKey | quote }}, path: ca.crt}]
+        {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
-  {{- if .Values.persistence.enabled }}
+  {{- if $hasVolumeClaims }}
   volumeClaimTemplates:
     # The API server adds apiVersion and kind; without them here, Argo CD reports a permanent difference.
     - apiVersion: v1
