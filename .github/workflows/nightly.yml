@@ -20,6 +20,7 @@ jobs:
           - suite: accidents
           - suite: backup
           - suite: chart
+            apt: postgresql
           - suite: clients # includes browser and gateway
           - suite: conformance
           - suite: conformance --etcd-suite
@@ -50,6 +51,7 @@ jobs:
           - suite: power
             apt: fuse3
           - suite: readme
+            apt: postgresql
           - suite: sim --minutes 30
           - suite: sim --auto --minutes 10
           - suite: sim --bugs

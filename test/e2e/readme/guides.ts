@@ -163,7 +163,30 @@ ${page.write("src/test/java/GreetingTest.java", "class GreetingTest")}${page.wri
 ${page.take("mvn test")}`;
 }
 
+/** The test server already has the role and the database that the guide creates. */
+function sharedLog(page: CodeBlocks): string {
+  const script = `cp "$DATABASE_CA" db-ca.crt
+psql --host db.example.com --username postgres --command 'DROP DATABASE etclite' --command 'DROP ROLE etclite'
+${page.take("CREATE ROLE", "member list", "rm -r m1.etcd", "12379 etclite ctl get", "snapshot restore", "--force-new-cluster")}
+url="$url&schema=moved"
+start 3
+ETCDCTL_ENDPOINTS=127.0.0.1:32379 etclite ctl get greeting --print-value-only | sed 's/^/moved: /'`;
+  return script.replace("@db.example.com", "@127.0.0.1:'$PGPORT'").replaceAll("db.example.com", "127.0.0.1");
+}
+
 export const guides: readonly Document[] = [
+  {
+    path: "docs/shared-log.md",
+    workDir: "empty",
+    hasPostgres: true,
+    script: sharedLog,
+    expected: {
+      "both members are listed": /(?:^\w+, started, m[12], .*\n){2}/m,
+      "a member without data reads the write that it missed": /^ok\ngreeting\nhello again$/m,
+      "a member's cache becomes a Raft cluster": /^greeting\nhello again\nreplication\nraft$/m,
+      "a new log starts from the snapshot": /^moved: hello again$/m,
+    },
+  },
   {
     path: "docs/production.md",
     workDir: "empty",

@@ -13,6 +13,7 @@ import { exec, mustExec } from "../../support/exec.ts";
 import { httpGet } from "../../support/http.ts";
 import { repository } from "../../support/paths.ts";
 import { freePortNames, type PortNames, withPorts } from "../../support/port-names.ts";
+import { PostgresServer } from "../../support/postgres.ts";
 import { Report } from "../../support/report.ts";
 import { fetchBinary, node as newNode } from "../../support/runtimes.ts";
 import { commonOptions, scratchDir } from "../../support/scratch.ts";
@@ -58,11 +59,13 @@ async function runDocument(document: Document): Promise<void> {
   const dir = document.workDir === "clone" ? clone : join(scratch, basename(document.path, ".md"));
   mkdirSync(dir, { recursive: true });
   const server = document.hasServer && (await startServer(ports));
+  const postgres = document.hasPostgres && (await PostgresServer.start({ tls: true }));
   const node = document.needsNewNode && dirname(await fetchBinary(newNode));
   const path = [node, binaryDir, process.env["PATH"]].filter(Boolean).join(":");
   const run = new ScriptRun(scriptOf(document, ports), dir, {
     PATH: path,
     HOME: process.env["HOME"],
+    ...(postgres && { PGPORT: String(postgres.port), DATABASE_CA: postgres.caFile }),
     ETCDCTL_ENDPOINTS: `127.0.0.1:${ports.client}`,
     // etcdctl's default timeout of five seconds is too short for a busy test host.
     ETCDCTL_COMMAND_TIMEOUT: "30s",
@@ -84,6 +87,7 @@ async function runDocument(document: Document): Promise<void> {
   } finally {
     await run.end();
     if (server) await server.stop(5_000);
+    await postgres?.stop();
   }
 }
 
