@@ -88,8 +88,8 @@ export class PrimaryConnection {
     if (this.#pending >= pendingMax) {
       return Promise.reject(this.error(transient(`more than ${pendingMax} calls are waiting`)));
     }
-    this.#pending++;
-    const result = this.#queue.then(task);
+    // An idle connection sends at once, so that the server works while the caller applies the previous record.
+    const result = this.#pending++ === 0 ? task() : this.#queue.then(task);
     const done = () => this.#pending--;
     this.#queue = result.then(done, done);
     return result;
