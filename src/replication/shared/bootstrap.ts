@@ -20,7 +20,8 @@ import { decodeRecord, firstRecord } from "./record.ts";
 import { checkCluster, SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
 import { type DownloadOptions, downloadSnapshot, progressReporter } from "./snapshots.ts";
 
-const readBytesMax = 1024 * 1024;
+/** The response to a read is decoded in one event-loop iteration, which takes more than 10 ms for 1 MiB of small entries. */
+const readBytesMax = 256 * 1024;
 /** An idle member checks the store at this interval. */
 const idleMs = 10_000;
 /** A member that has never reached the store gives up after this long, because its URL may be wrong. */
