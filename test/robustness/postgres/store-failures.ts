@@ -161,7 +161,7 @@ const races: Checks = {
     const explain = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${logStatements(schema).read}`;
     for (const index of [1, 250_000, 500_000]) {
       type Row = { "QUERY PLAN": [{ Plan: Record<string, number> }] };
-      const { Plan: plan } = (await primary.sql<Row>(explain, [index, 500]))[0]!["QUERY PLAN"][0];
+      const { Plan: plan } = (await primary.sql<Row>(explain, [index, 500, false]))[0]!["QUERY PLAN"][0];
       const pages = plan["Shared Hit Blocks"]! + plan["Shared Read Blocks"]!;
       assert.ok(pages < 400, `a read of 50 records from ${index} touched ${pages} pages`);
     }
