@@ -4,17 +4,20 @@
  */
 import { spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, rmSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { connect } from "node:net";
+import { join } from "node:path";
 import { killOnExit, mustExec } from "../test/support/exec.ts";
 import { freePort } from "../test/support/ports.ts";
+import { postgresBinDir } from "../test/support/postgres.ts";
+import { eventually } from "../test/support/report.ts";
 import { buildGoBinary, tool } from "../test/support/tools.ts";
 import { type Context, withServer } from "./context.ts";
-import { Postgres, waitForPort } from "./postgres.ts";
+import { startPostgres, withDatabase } from "./postgres.ts";
 import { kineSubjects, type SubjectName } from "./results.ts";
 
 const [onSqlite, onPostgres] = kineSubjects;
 
-interface KubernetesResult {
+export interface KubernetesResult {
   readonly getsPerSecond: number;
   readonly listedPerSecond: number;
   readonly updatesPerSecond: number;
@@ -25,7 +28,7 @@ type Measure = (clientPort: number) => Promise<void>;
 
 export async function compareWithKine(context: Context): Promise<void> {
   const kine = await tool("kine");
-  const postgres = await Postgres.start(dirname(context.dir));
+  const postgres = postgresBinDir() === undefined ? undefined : await startPostgres(context);
   if (postgres === undefined) console.error("PostgreSQL is not installed; measuring kine on SQLite only");
   const runs: readonly (readonly [SubjectName, (measure: Measure) => Promise<void>])[] = [
     ...context.subjects.map((subject) => {
@@ -39,7 +42,7 @@ export async function compareWithKine(context: Context): Promise<void> {
           [
             onPostgres,
             async (measure: Measure) =>
-              withKine(context, kine, [`--endpoint=${postgres.newDatabase()}`], measure),
+              withDatabase(postgres, (url) => withKine(context, kine, [`--endpoint=${url}`], measure)),
           ] as const,
         ]),
   ];
@@ -77,7 +80,7 @@ async function measure(context: Context, name: SubjectName, clientPort: number):
 }
 
 /** Runs `measure` against a kine started in an empty directory. `extraFlags` can select another database. */
-async function withKine(
+export async function withKine(
   context: Context,
   binary: string,
   extraFlags: readonly string[],
@@ -94,11 +97,19 @@ async function withKine(
   killOnExit(child);
   const exited = new Promise((resolve) => child.once("exit", resolve));
   try {
-    await waitForPort(port);
+    await eventually("kine accepts connections", () => isListening(port), { intervalMs: 100 });
     await measure(port);
   } finally {
     child.kill("SIGKILL");
     await exited;
     rmSync(dir, { recursive: true, force: true });
   }
+}
+
+function isListening(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ port, host: "127.0.0.1" });
+    socket.once("connect", () => resolve(true)).once("error", () => resolve(false));
+    socket.once("connect", () => socket.destroy());
+  });
 }

@@ -4,8 +4,20 @@ import { type Cell, table } from "../test/support/table.ts";
 /** kine implements a subset of the etcd API on top of a SQL database. */
 export const kineSubjects = ["kine on SQLite", "kine on PostgreSQL"] as const;
 
+/** What one member on a shared log, which has the name "etclite", is compared with. The last two are clusters of two members. */
+export const sharedLogSubjects = [
+  kineSubjects[1],
+  "etclite on its WAL",
+  "leader of two",
+  "follower of two",
+] as const;
+
 /** The servers that a run can compare. "reference" is another build of etclite, which takes etcd's role. */
-export type SubjectName = "etcd" | "reference" | "etclite" | (typeof kineSubjects)[number];
+export type SubjectName =
+  | "etcd"
+  | "reference"
+  | "etclite"
+  | (typeof kineSubjects | typeof sharedLogSubjects)[number];
 
 export interface Metric {
   readonly title: string;
@@ -65,7 +77,7 @@ export class Results {
     return baseline !== undefined && value !== undefined && baseline > 0 ? value / baseline : undefined;
   }
 
-  /** Renders all metrics. The comparison with kine gets a separate table. */
+  /** Renders all metrics. The comparisons with kine and those of the shared log get separate tables. */
   markdown(): string {
     const render = (subjects: readonly SubjectName[], against: SubjectName, metrics: readonly Metric[]) => {
       const head = ["metric", ...subjects, `etclite / ${against}`, "goal", "met"];
@@ -92,6 +104,13 @@ export class Results {
         [this.baseline, ...kineSubjects, "etclite"],
         kine,
         all.filter(({ against }) => against === kine),
+      ),
+      ...sharedLogSubjects.flatMap((baseline) =>
+        render(
+          [...sharedLogSubjects, "etclite"],
+          baseline,
+          all.filter(({ against }) => against === baseline),
+        ),
       ),
     ].join("\n\n");
   }
@@ -122,7 +141,9 @@ export class Results {
       [this.baseline]: this.#summary(metric.title, this.baseline),
       ours: this.#summary(metric.title, "etclite"),
       ...(metric.against !== undefined &&
-        Object.fromEntries(kineSubjects.map((name) => [name, this.#summary(metric.title, name)]))),
+        Object.fromEntries(
+          [...kineSubjects, ...sharedLogSubjects].map((name) => [name, this.#summary(metric.title, name)]),
+        )),
     }));
   }
 

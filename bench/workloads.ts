@@ -14,6 +14,7 @@ import { disk } from "./disk.ts";
 import { floodedPuts } from "./floods.ts";
 import { compareWithKine } from "./kine.ts";
 import { million } from "./million.ts";
+import { sharedLog } from "./shared-log.ts";
 import { smallStore } from "./small.ts";
 import { idle, startup } from "./startup.ts";
 import { steady } from "./steady.ts";
@@ -48,6 +49,7 @@ export const workloads: readonly Workload[] = [
   { names: ["memory", "latency", "reads", "start"], run: million },
   { names: ["limits"], run: createsUpperBound },
   { names: ["kine"], run: compareWithKine },
+  { names: ["shared-log", "shared-log-puts", "shared-log-size", "shared-log-load"], run: sharedLog },
   { names: ["cluster"], run: clusterThroughput },
   { names: ["failover"], run: failover },
   { names: ["catchup"], run: catchup },

@@ -9,6 +9,7 @@
 //	load stream  -endpoint 127.0.0.1:2379 -keys 1000000      reads all keys with RangeStream
 //	load creates -endpoint 127.0.0.1:2379                    Kubernetes-style creates
 //	load kubernetes -endpoint 127.0.0.1:2379                 gets, lists, updates and watches of the created keys
+//	load serial  -endpoint 127.0.0.1:2379                    latency of updates and gets, one at a time
 //	load logins  -endpoint 127.0.0.1:2379 -logins 1000       paced puts during a flood of wrong passwords
 //	load steady  -endpoint 127.0.0.1:2379 -rate 5000         puts and gets at a fixed rate, with watches and compaction
 package main
@@ -30,7 +31,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fail("usage: load application|fill|database|overwrite|latency|reads|stream|creates|kubernetes|logins|steady [flags]")
+		fail("usage: load application|fill|database|overwrite|latency|reads|stream|creates|kubernetes|serial|logins|steady [flags]")
 	}
 	var result any
 	var err error
@@ -53,6 +54,8 @@ func main() {
 		result, err = creates(os.Args[2:])
 	case "kubernetes":
 		result, err = kubernetes(os.Args[2:])
+	case "serial":
+		result, err = serial(os.Args[2:])
 	case "logins":
 		result, err = logins(os.Args[2:])
 	case "steady":

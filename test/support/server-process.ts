@@ -166,6 +166,11 @@ export class ServerProcess {
     return this.#memory("VmRSS");
   }
 
+  /** The highest resident set size so far, in bytes (Linux only). */
+  peakResidentBytes(): number {
+    return this.#memory("VmHWM");
+  }
+
   /**
    * Resident bytes excluding file-backed pages, such as the binary's, which the kernel can evict (Linux
    * only).
