@@ -54,6 +54,7 @@ jobs:
             apt: postgresql
           - suite: sim --minutes 30
           - suite: sim --auto --minutes 10
+          - suite: sim --shared-log --minutes 10
           - suite: sim --bugs
           - suite: specification
           - suite: tls

@@ -15,6 +15,7 @@ const bunOnly = [
   "test/sim/bugs",
   "test/sim/etcd-bugs/",
   "test/sim/scenarios/snapshot",
+  "test/sim/shared/shared-simulation",
   "test/sim/simulation",
   "test/sim/trace/",
   "test/support/",
