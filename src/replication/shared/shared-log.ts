@@ -2,7 +2,7 @@
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
 import { type ConfState, type Entry, emptyConfState } from "../../codec/raftpb/entry.ts";
-import type { Message } from "../../codec/raftpb/message.ts";
+import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -25,6 +25,7 @@ import { PeerSet, type PeerSetOptions } from "../peer-set.ts";
 import { ProposalQueue } from "../proposal-queue.ts";
 import { Admission, type AdmissionOptions } from "./admission.ts";
 import { ConfirmedReads } from "./confirmed-reads.ts";
+import { problemOf } from "./forwarded-entries.ts";
 import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
 import { SharedLogReader } from "./log-reader.ts";
 import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
@@ -241,8 +242,17 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   receive(message: Message): void {
     if (this.#isStopped || message.to !== this.#machine.cluster.localId) return;
-    this.#node.step(message);
+    this.#node.step(message.type === MessageType.prop ? this.#withValidEntries(message) : message);
     this.#runSoon();
+  }
+
+  #withValidEntries(message: Message): Message {
+    const problems = message.entries.map(problemOf);
+    const error = problems.find((problem) => problem !== undefined);
+    if (error === undefined) return message;
+    const fields = { "remote-peer-id": formatId(message.from), error };
+    this.#options.logger.warn("dropped invalid proposals from a peer", fields);
+    return { ...message, entries: message.entries.filter((_, at) => problems[at] === undefined) };
   }
 
   async receiveSnapshot(): Promise<void> {
