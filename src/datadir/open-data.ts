@@ -8,7 +8,7 @@ import { join, resolve } from "node:path";
 import { openBackend } from "../backend/open.ts";
 import type { Config } from "../config/config.ts";
 import { memoryBudget } from "../config/memory-budget.ts";
-import type { RaftIndex, Term } from "../lib/ids.ts";
+import { type ClusterId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import type { LogFields, Logger } from "../lib/logger.ts";
 import { type DirLock, lockDir } from "../runtime/dir-lock.ts";
 import { nodeDisk } from "../runtime/disk.ts";
@@ -25,7 +25,7 @@ import { dataDisksOf } from "./data-disks.ts";
 import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
 import { databaseIn, isBeingAdopted, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
-import { checkLogKind, convertToRaft } from "./shared-log-marker.ts";
+import { checkLogKind, convertToRaft, writeMarker } from "./shared-log-marker.ts";
 import { rejectIncomplete } from "./staging.ts";
 import { openStoreSlots } from "./store-slots.ts";
 import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
@@ -56,15 +56,25 @@ export interface DataDir {
   close(): Promise<void>;
 }
 
+export interface OpenDataOptions {
+  readonly volume?: MemoryVolume | undefined;
+  readonly cacheOf?: ClusterId;
+}
+
 const passwordName = "root-password";
 
 /**
  * Creates, locks and opens the data directory, converting it first if etcd wrote it. Nothing is left open on
- * failure. With `--storage-backend memory`, the data is kept in `volume` if there is one.
+ * failure. With `--storage-backend memory`, the data is kept in `volume` if there is one. With `--shared-log`, a new
+ * directory is marked as a cache of the cluster `cacheOf`.
  * @throws Error if the directory is inaccessible, in use or incomplete, or if the WAL belongs to another data
  *   directory.
  */
-export async function openData(config: Config, logger: Logger, volume?: MemoryVolume): Promise<DataDir> {
+export async function openData(
+  config: Config,
+  logger: Logger,
+  { volume, cacheOf }: OpenDataOptions = {},
+): Promise<DataDir> {
   if (config.storageBackend === "memory") return openInMemory(logger, volume);
   const dir = resolve(config.dataDir);
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
@@ -75,14 +85,16 @@ export async function openData(config: Config, logger: Logger, volume?: MemoryVo
   const { paths, release } = await lockDataDir(dir, walDir, user, logger);
   let started: DiskSpaceMonitor | undefined;
   try {
-    await writeGuardFileOrWarn(join(dir, "member"), logger);
+    const memberDir = join(dir, "member");
+    await writeGuardFileOrWarn(memberDir, logger);
+    if (cacheOf !== undefined && !marker)
+      await writeMarker(memberDir, { clusterId: cacheOf, memberId: noMember });
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
     started = diskMonitor;
     await diskMonitor.start();
     const stores = await openStores(config, paths.stores, disks[0]!.reserveBytes);
-    const memberDir = join(dir, "member");
     if (marker && config.sharedLog === "") {
       await convertToRaft({ memberDir, walDir: paths.log }, marker, stores.current).catch(async (error) => {
         await closeStores(stores);

@@ -12,6 +12,8 @@ import { storedConfState } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
 import type { LostState } from "../replication/shared/restart-error.ts";
 import { nodeDisk } from "../runtime/disk.ts";
+import { exists } from "../runtime/exists.ts";
+import { randomU64 } from "../runtime/random.ts";
 import { walExists } from "../wal/open.ts";
 import { createWal } from "./create-wal.ts";
 import { resolveDataPaths } from "./data-paths.ts";
@@ -19,7 +21,7 @@ import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
 
 export interface SharedLogMarker {
   readonly clusterId: ClusterId;
-  /** The ID with which the member last joined. */
+  /** The ID with which the member last joined; `noMember` until it has chosen one. */
   readonly memberId: MemberId;
   /** Set from the discovery that the log has lost entries until the cluster has moved past them. */
   readonly lost?: LostState | undefined;
@@ -85,27 +87,33 @@ export async function checkLogKind(
         "to start a separate Raft cluster from the cached data",
     );
   }
-  const hasWal = await walExists((await resolveDataPaths(dir, undefined)).log);
-  if (!hasWal && !(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return marker;
+  const { log, stores } = await resolveDataPaths(dir, undefined);
+  // A cache is marked before its store is created. A Raft member's WAL may be elsewhere, in `--wal-dir`.
+  const isRaft = (await walExists(log)) || (marker === undefined && (await exists(join(stores, "store"))));
+  if (!isRaft && !(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return marker;
   throw new Error(
     `${dir} belongs to a Raft member, but --shared-log is set: use an empty data directory. To move the data, save a ` +
       "snapshot and load it with `etclite utl snapshot restore --shared-log URL`",
   );
 }
 
-/** Turns a marked data directory into that of a Raft member, by adding a WAL that starts at the store's position. */
+/**
+ * Turns a marked data directory into that of a Raft member, by adding a WAL that starts at the store's position. It gets a new
+ * cluster ID: the shared log still lists this member, and the heartbeats of its leader would depose the Raft leader.
+ */
 export async function convertToRaft(
   { memberDir, walDir }: { readonly memberDir: string; readonly walDir: string },
-  { clusterId, memberId }: SharedLogMarker,
+  { memberId }: SharedLogMarker,
   backend: Backend,
 ): Promise<void> {
   const { appliedIndex: index, appliedTerm: term } = backend.position;
   const confState = storedConfState(backend);
-  if (confState === undefined) throw new Error(`${memberDir} has not cached any data of its shared log yet`);
+  if (confState === undefined || memberId === noMember)
+    throw new Error(`${memberDir} has not cached any data of its shared log yet`);
   await backend.sync();
   if (!(await walExists(walDir))) {
     await createWal(walDir, {
-      metadata: encodeLogMetadata({ nodeId: memberId, clusterId }),
+      metadata: encodeLogMetadata({ nodeId: memberId, clusterId: (randomU64() || 1n) as ClusterId }),
       snapshot: { index, term, confState },
       entries: [],
       hardState: { term, vote: noMember, commit: index },

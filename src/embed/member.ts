@@ -117,7 +117,7 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
     return startOn(withMetrics, shared.data, { shared });
   }
   if (config.initialClusterState !== "auto")
-    return startOn(options, await openData(config, logger, options.faults?.volume));
+    return startOn(options, await openData(config, logger, { volume: options.faults?.volume }));
   const { startAuto } = await import("./auto/auto-host.ts");
   return startAuto(options, (data, auto) => startOn(options, data, { auto }));
 }

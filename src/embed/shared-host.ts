@@ -100,7 +100,7 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
     found.sharedMetrics.rebuilds[cause instanceof DivergedError ? "lostWrites" : "corruption"].inc();
     await discardData(options);
   }
-  const data = await openData(config, options.logger);
+  const data = await openData(config, options.logger, { cacheOf: found.clusterId });
   try {
     const files = await SnapshotDir.open({
       disk: nodeDisk,
