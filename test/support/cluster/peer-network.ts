@@ -87,7 +87,8 @@ export class PeerNetwork {
 class Link {
   readonly #network: PeerNetwork;
   readonly #to: string;
-  #from: string | undefined;
+  /** The dialer's member ID. Its name may be registered later. */
+  #fromId: string | undefined;
   #head = "";
   readonly #forward: Pipe;
   readonly #backward: Pipe;
@@ -110,17 +111,16 @@ class Link {
   }
 
   #identify(chunk: Buffer): void {
-    if (this.#from !== undefined || this.#head.length > headBytesMax) return;
+    if (this.#fromId !== undefined || this.#head.length > headBytesMax) return;
     this.#head += chunk.toString("latin1");
-    const id = headerPattern.exec(this.#head)?.[1];
-    if (id === undefined) return;
-    this.#from = this.#network.nameOf(id);
-    this.refresh();
+    this.#fromId = headerPattern.exec(this.#head)?.[1];
+    if (this.#fromId !== undefined) this.refresh();
   }
 
   refresh(): void {
-    const there = this.#network.cutOf(this.#from, this.#to);
-    const back = this.#network.cutOf(this.#to, this.#from);
+    const from = this.#fromId && this.#network.nameOf(this.#fromId);
+    const there = this.#network.cutOf(from, this.#to);
+    const back = this.#network.cutOf(this.#to, from);
     if (there === "reset" || back === "reset") {
       this.destroy();
       return;
