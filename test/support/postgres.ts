@@ -313,8 +313,14 @@ export class PostgresServer {
   }
 
   /** Starts a streaming standby. While a `synchronous` one is away, commits on this server wait. */
-  async addStandby({ synchronous }: { readonly synchronous: boolean }): Promise<PostgresServer> {
-    const standby = new PostgresServer(newDir(dirname(this.dir)), await freePort(), this.ca);
+  async addStandby({
+    synchronous,
+    port,
+  }: {
+    readonly synchronous: boolean;
+    readonly port?: number;
+  }): Promise<PostgresServer> {
+    const standby = new PostgresServer(newDir(dirname(this.dir)), port ?? (await freePort()), this.ca);
     const name = `standby${standby.port}`;
     const source = `host=127.0.0.1 port=${this.port} user=postgres sslmode=disable application_name=${name}`;
     const flags = ["--pgdata=data", "--checkpoint=fast", "--no-sync", "--wal-method=fetch"];

@@ -6,6 +6,13 @@ import { killAllPostgres } from "../../support/postgres.ts";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../../support/scratch.ts";
+import { memberErrors } from "./members/errors.ts";
+import { laggingStandby } from "./members/lagging.ts";
+import { connections, outages } from "./members/outages.ts";
+import { partitions } from "./members/partitions.ts";
+import { processFailures } from "./members/processes.ts";
+import { smoke } from "./members/smoke.ts";
+import { snapshots } from "./members/snapshots.ts";
 import { migrationByBackup } from "./migration/backups.ts";
 import { migrationBySnapshot } from "./migration/snapshots.ts";
 import { operations } from "./operations.ts";
@@ -26,6 +33,14 @@ const parts: Readonly<Record<string, Part>> = {
   "store/failover": storeFailovers,
   "migration/snapshots": (context) => migrationBySnapshot(context, options["etcd-dir"]),
   "migration/backups": migrationByBackup,
+  smoke,
+  "members/processes": processFailures,
+  "members/partitions": partitions,
+  "members/outages": outages,
+  "members/connections": connections,
+  "members/lagging": laggingStandby,
+  "members/snapshots": snapshots,
+  "members/errors": memberErrors,
 };
 
 const { values: options } = parseArgs({

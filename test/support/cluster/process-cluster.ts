@@ -19,6 +19,8 @@ export interface ClusterOptions {
   readonly network?: PeerNetwork;
   /** Additional keys for the YAML files. */
   readonly settings?: Settings;
+  /** Returns further keys for one member. */
+  readonly settingsFor?: ((name: string) => Promise<Settings>) | undefined;
   /** Alternative binaries by member name. Members are named `n1`, `n2` and so on. */
   readonly binaryOverrides?: ReadonlyMap<string, string>;
   /** Gives each member that runs the default binary a dedicated file system of this size. Requires root. */
@@ -132,7 +134,9 @@ export class ProcessCluster {
     for (let i = 0; i < options.size; i++) cluster.members.push(await cluster.newMember());
     await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
     await cluster.ready();
-    await cluster.learnIds();
+    // On a shared log, a member may become healthy before it has heard of the others.
+    const areListed = async () => options.size === 0 || (await cluster.learnIds()).length >= options.size;
+    await eventually("all members are listed", areListed);
     return cluster;
   }
 
@@ -165,7 +169,9 @@ export class ProcessCluster {
     state: "new" | "existing" = "new",
     more: Settings = {},
   ): Promise<void> {
-    await member.start(this.initialCluster, state, { ...this.#options.settings, ...more });
+    const { settings, settingsFor } = this.#options;
+    const own = await settingsFor?.(member.name);
+    await member.start(this.initialCluster, state, { ...settings, ...own, ...more });
   }
 
   async ready(timeoutMs = 60_000): Promise<void> {

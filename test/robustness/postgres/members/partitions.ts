@@ -1,0 +1,122 @@
+/** Members that are cut from each other or from the database. */
+import assert from "node:assert/strict";
+import { status } from "../../../support/cluster/calls.ts";
+import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
+import { GrpcError } from "../../../support/grpc-client.ts";
+import { eventually } from "../../../support/report.ts";
+import { get, isHealthy, outcomeOf, put, retried, sleep, Watch } from "./client.ts";
+import { type Check, partOf, type Scene } from "./scene.ts";
+
+const cutFromEachOther: Check = {
+  name: "members that are cut from each other keep their leader, and the follower reads and watches",
+  size: 2,
+  hasNetwork: true,
+  async run(scene) {
+    const [leader, follower] = await scene.roles();
+    const watch = await Watch.open(follower);
+    const { raftTerm } = await status(leader.url);
+    scene.network.cut(leader.name, follower.name, "hold");
+    scene.network.cut(follower.name, leader.name, "hold");
+    // Writes would also keep the follower from claiming, so the cluster is idle for three of its longest timeouts.
+    await sleep(6_000);
+    assert.equal(await isHealthy(follower), false);
+    for (const value of ["1", "2", "3"]) {
+      await put(leader, "key", value);
+      assert.equal(await get(follower, "key"), value);
+    }
+    await put(leader, "key", "4");
+    assert.deepEqual(await watch.until("key=4"), ["key=1", "key=2", "key=3", "key=4"]);
+    assert.equal((await status(follower.url)).raftTerm, raftTerm);
+    scene.network.healAll();
+    assert.deepEqual(await scene.agreedKeys(), { key: "4" });
+  },
+};
+
+/** Cuts `member` from the database while a write to it is in flight, and heals the cut after `other` has written. */
+async function cutFromLog(scene: Scene, member: ClusterMember, other: ClusterMember): Promise<void> {
+  await put(member, "key", "old");
+  const [strict, patient] = [await Watch.open(member, { requiresLeader: true }), await Watch.open(member)];
+  const links = scene.database.linksOf(member.name);
+  for (const link of links) link.cut();
+  const write = outcomeOf(put(member, "in flight", "1"));
+  await retried(() => put(other, "key", "new"));
+  const read = outcomeOf(get(member, "key"));
+  await eventually("the watch that requires a leader ends", () => strict.error !== undefined);
+  assert.equal(strict.error!.message, "etcdserver: no leader");
+  assert.equal(await isHealthy(member), false);
+  assert.equal(await isHealthy(other), true);
+  assert.equal(await get(member, "key", { serializable: true }), "old");
+  assert.ok((await read) instanceof GrpcError, "a linearizable read succeeded");
+  assert.ok((await write) instanceof GrpcError, "a write succeeded");
+  await Promise.all(links.map((link) => link.heal()));
+  await patient.until("key=new");
+}
+
+const leaderCutFromLog: Check = {
+  name: "a leader that is cut from the log is replaced, fails health and ends watches; its late append is shut out",
+  size: 2,
+  hasLinks: true,
+  async run(scene) {
+    const [leader, follower] = await scene.roles();
+    await cutFromLog(scene, leader, follower);
+    assert.deepEqual(await scene.agreedKeys(), { key: "new" });
+  },
+};
+
+const followerCutFromLog: Check = {
+  name: "a follower that is cut from the log fails health and ends watches, and the leader stays",
+  size: 2,
+  hasLinks: true,
+  async run(scene) {
+    const [leader, follower] = await scene.roles();
+    const { raftTerm } = await status(leader.url);
+    await cutFromLog(scene, follower, leader);
+    assert.equal((await scene.agreedKeys())["key"], "new");
+    assert.equal((await status(leader.url)).raftTerm, raftTerm);
+  },
+};
+
+const lateAppend: Check = {
+  name: "a lone member's append that arrives after its read saw nothing is shut out",
+  size: 1,
+  hasLinks: true,
+  async run(scene) {
+    const [member] = await scene.roles();
+    await put(member, "key", "1");
+    const links = scene.database.linksOf(member.name);
+    for (const link of links) link.inject("hold");
+    assert.ok((await outcomeOf(put(member, "late", "1"))) instanceof GrpcError);
+    assert.equal(await retried(() => get(member, "late")), undefined);
+    await Promise.all(links.map((link) => link.heal()));
+    assert.deepEqual(await scene.agreedKeys(), { key: "1" });
+  },
+};
+
+const deadLink: Check = {
+  name: "another member takes over although the leader's link died inside an append",
+  size: 2,
+  hasLinks: true,
+  async run(scene) {
+    const [leader, follower] = await scene.roles();
+    await put(leader, "before", "1");
+    const links = scene.database.linksOf(leader.name);
+    for (const link of links) link.inject("holdCommit");
+    const write = outcomeOf(put(leader, "uncommitted", "1"));
+    await scene.waitForBackend("backend_xid IS NOT NULL AND query LIKE '%INSERT INTO%'");
+    const startMs = performance.now();
+    await leader.kill();
+    await retried(() => put(follower, "after", "1"));
+    console.log(`writes resumed after ${Math.round(performance.now() - startMs)} ms`);
+    assert.ok((await write) instanceof GrpcError);
+    await Promise.all(links.map((link) => link.heal()));
+    assert.deepEqual(await scene.agreedKeys(), { before: "1", after: "1" });
+  },
+};
+
+export const partitions = partOf([
+  cutFromEachOther,
+  leaderCutFromLog,
+  followerCutFromLog,
+  lateAppend,
+  deadLink,
+]);

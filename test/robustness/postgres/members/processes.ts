@@ -1,0 +1,171 @@
+/** Members that are killed, paused, restarted or corrupted while the database works. */
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { memberList, status } from "../../../support/cluster/calls.ts";
+import { ClusterMember } from "../../../support/cluster/process-cluster.ts";
+import { GrpcError } from "../../../support/grpc-client.ts";
+import { freePort } from "../../../support/ports.ts";
+import { withTimeout } from "../../../support/report.ts";
+import { get, outcomeOf, put, retried, sleep } from "./client.ts";
+import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";
+
+const leaderKilled: Check = {
+  name: "writes resume within 3 s of a kill of the leader",
+  size: 3,
+  async run(scene) {
+    const written: Record<string, string> = {};
+    const timesMs: number[] = [];
+    for (let round = 0; round < 8; round++) {
+      const [leader, follower] = await scene.roles();
+      await retried(() => put(leader, `before${round}`, "1"));
+      const startMs = performance.now();
+      await leader.kill();
+      await retried(() => put(follower, `after${round}`, "1"));
+      timesMs.push(Math.round(performance.now() - startMs));
+      Object.assign(written, { [`before${round}`]: "1", [`after${round}`]: "1" });
+      // The last two kills leave a single member.
+      if (round < 6) await scene.start(leader);
+      else scene.cluster.members.splice(scene.cluster.members.indexOf(leader), 1);
+    }
+    console.log(`ms from each kill to the next acknowledged write: ${timesMs.join(", ")}`);
+    assert.ok(Math.max(...timesMs) < 3_000);
+    assert.deepEqual(await scene.agreedKeys(), written);
+  },
+};
+
+const loneMemberReplaced: Check = {
+  name: "a lone member that is paused, replaced and woken serves no stale read, and exits",
+  size: 1,
+  async run(scene) {
+    const old = scene.cluster.members.pop()!;
+    await put(old, "key", "old");
+    const { memberId } = await status(old.url);
+    old.pause();
+    try {
+      const peerPort = await freePort();
+      const address = { name: old.name, clientPort: await freePort(), peerPort, advertisedPort: peerPort };
+      const replacement = new ClusterMember(old.binary, join(scene.dir, "replacement"), address);
+      scene.cluster.members.push(replacement);
+      await scene.start(replacement);
+      await put(replacement, "key", "new");
+      // These requests wait in the sockets, so the member finds them as soon as it wakes.
+      const reads = Array.from({ length: 10 }, () => outcomeOf(get(old, "key")));
+      const write = outcomeOf(put(old, "key", "from the old process"));
+      await sleep(200);
+      old.resume();
+      for (const read of await Promise.all(reads))
+        assert.ok(read === "new" || read instanceof GrpcError, `read ${read}`);
+      assert.ok((await write) instanceof GrpcError);
+      assert.equal((await withTimeout(old.server!.exited, 30_000, "the exit")).status, 1);
+      assert.match(old.server!.log(), /has replaced member/);
+      assert.deepEqual(
+        (await memberList(replacement.url)).map(({ id }) => id),
+        [memberId],
+      );
+      assert.deepEqual(await scene.agreedKeys(), { key: "new" });
+    } finally {
+      await old.kill();
+    }
+  },
+};
+
+const loneMemberJoined: Check = {
+  name: "a lone member that is paused while another joins reads the new value when it wakes",
+  size: 1,
+  async run(scene) {
+    const [old] = await scene.roles();
+    await put(old, "key", "old");
+    old.pause();
+    await put(await scene.start(), "key", "new");
+    const reads = Array.from({ length: 10 }, () => get(old, "key"));
+    await sleep(200);
+    old.resume();
+    assert.deepEqual(new Set(await Promise.all(reads)), new Set(["new"]));
+    assert.deepEqual(await scene.agreedKeys(), { key: "new" });
+  },
+};
+
+/** Writes through `members`, four calls at a time each, while `action` runs. Rejects if a write fails. */
+async function whileWriting(
+  members: readonly ClusterMember[],
+  latenciesMs: Map<string, number>,
+  action: () => Promise<unknown>,
+): Promise<void> {
+  let isDone = false;
+  const write = async (member: ClusterMember) => {
+    while (!isDone) {
+      const [key, startMs] = [`key${latenciesMs.size}`, performance.now()];
+      latenciesMs.set(key, 0);
+      await put(member, key, "1");
+      latenciesMs.set(key, performance.now() - startMs);
+      await sleep(5);
+    }
+  };
+  const writing = Promise.all(members.flatMap((member) => [1, 2, 3, 4].map(() => write(member))));
+  await Promise.race([writing, action()]).finally(() => {
+    isDone = true;
+  });
+  await writing;
+}
+
+const rollingRestart: Check = {
+  name: "a graceful rolling restart fails no write to the other members",
+  size: 3,
+  async run(scene) {
+    const latenciesMs = new Map<string, number>();
+    for (let round = 0; round < 9; round++) {
+      const [leader, follower] = await scene.roles();
+      const member = round % 3 === 2 ? follower : leader;
+      const others = scene.cluster.members.filter((other) => other !== member);
+      await whileWriting(others, latenciesMs, async () => {
+        await sleep(100);
+        await member.server!.stop();
+        await scene.start(member);
+      });
+    }
+    console.log(
+      `${latenciesMs.size} writes; the slowest took ${Math.round(Math.max(...latenciesMs.values()))} ms`,
+    );
+    assert.deepEqual(Object.keys(await scene.agreedKeys()).sort(), [...latenciesMs.keys()].sort());
+  },
+};
+
+/** Changes the database file of a stopped member, and asserts that the member then serves the right data. */
+async function corruptCache(scene: Scene, corrupt: (file: Buffer) => void): Promise<void> {
+  const [member] = await scene.roles();
+  const written = Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`key${n}`, `<value ${n}>`]));
+  for (const [key, value] of Object.entries(written)) await put(member, key, value);
+  await member.server!.stop();
+  const path = join(member.dataDir, "member", "store", "store.db");
+  const file = readFileSync(path);
+  corrupt(file);
+  writeFileSync(path, file);
+  await scene.start(member);
+  for (const [key, value] of Object.entries(written))
+    assert.equal(await retried(() => get(member, key)), value);
+  assert.deepEqual(await scene.agreedKeys(), written);
+  assert.equal(quarantinesOf(member).length, 1);
+}
+
+export const processFailures = partOf([
+  leaderKilled,
+  loneMemberReplaced,
+  loneMemberJoined,
+  rollingRestart,
+  {
+    name: "a cache with a corrupt header is rebuilt at startup",
+    size: 1,
+    run: (scene) => corruptCache(scene, (file) => file.fill(0xaa, 0, 4096)),
+  },
+  {
+    name: "a cache with a corrupt value is rebuilt, and the value is never served",
+    size: 1,
+    run: (scene) =>
+      corruptCache(scene, (file) => {
+        assert.ok(file.includes("<value 25>"));
+        for (let at = file.indexOf("<value 25>"); at >= 0; at = file.indexOf("<value 25>"))
+          file.write("!", at);
+      }),
+  },
+]);

@@ -1,0 +1,151 @@
+/** Gives each check its own database and member processes. */
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { hashKv } from "../../../support/cluster/calls.ts";
+import { PeerNetwork } from "../../../support/cluster/peer-network.ts";
+import {
+  type ClusterMember,
+  ProcessCluster,
+  type Settings,
+} from "../../../support/cluster/process-cluster.ts";
+import { SharedDatabase, type SharedDatabaseOptions } from "../../../support/cluster/shared-database.ts";
+import { eventually, withTimeout } from "../../../support/report.ts";
+import { readAll } from "../../faults/read-all.ts";
+import type { Part } from "../part.ts";
+import { put, retried } from "./client.ts";
+
+export interface Check extends SharedDatabaseOptions {
+  readonly name: string;
+  /** The number of members at the start. */
+  readonly size: number;
+  /** Whether peer traffic passes through `Scene.network`. */
+  readonly hasNetwork?: boolean;
+  run(scene: Scene): Promise<void>;
+}
+
+const checkTimeoutMs = 300_000;
+/** Only the recovery from lost writes takes the revision this high. */
+export const jumpedRevision = 1_000_000_000;
+
+export class Scene {
+  readonly database: SharedDatabase;
+  readonly cluster: ProcessCluster;
+  readonly network: PeerNetwork;
+  readonly dir: string;
+
+  constructor(database: SharedDatabase, cluster: ProcessCluster, network: PeerNetwork, dir: string) {
+    this.database = database;
+    this.cluster = cluster;
+    this.network = network;
+    this.dir = dir;
+  }
+
+  /** Returns the leader and then the followers. With fewer than three members, ignore the rest of the tuple. */
+  async roles(): Promise<[ClusterMember, ClusterMember, ClusterMember]> {
+    const leader = await this.cluster.waitForLeader();
+    const followers = this.cluster.members.filter((member) => member !== leader);
+    return [leader, followers[0]!, followers[1]!];
+  }
+
+  /** Starts a member, by default a new one without data, and waits until it is healthy. */
+  async start(member?: ClusterMember, settings: Settings = {}): Promise<ClusterMember> {
+    const started = member ?? (await this.cluster.newMember());
+    if (member === undefined) this.cluster.members.push(started);
+    await this.cluster.startMember(started, "new", settings);
+    await started.server!.ready(60_000, 10);
+    return started;
+  }
+
+  /** Runs a script as the superuser on a connection that stays open, and returns that connection. */
+  async hold(script: string): Promise<{ query(text: string): Promise<unknown> }> {
+    const client = await this.database.primary.connect();
+    await client.query(script);
+    return client;
+  }
+
+  /** The process IDs of the members' backends on the primary that match a condition on pg_stat_activity. */
+  async backends(condition: string): Promise<number[]> {
+    const text = `SELECT pid FROM pg_stat_activity WHERE application_name = 'etclite:etclite' AND ${condition}`;
+    return (await this.database.primary.sql<{ pid: number }>(text)).map(({ pid }) => pid);
+  }
+
+  waitForBackend(condition: string): Promise<void> {
+    const exists = async () => (await this.backends(condition)).length > 0;
+    return eventually(`a backend has ${condition}`, exists, { intervalMs: 50 });
+  }
+
+  /** Evaluates a numeric expression on the primary. */
+  async select(expression: string): Promise<number> {
+    const [row] = await this.database.primary.sql(`SELECT (${expression}) AS value`);
+    return Number(row!["value"]);
+  }
+
+  /**
+   * Asserts that each running member accepts a write and that all have the same history, and returns the other keys.
+   * Unless `hasLostWrites`, also asserts that no member has reacted to a loss.
+   */
+  async agreedKeys({ hasLostWrites = false } = {}): Promise<Record<string, string>> {
+    const members = this.cluster.members.filter(({ isUp }) => isUp);
+    let revision = 0;
+    for (const member of members) revision = await retried(() => put(member, "probe", member.name));
+    assert.equal(revision > jumpedRevision, hasLostWrites, `the revision is ${revision}`);
+    const states = await Promise.all(
+      members.map(async ({ url }) => {
+        const { rows } = await retried(() => readAll(url, revision));
+        return { rows, hash: await hashKv(url, revision) };
+      }),
+    );
+    for (const { rows, hash } of states) {
+      assert.equal(hash, states[0]!.hash, "HashKV differs");
+      assert.ok(JSON.stringify(rows) === JSON.stringify(states[0]!.rows), "the keys differ");
+    }
+    return Object.fromEntries(
+      states[0]!.rows.flatMap(({ key, value }) => (key === "probe" ? [] : [[key, value]])),
+    );
+  }
+}
+
+/** The directories into which a member has moved unusable data. */
+export const quarantinesOf = ({ dataDir }: ClusterMember): string[] =>
+  readdirSync(join(dataDir, "member"))
+    .filter((name) => name.startsWith("lost-"))
+    .map((name) => join(dataDir, "member", name));
+
+export function partOf(checks: readonly Check[]): Part {
+  return async ({ report, binary, dir }) => {
+    for (const [number, check] of checks.entries()) {
+      await report.check(
+        check.name,
+        () => runCheck(check, binary(), join(dir, `${number}`)),
+        2 * checkTimeoutMs,
+      );
+    }
+  };
+}
+
+async function runCheck(check: Check, binary: string, dir: string): Promise<void> {
+  const database = await SharedDatabase.start(check);
+  const network = new PeerNetwork();
+  let cluster: ProcessCluster | undefined;
+  try {
+    cluster = await ProcessCluster.start({
+      binary,
+      dir,
+      size: check.size,
+      ...(check.hasNetwork && { network }),
+      settingsFor: (name) => database.settingsFor(name),
+    });
+    await withTimeout(check.run(new Scene(database, cluster, network, dir)), checkTimeoutMs, "the check");
+    for (const { name, server } of cluster.members) {
+      // A member that has exited by itself would otherwise just be left out of `agreedKeys`.
+      assert.ok(!server?.exit?.status, `${name} has exited with status ${server?.exit?.status}`);
+    }
+  } catch (cause) {
+    for (const { name, server } of cluster?.members ?? []) console.log(`${name}:\n${server?.logTail(10)}`);
+    throw cause;
+  } finally {
+    await cluster?.close();
+    await database.close();
+  }
+}
