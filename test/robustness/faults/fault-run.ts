@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { compact, hashKv, status } from "../../support/cluster/calls.ts";
 import { PeerNetwork } from "../../support/cluster/peer-network.ts";
 import { ProcessCluster, type Settings } from "../../support/cluster/process-cluster.ts";
+import type { SharedDatabase } from "../../support/cluster/shared-database.ts";
 import { Random } from "../../support/random.ts";
 import { eventually } from "../../support/report.ts";
 import { BulkClient, type Counts, RegisterClient } from "./clients.ts";
@@ -26,6 +27,8 @@ export interface FaultRunOptions {
   readonly settings?: Settings;
   /** Whether peer traffic passes through proxies that can partition it. Defaults to true. */
   readonly hasNetwork?: boolean;
+  /** Runs the members on a shared log in this database, which must have links. */
+  readonly database?: SharedDatabase | undefined;
   readonly onHistory?: OnHistory;
   readonly log: (line: string) => void;
 }
@@ -77,13 +80,14 @@ export class FaultRun {
 
   async run(): Promise<FaultRunReport> {
     const { binary, dir, snapshotCount = defaultSnapshotCount } = this.#options;
-    const { settings, hasNetwork = true } = this.#options;
+    const { settings, database, hasNetwork = true } = this.#options;
     const network = new PeerNetwork();
     const cluster = await ProcessCluster.start({
       binary,
       dir: join(dir, "members"),
       size: 3,
       ...(hasNetwork && { network }),
+      settingsFor: database && ((name) => database.settingsFor(name)),
       settings: {
         ...settings,
         "snapshot-count": snapshotCount,
@@ -98,14 +102,14 @@ export class FaultRun {
   }
 
   async #with(cluster: ProcessCluster, network: PeerNetwork): Promise<FaultRunReport> {
-    const { log, nemesis } = this.#options;
+    const { log, nemesis, database } = this.#options;
     const fromMs = performance.now();
     const clients = this.#clients(cluster);
     const running = clients.map((client) => client.run());
     const watchers = this.#watchers(cluster);
     for (const watcher of watchers) void watcher.run();
     const stopCompacting = this.#compactPeriodically(cluster, watchers);
-    const faults = nemesis({ cluster, network, random: this.#random.fork(), log });
+    const faults = nemesis({ cluster, network, database, random: this.#random.fork(), log });
     try {
       await this.#orFailure(faults.run());
       log("calm");

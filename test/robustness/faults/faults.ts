@@ -1,14 +1,19 @@
-/** Seeded fault injection: kills, pauses, network partitions and full disks, several at a time. */
+/** Seeded fault injection: kills, pauses, network partitions, full disks and database faults, several at a time. */
+import { rmSync } from "node:fs";
 import type { CutKind, PeerNetwork } from "../../support/cluster/peer-network.ts";
 import type { ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import type { SharedDatabase } from "../../support/cluster/shared-database.ts";
 import type { SmallDisk } from "../../support/cluster/small-disk.ts";
 import type { Random } from "../../support/random.ts";
 import { describeExit } from "../../support/server-process.ts";
+import { DatabaseFaults } from "./database-faults.ts";
 
 /** The cluster and network into which faults are injected. */
 export interface NemesisContext {
   readonly cluster: ProcessCluster;
   readonly network: PeerNetwork;
+  /** Set if the members use a shared log. */
+  readonly database?: SharedDatabase | undefined;
   readonly random: Random;
   readonly log: (line: string) => void;
 }
@@ -45,7 +50,10 @@ const exitWithinMs = 1_500;
  */
 const leftBytesMax = 64 * 1024;
 
-/** An interval during which a majority of members were running and connected in both directions. */
+/**
+ * An interval during which a majority of members were running and connected in both directions. On a shared log, one
+ * running member that can reach the database is enough.
+ */
 export interface QuorumTime {
   readonly fromMs: number;
   toMs: number;
@@ -55,6 +63,7 @@ export class Faults implements Nemesis {
   readonly #options: NemesisContext;
   readonly #minutes: number;
   readonly #required: readonly RegExp[];
+  readonly #databaseFaults: DatabaseFaults | undefined;
   readonly counts = new Map<string, number>();
   readonly quorumTimes: QuorumTime[] = [];
   #active: Active[] = [];
@@ -65,6 +74,7 @@ export class Faults implements Nemesis {
     this.#required = required;
     this.#options = options;
     this.#minutes = minutes;
+    this.#databaseFaults = options.database && new DatabaseFaults(options.database, options.random);
   }
 
   /** Injects and heals faults until the run ends. */
@@ -113,6 +123,11 @@ export class Faults implements Nemesis {
       this.#noteQuorum();
       return;
     }
+    if (this.#databaseFaults && random.chance(0.4)) {
+      await this.#injectSharedLogFault(victim, this.#databaseFaults);
+      this.#noteQuorum();
+      return;
+    }
     const roll = random.below(cluster.members.length > 1 ? 100 : partitionRollMin);
     const kind: CutKind = random.chance(0.6) ? "hold" : "reset";
     if (roll < 22) await this.#kill([victim], "kill");
@@ -123,6 +138,16 @@ export class Faults implements Nemesis {
     else if (roll < 85) this.#cutPair(victim, kind);
     else this.#cutOneWay(victim);
     this.#noteQuorum();
+  }
+
+  async #injectSharedLogFault(victim: ClusterMember, faults: DatabaseFaults): Promise<void> {
+    if (this.#options.random.chance(0.15)) {
+      await this.#kill([victim], "kill and wipe");
+      rmSync(victim.dataDir, { recursive: true, force: true });
+      return;
+    }
+    const fault = await faults.inject(victim.name);
+    if (fault) this.#add(fault.kind, undefined, 8_000, fault.heal);
   }
 
   /**
@@ -236,7 +261,9 @@ export class Faults implements Nemesis {
     const serving = cluster.members.filter((member) => member.isServing);
     const joined = (a: ClusterMember, b: ClusterMember) => a === b || network.isConnected(a.name, b.name);
     const isQuorum = serving.some(
-      (member) => serving.filter((other) => joined(member, other)).length * 2 > cluster.members.length,
+      (member) =>
+        this.#databaseFaults?.isAvailableTo(member.name) ??
+        serving.filter((other) => joined(member, other)).length * 2 > cluster.members.length,
     );
     const last = this.quorumTimes.at(-1);
     const nowMs = performance.now();

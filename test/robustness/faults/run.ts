@@ -4,6 +4,7 @@
  */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
+import { SharedDatabase } from "../../support/cluster/shared-database.ts";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
@@ -21,10 +22,12 @@ const { options, binary, dir } = setUpSuite(
     minutes: { type: "string", default: "10" },
     seed: { type: "string" },
     only: { type: "string", default: "lost-majority,faults" },
+    "shared-log": { type: "boolean", default: false },
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --only LIST     any of lost-majority,faults
   --minutes N     duration of fault injection (default 10)
+  --shared-log    runs the members on PostgreSQL, adds database faults, and omits lost-majority
   --seed S        reproduces a run's random choices, but not its timing
   --verbose, -v   logs each fault`,
 );
@@ -38,20 +41,24 @@ const parts = options.only.split(",");
 const report = new Report();
 console.log(`seed ${seed}`);
 
-if (parts.includes("lost-majority")) {
+if (parts.includes("lost-majority") && !options["shared-log"]) {
   const name = "the survivor of a lost majority recovers as a single member and grows back to three";
   await report.check(name, () => lostMajority(binary, join(dir, "lost-majority")), 180_000);
 }
 if (parts.includes("faults")) {
   const minutes = Number(options.minutes);
-  const nemesis = (stage: NemesisContext) => new Faults(stage, minutes);
+  const database = options["shared-log"] ? await SharedDatabase.start({ hasLinks: true }) : undefined;
+  const required = database ? [/^failover/, /^database link/] : [];
+  const nemesis = (stage: NemesisContext) => new Faults(stage, minutes, required);
   const histories = join(dir, "histories.jsonl");
   const onHistory: OnHistory = (calls) => appendFileSync(histories, `${JSON.stringify(calls)}\n`);
   await report.check(
     `${minutes} minutes of faults violate no guarantee`,
-    async () => printReport(await new FaultRun({ binary, dir, seed, nemesis, onHistory, log }).run()),
+    async () =>
+      printReport(await new FaultRun({ binary, dir, seed, nemesis, database, onHistory, log }).run()),
     minutes * 60_000 + 600_000,
   );
+  await database?.close();
   await report.check("porcupine agrees", () => checkWithPorcupine(histories), 3_600_000);
 }
 report.finish();
