@@ -24,6 +24,8 @@ jobs:
           - suite: clients # includes browser and gateway
           - suite: conformance
           - suite: conformance --etcd-suite
+          - suite: conformance --etcd-suite --shared-log
+            apt: postgresql
           - suite: conformance --etcd-e2e
           - suite: crash
             apt: strace
@@ -33,6 +35,8 @@ jobs:
             release: true
           - suite: differential --minutes 10
           - suite: faults --minutes 30
+          - suite: faults --shared-log --minutes 30
+            apt: postgresql
           - suite: fuzz
           - suite: growth
           - suite: image
@@ -48,6 +52,8 @@ jobs:
             release: true
           - suite: package
           - suite: peers
+          - suite: postgres
+            apt: postgresql pgbouncer
           - suite: power
             apt: fuse3
           - suite: readme

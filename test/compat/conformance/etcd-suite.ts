@@ -30,6 +30,8 @@ interface Options {
   readonly dir: string;
   readonly report: Report;
   readonly expectedFile: string;
+  /** Overrides `expectedFile`: the tests and subtests that must fail, each with its reason. Their siblings must not. */
+  readonly failures: Readonly<Record<string, string>>;
   /** Selects the tests to run; all by default. */
   readonly run: RegExp;
   /** Binaries to use as etcdctl and etcdutl; etcd's own by default. */
@@ -66,9 +68,12 @@ export async function runEtcdSuite(options: Options): Promise<void> {
     for (const [, label] of run.stdout.matchAll(/^ +--- (PASS|SKIP|FAIL): /gm))
       subtests[verdictByLabel[label!]!]++;
     const seconds = ((performance.now() - started) / 1000).toFixed(1);
-    const want = expected.get(name)?.want ?? "pass";
+    const failures = Object.keys(options.failures).filter((path) => isWithin(path, name));
+    const want = failures.length > 0 ? "fail" : (expected.get(name)?.want ?? "pass");
+    const surprises = failures.length > 0 ? unexpectedVerdicts(run.stdout, failures) : [];
     rows.push([name, verdict, want, seconds]);
-    if (verdict === want || want === "any" || options.update)
+    if (surprises.length > 0) options.report.fail(name, surprises.join("\n"));
+    else if (verdict === want || want === "any" || options.update)
       options.report.pass(name, `${verdict} (${seconds} s)`);
     else options.report.fail(name, `expected ${want}, got ${verdict}\n${tail(run.stdout + run.stderr)}`);
   }
@@ -110,6 +115,28 @@ async function prepare(options: Options, fixtures: string): Promise<TestLayout> 
 function verdictOf(name: string, output: string): Verdict {
   const line = new RegExp(`^--- (PASS|SKIP|FAIL): ${name} `, "m").exec(output);
   return verdictByLabel[line?.[1] ?? "FAIL"]!;
+}
+
+const isWithin = (path: string, parent: string): boolean => `${path}/`.startsWith(`${parent}/`);
+
+/** Describes each difference between the innermost tests that failed and those within `failures`. */
+function unexpectedVerdicts(output: string, failures: readonly string[]): string[] {
+  const all = [...output.matchAll(/^ *--- (PASS|SKIP|FAIL): (\S+) /gm)].map(([, label, path]) => ({
+    path: path!,
+    verdict: verdictByLabel[label!]!,
+  }));
+  const innermost = all.filter(({ path }) => !all.some((other) => other.path.startsWith(`${path}/`)));
+  const isListed = (path: string) => failures.some((failure) => isWithin(path, failure));
+  return [
+    ...innermost
+      .filter(({ path, verdict }) => verdict === (isListed(path) ? "pass" : "fail"))
+      .map(({ path, verdict }) => `${path}: unexpected ${verdict}`),
+    ...failures
+      .filter(
+        (failure) => !innermost.some(({ path, verdict }) => verdict === "fail" && isWithin(path, failure)),
+      )
+      .map((failure) => `${failure}: listed as a failure, but reported none`),
+  ];
 }
 
 interface Expectation {

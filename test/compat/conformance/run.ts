@@ -2,10 +2,12 @@
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { repository } from "../../support/paths.ts";
+import { killAllPostgres } from "../../support/postgres.ts";
 import { Report } from "../../support/report.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { runEtcdSuite } from "./etcd-suite.ts";
 import { runH2spec } from "./h2spec.ts";
+import { sharedLogFailures, wrapWithSharedLog } from "./shared-log.ts";
 
 const { options, binary, dir } = setUpSuite(
   "conformance",
@@ -13,6 +15,7 @@ const { options, binary, dir } = setUpSuite(
     h2spec: { type: "boolean", default: false },
     "etcd-suite": { type: "boolean", default: false },
     "etcd-e2e": { type: "boolean", default: false },
+    "shared-log": { type: "boolean", default: false },
     allow: { type: "string" },
     strict: { type: "boolean", default: false },
     run: { type: "string", default: "." },
@@ -26,12 +29,18 @@ const { options, binary, dir } = setUpSuite(
   --strict        h2spec's strict cases too
   --etcd-suite    etcd's own tests/common
   --etcd-e2e      etcd's own tests/e2e
+  --shared-log    with --etcd-suite: every cluster keeps its log in PostgreSQL
   --run REGEX     which of those tests
   --update        write their verdicts to expected.txt, or to expected-e2e.txt
   --etcdctl PATH, --etcdutl PATH   binaries to use instead of etcd's own
   --own-ctl       also use the server binary as etcdctl and etcdutl`,
 );
 
+const hasSharedLog = options["shared-log"];
+if (hasSharedLog && (!options["etcd-suite"] || options["etcd-e2e"] || options.update)) {
+  console.error("--shared-log needs --etcd-suite, and cannot be combined with --etcd-e2e or --update");
+  process.exit(2);
+}
 const clientBinary = (named: string | undefined) =>
   named === undefined ? (options["own-ctl"] ? binary : undefined) : resolve(named);
 const report = new Report();
@@ -47,7 +56,8 @@ if (options.h2spec || suites.length === 0) {
 for (const { suite, expected } of suites) {
   await runEtcdSuite({
     suite,
-    binary,
+    binary: hasSharedLog ? await wrapWithSharedLog(binary, dir) : binary,
+    failures: hasSharedLog ? sharedLogFailures : {},
     dir,
     report,
     expectedFile: join(repository, "test", "compat", "conformance", expected),
@@ -57,4 +67,5 @@ for (const { suite, expected } of suites) {
     update: options.update,
   });
 }
+await killAllPostgres();
 report.finish();
