@@ -45,6 +45,7 @@ export async function runMember(options: RunOptions): Promise<void> {
         return await supervise(member, options, stopRequested);
       } catch (error) {
         if (!isReplaceable(config, error)) throw error;
+        releaseFrames(error);
         lost = error;
       }
     }
@@ -58,6 +59,11 @@ export async function runMember(options: RunOptions): Promise<void> {
     reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
     await serveHalted(options, error, stopRequested);
   }
+}
+
+/** Until its stack is formatted, an error in V8 retains the receivers of its frames, and through them the stopped server. */
+function releaseFrames(error: unknown): void {
+  for (let next = error; next instanceof Error; next = next.cause) void next.stack;
 }
 
 const isReplaceable = (config: Config, error: unknown): error is Error =>
