@@ -84,8 +84,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #appliedTerm = 0 as Term;
   /** Since when the state machine has applied backpressure. */
   #pausedSinceMs: number | undefined;
-  /** When the latest warning about the current outage of the store was logged. */
-  #warnedMs: number | undefined;
+  /** A success does not reset this time: on a full disk, reads succeed between the failing appends. */
+  #nextWarningMs = Number.NEGATIVE_INFINITY;
+  /** Whether the current outage of the store has been logged. */
+  #hasWarned = false;
   /** Called on each change of the leader. */
   readonly #leaderWatchers = new Set<() => void>();
   #tickTimer: Timer | undefined;
@@ -367,8 +369,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     const failed = (error: Error) => this.#run(() => this.#callFailed(error));
     const completed = (input: () => void) =>
       this.#run(() => {
-        if (this.#warnedMs !== undefined) this.#options.logger.info("the shared log is available again");
-        this.#warnedMs = undefined;
+        if (this.#hasWarned) this.#options.logger.info("the shared log is available again");
+        this.#hasWarned = false;
         input();
       });
     if (call.kind === "read") {
@@ -396,8 +398,9 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     if (!(error instanceof LogStoreError)) throw error;
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (this.#warnedMs === undefined || nowMs - this.#warnedMs >= warnIntervalMs) {
-      this.#warnedMs = nowMs;
+    if (nowMs >= this.#nextWarningMs) {
+      this.#nextWarningMs = nowMs + warnIntervalMs;
+      this.#hasWarned = true;
       logger.warn("the shared log is unavailable; retrying", { error: error.message });
     }
     this.#node.callFailed();

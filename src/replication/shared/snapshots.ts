@@ -2,6 +2,7 @@
 
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
 import { noBytes } from "../../codec/raftpb/message.ts";
+import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
@@ -34,7 +35,7 @@ export async function* partsOf(
 
 export interface SnapshotUploaderOptions {
   readonly store: LogStore;
-  readonly machine: Pick<StateMachine, "snapshot" | "scheduler">;
+  readonly machine: Pick<StateMachine, "snapshot" | "scheduler" | "alarms">;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<SharedLogMetrics, "leader" | "snapshotFailures">;
@@ -98,6 +99,8 @@ export class SnapshotUploader {
 
   async #upload(): Promise<void> {
     const { store, machine, clock, logger } = this.#options;
+    // The leader's data may be the wrong copy. After two snapshots of it, the log could no longer rebuild the right one.
+    if (machine.alarms.has(AlarmType.CORRUPT)) throw new Error("the CORRUPT alarm is active");
     const startMs = clock.monotonicMs();
     const reader = { isCancelled: () => this.#isStopped, onAborted: () => {}, keepsLeaseTimes: true };
     const { position, totalBytes, chunks, close } = await machine.snapshot(reader);

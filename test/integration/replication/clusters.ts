@@ -4,6 +4,7 @@ import type { Message } from "../../../src/codec/raftpb/message.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { FakeClock } from "../../../src/lib/testing/fake-clock.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
+import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { initialMembers } from "../../../src/replication/initial-members.ts";
 import { MemoryLog } from "../../../src/replication/memory/memory-log.ts";
 import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
@@ -125,13 +126,15 @@ export const localLogs: Readonly<Record<string, () => Promise<TestCluster>>> = {
 };
 
 /** Each member keeps about 5 kB of the log in memory, and reads older entries from the store. */
-export function sharedLog(): Promise<TestCluster> {
+export function sharedLog(
+  database: Pick<MemoryDatabase, "connect"> = new MemoryDatabase(),
+  logger = silentLogger,
+): Promise<TestCluster> {
   const clock = new FakeClock();
   const { logs, send } = createNetwork(clock);
-  const database = new MemoryDatabase();
   const create: CreateServer = async (defaults, firstRandom) => {
     let random: bigint = firstRandom;
-    const options = { ...defaults, store: database.connect(), random64: () => random++ };
+    const options = { ...defaults, logger, store: database.connect(), random64: () => random++ };
     const clusterId = await findCluster(options.store, undefined, options);
     const prepared = await prepareMember({
       ...options,
