@@ -4,15 +4,15 @@ import { join } from "node:path";
 import { PostgresServer } from "../../support/postgres.ts";
 
 const noMemberAdd = "members join by starting with the same --shared-log, so MemberAdd is rejected";
+const noQuorumCheck = "a removal endangers no quorum, so it is not rejected as unhealthy";
 
 /** The reason for each test or subtest that must fail, with all of its own subtests. */
 export const sharedLogFailures: Readonly<Record<string, string>> = {
   TestAuthMemberAdd: noMemberAdd,
   TestMemberAdd: noMemberAdd,
   "TestKVGetNoQuorum/Linearizable": "one of three members is enough, so the read succeeds",
-  "TestMemberRemove/StrictReconfigCheck/NoWaitForQuorum": "there is no quorum that a removal could endanger",
-  "TestMemberRemove/StrictReconfigCheck/WaitForQuorum/NoTLS":
-    "the log outlives its last member, so that member can be removed",
+  "TestMemberRemove/StrictReconfigCheck/NoWaitForQuorum/PeerTLS_and_ClientTLS": noQuorumCheck,
+  "TestMemberRemove/StrictReconfigCheck/NoWaitForQuorum/PeerAutoTLS_and_ClientAutoTLS": noQuorumCheck,
 };
 
 /**
