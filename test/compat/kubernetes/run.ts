@@ -111,6 +111,7 @@ if (only.includes("storage")) {
   const program = sharedLog ? sharedLogWrapper(binary, sharedLog, dir) : binary;
   await storageTests({ binary: program, newReport, run: options.run });
 }
+await sharedLog?.stop();
 
 const total = new Report();
 total.addAll(reports);
