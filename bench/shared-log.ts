@@ -11,7 +11,7 @@ import { type KubernetesResult, withKine } from "./kine.ts";
 import type { Percentiles } from "./million.ts";
 import { startPostgres, withDatabase } from "./postgres.ts";
 import { type Metric, type SubjectName, sharedLogSubjects } from "./results.ts";
-import { requestsPerSecond } from "./throughput.ts";
+import { requestsPerSecond, revision } from "./throughput.ts";
 
 const [onPostgres, onWal, atLeader, atFollower] = sharedLogSubjects;
 
@@ -141,13 +141,13 @@ async function puts(
   results.add({ ...metric, title: "shared log: gets, 10 x 100" }, subject, gets);
 }
 
-/** Overwrites keys at a fixed rate, with compaction, and samples the size of the log. */
+/** Overwrites keys, with compaction, and samples the size of the log. */
 async function logSize({ postgres, minutes, results }: Bench, member: ServerProcess): Promise<void> {
-  const [valueBytes, putsPerSecond] = [50_000, 100];
-  const running = load<Record<"puts" | "gets", Percentiles>>(
+  const valueBytes = 50_000;
+  const running = load(
     "steady",
     ...["-endpoint", `127.0.0.1:${member.clientPort}`, "-keys", 1_000, "-value-bytes", valueBytes],
-    ...["-rate", 2 * putsPerSecond, "-during", `${minutes}m`, "-compact", "2s"],
+    ...["-connections", 1, "-streams", 4, "-during", `${minutes}m`, "-compact", "2s"],
   );
   const samples: { readonly records: number; readonly table: number; readonly database: number }[] = [];
   do {
@@ -158,7 +158,7 @@ async function logSize({ postgres, minutes, results }: Bench, member: ServerProc
   } while ((await Promise.race([running, sleep(2_000)])) === undefined);
   const add = (title: string, unit: string, value: number) =>
     results.add({ title: `shared log under continuous writes: ${title}`, unit }, "etclite", value);
-  add("values written", "MiB", mebibytes(valueBytes * putsPerSecond * 60 * minutes));
+  add("values written", "MiB", mebibytes(valueBytes * (await revision(member))));
   const half = Math.ceil(samples.length / 2);
   for (const [name, part] of Object.entries({ first: samples.slice(0, half), second: samples.slice(half) })) {
     const peak = (of: keyof (typeof samples)[number]) =>
@@ -167,10 +167,7 @@ async function logSize({ postgres, minutes, results }: Bench, member: ServerProc
     add(`peak of the log table's files, ${name} half`, "MiB", peak("table"));
     add(`peak of the database's files, ${name} half`, "MiB", peak("database"));
   }
-  const { puts, gets } = await running;
   add("snapshots uploaded", "count", member.log().split("uploaded snapshot").length - 1);
-  add("put latency, p99", "ms", puts.p99Ms);
-  add("get latency, p99", "ms", gets.p99Ms);
   add("ticks delayed by more than 16 ms", "%", await lateTicksPercent(member));
 }
 
