@@ -174,6 +174,25 @@ const races: Checks = {
       [[], [12_000]],
     );
   },
+
+  async "new records reuse the space of trimmed ones, without autovacuum"(scene) {
+    const { primary, schema } = scene;
+    const insert = (from: number, to: number) =>
+      primary.sql(
+        `INSERT INTO ${schema}.log SELECT n, n, 1, '0123456789' FROM generate_series(${from}, ${to}) n`,
+      );
+    const tableBytes = async () =>
+      (await primary.sql<{ bytes: number }>(`SELECT pg_relation_size('${schema}.log')::float8 AS bytes`))[0]!
+        .bytes;
+    await primary.sql(`ALTER TABLE ${schema}.log SET (autovacuum_enabled = false)`);
+    await insert(14, 20_000);
+    const store = await scene.open();
+    for (const index of [19_000, 20_000]) await store.putSnapshot(testSnapshot(positionAt(index)));
+    await store.trim();
+    const before = await tableBytes();
+    await insert(20_001, 30_000);
+    assert.equal(await tableBytes(), before);
+  },
 };
 
 const lostConnections: Checks = {

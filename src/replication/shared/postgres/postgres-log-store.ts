@@ -7,7 +7,7 @@ import type { LogRead, LogRecord, LogStore, LogSummary, NewSnapshot, StoredSnaps
 import { checkSchema, type SchemaState } from "./check-schema.ts";
 import { permanent, transient } from "./failures.ts";
 import { type ConnectionOptions, type Outcome, PrimaryConnection, type Query } from "./primary-connection.ts";
-import { logStatements, schemaStatements, snapshotStatements, trimStatements } from "./statements.ts";
+import { logStatements, schemaStatements, snapshotStatements, trimStatements, vacuum } from "./statements.ts";
 
 interface ReadRow {
   readonly id: string | null;
@@ -117,6 +117,8 @@ export class PostgresLogStore implements LogStore {
 
   async trim(): Promise<void> {
     for (const statement of trimStatements(this.#schema)) await this.#deleteAll(statement, []);
+    // If this fails, for example because the role does not own the tables, autovacuum reclaims the space later.
+    await this.#connection.bulkQuery(vacuum(this.#schema)).catch(() => {});
   }
 
   close(): Promise<void> {

@@ -119,6 +119,12 @@ export function trimStatements(schema: string): string[] {
   return [records, snapshots, deleteParts(schema, `last_index < ${bound}`)];
 }
 
+/**
+ * Makes the space of trimmed rows reusable. Autovacuum is throttled, and falls behind continuous writes. Truncating the files
+ * would take a lock that blocks appends.
+ */
+export const vacuum = (schema: string): string => `VACUUM (TRUNCATE false) "${schema}".log, "${schema}".part`;
+
 /** The statements that create a schema's log, and that identify it. */
 export function schemaStatements(schema: string) {
   const name = `"${schema}"`;
