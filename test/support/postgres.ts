@@ -41,19 +41,19 @@ export interface PostgresOptions {
 export function postgresBinDir(): string | undefined {
   const debian = "/usr/lib/postgresql";
   const versions = existsSync(debian) ? readdirSync(debian).sort((a, b) => Number(b) - Number(a)) : [];
-  const initdb = findProgram("initdb", ...versions.map((version) => join(debian, version, "bin")));
+  const initdb = findBinary("initdb", ...versions.map((version) => join(debian, version, "bin")));
   return initdb && dirname(realpathSync(initdb));
 }
 
 /** The path of `pgbouncer`, or undefined if it is not installed. */
-export const pgBouncerPath = (): string | undefined => findProgram("pgbouncer", "/usr/sbin");
+export const pgBouncerPath = (): string | undefined => findBinary("pgbouncer", "/usr/sbin");
 
-function findProgram(name: string, ...otherDirs: readonly string[]): string | undefined {
+function findBinary(name: string, ...otherDirs: readonly string[]): string | undefined {
   const dirs = [...(process.env["PATH"] ?? "").split(delimiter), ...otherDirs];
   return dirs.map((dir) => join(dir, name)).find((path) => existsSync(path));
 }
 
-function postgresProgram(name: string): string {
+function postgresBinary(name: string): string {
   const dir = postgresBinDir();
   if (dir !== undefined) return join(dir, name);
   throw new Error("initdb was not found: install the package postgresql, or add its bin directory to PATH");
@@ -74,8 +74,8 @@ const nobody = process.getuid?.() === 0 ? 65_534 : undefined;
 
 function unprivileged(...command: readonly string[]): [string, string[]] {
   const prefix = nobody ? ["setpriv", `--reuid=${nobody}`, `--regid=${nobody}`, "--clear-groups"] : [];
-  const [program, ...args] = [...prefix, ...command];
-  return [program!, args];
+  const [binary, ...args] = [...prefix, ...command];
+  return [binary!, args];
 }
 
 const runIn = (cwd: string, ...command: readonly string[]) =>
@@ -98,7 +98,7 @@ let template: Promise<string> | undefined;
 async function initTemplate(): Promise<string> {
   const dir = newDir();
   const flags = ["--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync"];
-  await runIn(dir, postgresProgram("initdb"), ...flags, "data");
+  await runIn(dir, postgresBinary("initdb"), ...flags, "data");
   return join(dir, "data");
 }
 
@@ -324,7 +324,7 @@ export class PostgresServer {
     const name = `standby${standby.port}`;
     const source = `host=127.0.0.1 port=${this.port} user=postgres sslmode=disable application_name=${name}`;
     const flags = ["--pgdata=data", "--checkpoint=fast", "--no-sync", "--wal-method=fetch"];
-    await runIn(standby.dir, postgresProgram("pg_basebackup"), `--dbname=${source}`, ...flags);
+    await runIn(standby.dir, postgresBinary("pg_basebackup"), `--dbname=${source}`, ...flags);
     standby.#appendSettings({ primary_conninfo: source, synchronous_standby_names: "" });
     writePrivate(join(standby.dir, "data", "standby.signal"), "");
     await standby.restart();
@@ -374,7 +374,7 @@ export class PostgresServer {
   async restart(): Promise<void> {
     await this.stop();
     const flags = ["-D", "data", "-k", this.dir, "-p", String(this.port)];
-    this.#daemon = new Daemon(this.dir, postgresProgram("postgres"), ...flags);
+    this.#daemon = new Daemon(this.dir, postgresBinary("postgres"), ...flags);
     await this.#daemon.ready(() => this.#administer("SELECT"));
   }
 
@@ -403,8 +403,8 @@ export interface PgBouncer {
  * @throws Error that names the package to install if PgBouncer is missing.
  */
 export async function startPgBouncer(server: PostgresServer): Promise<PgBouncer> {
-  const program = pgBouncerPath();
-  if (program === undefined) throw new Error("pgbouncer was not found: install the package pgbouncer");
+  const binary = pgBouncerPath();
+  if (binary === undefined) throw new Error("pgbouncer was not found: install the package pgbouncer");
   const dir = newDir();
   const port = await freePort();
   writePrivate(join(dir, "users"), `"${owner}" "${ownerPassword}"\n`);
@@ -421,7 +421,7 @@ export async function startPgBouncer(server: PostgresServer): Promise<PgBouncer>
     "server_round_robin = 1",
   ];
   writePrivate(join(dir, "pgbouncer.ini"), `${lines.join("\n")}\n`);
-  const daemon = new Daemon(dir, program, "pgbouncer.ini");
+  const daemon = new Daemon(dir, binary, "pgbouncer.ini");
   await daemon.ready(() => queryOnce(connectTo(port, owner, owner), "SELECT"));
   return { port, kill: () => daemon.kill() };
 }

@@ -1,4 +1,4 @@
-/** Membership on a shared log. The member list only tells members where their peers are, so no change needs a quorum. */
+/** Membership on a shared log. The member list only holds the addresses of peers, so no change needs a quorum. */
 
 import type { ConfChange } from "../../codec/conf-change.ts";
 import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
@@ -15,7 +15,7 @@ import { emptyEntry } from "./record.ts";
 /** How a process enters the member list. */
 export interface JoinPlan {
   readonly id: MemberId;
-  /** The ID of the change that lists this process. It tells the process from others with the same member ID. */
+  /** The ID of the change that lists this process. It distinguishes the process from others with the same member ID. */
   readonly changeId: bigint;
   readonly entries: readonly Entry[];
 }

@@ -78,7 +78,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   readonly #admission: Admission;
   readonly #snapshots: SnapshotUploader;
   readonly #peerSet: PeerSet;
-  /** The leader and term that the listener was last told of. */
+  /** The leader and term that the listener was last notified of. */
   #status: { readonly leader: MemberId; readonly term: Term; readonly sinceMs: number };
   /** The latest term whose first entry is applied. */
   #appliedTerm = 0 as Term;

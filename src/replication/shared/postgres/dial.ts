@@ -33,7 +33,7 @@ export function readSettingFile(name: string, path: string): Promise<string> {
   });
 }
 
-/** Returns a socket that is ready for the startup message. The certificate files are read anew, so they can be rotated. */
+/** Returns a socket that is ready for the startup message. The certificate files are read each time, so they can be rotated. */
 export async function dial(url: PostgresUrl, endpoint: Endpoint, signal: AbortSignal): Promise<Socket> {
   const { host, port, address } = endpoint;
   const tls = address === undefined || url.sslMode === "disable" ? undefined : await tlsOptions(url, host);
