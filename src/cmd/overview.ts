@@ -32,6 +32,7 @@ Common server flags:
   --data-dir DIR               Path to the data directory (default: default.etcd)
   --listen-client-urls URL     URLs to listen on for clients (default: http://localhost:2379)
   --advertise-client-urls URL  URLs to advertise to clients; required with --listen-client-urls
+  --shared-log URL             Keep the replicated log in PostgreSQL instead of running Raft
   --config-file FILE           YAML configuration file to use instead of flags
 
 Where a help text says "etcdctl" or "etcdutl", use "etclite ctl" or "etclite utl".
