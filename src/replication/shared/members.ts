@@ -7,7 +7,14 @@ import { EtcdError } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { type Cluster, ConfChangeType } from "../../membership/cluster.ts";
-import { fromUtf8, type Member, memberFromJson, memberToJson, utf8 } from "../../membership/member.ts";
+import {
+  compareIds,
+  fromUtf8,
+  type Member,
+  memberFromJson,
+  memberToJson,
+  utf8,
+} from "../../membership/member.ts";
 import type { Proposals } from "../../state/apply/proposal.ts";
 import { notOnSharedLog, type Reconfiguration } from "../log.ts";
 import { emptyEntry } from "./record.ts";
@@ -75,7 +82,7 @@ export function foldMembers(cluster: Cluster, entry: Entry): void {
 export function idsAfter(cluster: Cluster, { type, nodeId }: ConfChange): MemberId[] {
   const others = cluster.members().flatMap(({ id }) => (id === nodeId ? [] : id));
   const isListed = nodeId !== noMember && type !== ConfChangeType.removeNode;
-  return (isListed ? [...others, nodeId] : others).sort((a, b) => (a < b ? -1 : 1));
+  return (isListed ? [...others, nodeId] : others).sort(compareIds);
 }
 
 export interface SharedMembersOptions {
