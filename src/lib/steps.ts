@@ -27,3 +27,12 @@ export function finish<T>(steps: DiskSteps<T>): T {
     if (next.done) return next.value;
   }
 }
+
+/** Runs steps to completion and waits for their promises. For offline tools, which need not yield to other work. */
+export async function finishAsync<T>(steps: DiskSteps<T>): Promise<T> {
+  for (;;) {
+    const { done, value } = steps.next();
+    if (done) return value;
+    if (value !== undefined) await value;
+  }
+}

@@ -10,7 +10,7 @@ import { writeDatabase } from "../bbolt/write-database.ts";
 import type { LogPosition } from "../codec/raftpb/entry.ts";
 import type { ClusterId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
-import { type DiskSteps, finish } from "../lib/steps.ts";
+import { finish, finishAsync } from "../lib/steps.ts";
 import { confStateKey, metaBucket } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
 import { firstTerm } from "../replication/initial-members.ts";
@@ -84,11 +84,11 @@ async function upload(backend: Backend, store: LogStore, logger: Logger): Promis
   const position = await leaveCluster(backend);
   const { revision, compactRevision } = backend.position;
   const buckets = bucketsAt(backend, revision, finish(copyPlainBuckets(backend)));
-  const plan = await toPromise(planDatabase(buckets));
+  const plan = await finishAsync(planDatabase(buckets));
   const report = progressReporter({ clock: systemClock, logger });
   async function* parts(): AsyncGenerator<Uint8Array> {
     let bytes = 0;
-    for await (const part of partsOf(writeDatabase(buckets, plan), { toPromise })) {
+    for await (const part of partsOf(writeDatabase(buckets, plan), { toPromise: finishAsync })) {
       yield part;
       bytes += part.length;
       const percent = Math.floor((100 * bytes) / plan.bytes);
@@ -123,12 +123,4 @@ async function leaveCluster(backend: Backend): Promise<LogPosition> {
     compactRevision,
   });
   return { index, term };
-}
-
-async function toPromise<T>(steps: DiskSteps<T>): Promise<T> {
-  for (;;) {
-    const { done, value } = steps.next();
-    if (done) return value;
-    if (value !== undefined) await value;
-  }
 }

@@ -3,11 +3,11 @@ import { createHash } from "node:crypto";
 import { type FileHandle, link, open, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { BucketSource } from "../../bbolt/database-source.ts";
-import { type DatabasePlan, planDatabase } from "../../bbolt/plan-database.ts";
+import { planDatabase } from "../../bbolt/plan-database.ts";
 import { writeDatabase } from "../../bbolt/write-database.ts";
 import { freeOnDisk, spareBytes } from "../../datadir/import-space.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
-import { isPause } from "../../lib/steps.ts";
+import { finishAsync, isPause } from "../../lib/steps.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 import { goFileError } from "../exit-codes.ts";
@@ -44,7 +44,7 @@ async function rejectExisting(path: string): Promise<void> {
 }
 
 async function fill(file: FileHandle, part: string, buckets: readonly BucketSource[]): Promise<number> {
-  const plan = await planOf(buckets);
+  const plan = await finishAsync(planDatabase(buckets));
   const free = await freeOnDisk(dirname(part));
   if (free < plan.bytes + spareBytes) {
     throw new Error(
@@ -65,14 +65,6 @@ async function fill(file: FileHandle, part: string, buckets: readonly BucketSour
   await file.writeFile(hash.digest()).catch(writeFailed);
   await file.sync().catch(writeFailed);
   return plan.bytes + hashBytes;
-}
-
-async function planOf(buckets: readonly BucketSource[]): Promise<DatabasePlan> {
-  for (const steps = planDatabase(buckets); ; ) {
-    const step = steps.next();
-    if (step.done) return step.value;
-    await step.value;
-  }
 }
 
 /** Unlike a rename, a hard link fails if `path` has been created in the meantime. Some file systems have none. */
