@@ -7,6 +7,7 @@ import { join, resolve } from "node:path";
 import type { Backend } from "../backend/backend.ts";
 import { encodeLogMetadata } from "../codec/log-metadata.ts";
 import type { Config } from "../config/config.ts";
+import { replaceFile } from "../lib/disk.ts";
 import { type ClusterId, type MemberId, noMember } from "../lib/ids.ts";
 import { storedConfState } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
@@ -27,7 +28,8 @@ export interface SharedLogMarker {
   readonly lost?: LostState | undefined;
 }
 
-const pathIn = (memberDir: string): string => join(memberDir, "shared-log.json");
+const fileName = "shared-log.json";
+const pathIn = (memberDir: string): string => join(memberDir, fileName);
 
 /**
  * Resolves to undefined if the directory is not marked.
@@ -56,18 +58,8 @@ export async function writeMarker(
   memberDir: string,
   { clusterId, memberId, lost }: SharedLogMarker,
 ): Promise<void> {
-  const path = pathIn(memberDir);
-  const text = `${JSON.stringify({ clusterId: formatId(clusterId), memberId: formatId(memberId), lost })}\n`;
-  await rm(`${path}.tmp`, { force: true });
-  const file = await nodeDisk.open(`${path}.tmp`, "create");
-  try {
-    await file.write(Buffer.from(text), 0);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await nodeDisk.rename(`${path}.tmp`, path);
-  await nodeDisk.syncDir(memberDir);
+  const stored = { clusterId: formatId(clusterId), memberId: formatId(memberId), lost };
+  await replaceFile(nodeDisk, memberDir, fileName, `${JSON.stringify(stored)}\n`);
 }
 
 /**

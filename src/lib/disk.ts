@@ -46,3 +46,16 @@ export interface DiskFile {
   truncate(sizeBytes: number): Promise<void>;
   close(): Promise<void>;
 }
+
+/** Atomically replaces the file `name` in `dir` with `text`. The result is durable when this resolves. */
+export async function replaceFile(disk: Disk, dir: string, name: string, text: string): Promise<void> {
+  const path = `${dir}/${name}`;
+  const file = await disk.open(`${path}.tmp`, "create");
+  try {
+    await file.writeDurably(new TextEncoder().encode(text), 0);
+  } finally {
+    await file.close();
+  }
+  await disk.rename(`${path}.tmp`, path);
+  await disk.syncDir(dir);
+}

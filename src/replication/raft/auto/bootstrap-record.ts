@@ -1,5 +1,5 @@
 /** What `--initial-cluster-state auto` stores in a data directory. */
-import type { Disk } from "../../../lib/disk.ts";
+import { type Disk, replaceFile } from "../../../lib/disk.ts";
 import type { BootstrapDecision } from "./protocol.ts";
 
 export interface BootstrapRecord {
@@ -72,15 +72,7 @@ export class RecordFile implements RecordStore {
       refusal: record.rejection,
       yielded: record.hasYielded,
     };
-    const path = `${this.#dir}/${fileName}`;
-    const file = await disk.open(`${path}.tmp`, "create");
-    try {
-      await file.writeDurably(new TextEncoder().encode(`${JSON.stringify(stored)}\n`), 0);
-    } finally {
-      await file.close();
-    }
-    await disk.rename(`${path}.tmp`, path);
-    await disk.syncDir(this.#dir);
+    await replaceFile(disk, this.#dir, fileName, `${JSON.stringify(stored)}\n`);
     return record;
   }
 }
