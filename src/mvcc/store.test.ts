@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CompareResult, type RangeRequest } from "../codec/kv.ts";
+import { GrpcCode } from "../errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision } from "../lib/ids.ts";
 import { finish } from "../lib/steps.ts";
 import type { CacheLimits } from "./overlay/layers.ts";
 import { MvccStore } from "./store.ts";
+import { storeFixture } from "./testing/fixture.ts";
 import { PlainBackend } from "./testing/plain-backend.ts";
 import {
   bytes,
@@ -349,13 +351,64 @@ describe("compaction", () => {
     assert.equal(store.oldestReadRevision, store.revision, "the pin is released afterwards");
   });
 
-  it("can expire reads that block it", () => {
+  it("fails an expired read only if it compacts that read's revision", () => {
+    const { backend, store, put, compact, flush } = storeFixture();
+    for (let i = 0; i < 600; i++) put(`k${i}`);
+    flush();
+    put("k0");
+    const [older, current] = [store.revision - 1, 0].map((revision) => {
+      const steps = store.range(rangeRequest("k", "l", { revision }));
+      steps.next();
+      return steps;
+    });
+    compact(store.revision);
+    flush();
+    store.expireReads(store.revision);
+    assert.equal(store.oldestReadRevision, store.revision);
+    void backend.compact(store.revision);
+    assert.throws(() => finish(older!), /compacted/);
+    assert.equal(finish(current!).count, 600);
+  });
+
+  it("does not fail a listing of a lease's keys", () => {
+    const { store, put, compact, flush } = storeFixture([leaseId(5)]);
+    for (let i = 0; i < 600; i++) put(`k${i}`, "", { lease: leaseId(5) });
+    flush();
+    const steps = store.keysOfLease(leaseId(5));
+    steps.next();
+    put("other");
+    compact(store.revision);
+    assert.equal(finish(steps).length, 600);
+  });
+
+  it("is not the reason given to a read that a snapshot interrupts", () => {
     const { store, put } = setUp();
     for (let i = 0; i < 600; i++) put(`k${i}`);
     const steps = store.range(rangeRequest("k", "l"));
     steps.next();
-    store.expireReads((store.revision + 1) as Revision);
-    assert.throws(() => finish(steps), /compacted/);
+    store.pins.close();
+    assert.throws(() => finish(steps), { code: GrpcCode.unavailable });
+  });
+
+  it("does not change a count in a transaction that writes", () => {
+    const { backend, store, put, remove, compact, flush, next } = storeFixture();
+    for (let i = 0; i < 3000; i++) put(`k${1000 + i}`);
+    flush();
+    remove("k1000", "k3500");
+    const { revision } = store;
+    compact(revision);
+    for (let i = 0; i < 1100; i++) put("other");
+    backend.writeNow(store.seal()!);
+    const success = [ops.range("k", "l", { countOnly: true, revision }), ops.put("other")];
+    const steps = store.applyTxn(txnRequest({ success }), next(), term);
+    steps.next();
+    store.dropSealed();
+    void backend.compact(revision);
+    assert.deepEqual(finish(steps).responses[0], {
+      kind: "range",
+      range: { kvs: [], count: 500, more: false },
+      revision: store.revision - 1,
+    });
   });
 });
 

@@ -29,10 +29,10 @@ import { metaRowAfter, readMeta } from "./read/meta.ts";
 import { type Meter, rangeRows, readRevision, toKeyValues } from "./read/range.ts";
 import type { RangeBatches } from "./read/range-batches.ts";
 import { rangeInBatches } from "./read/range-batches.ts";
-import { ReadPins, whilePinned } from "./read/read-pins.ts";
+import { ReadPins } from "./read/read-pins.ts";
 import { ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
-import { TxnReads } from "./read/txn-reads.ts";
+import { oldestRevisionOf, TxnReads } from "./read/txn-reads.ts";
 import type { ChangeSlice, KeyValueStore, LeaseLookup, RangeResult, RevisionHash } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
@@ -46,7 +46,7 @@ export interface StoreOptions extends CacheLimits {
 export class MvccStore implements KeyValueStore {
   readonly #layers: Layers;
   readonly #leases: LeaseLookup;
-  readonly #pins = new ReadPins();
+  readonly #pins: ReadPins;
   readonly #keyCount: KeyCount;
   readonly #hashes: SharedHashes;
   /** The applied index of the last generation that was sealed. */
@@ -55,6 +55,7 @@ export class MvccStore implements KeyValueStore {
   constructor(options: StoreOptions) {
     this.#layers = new Layers(options.backend, options);
     this.#leases = options.leases;
+    this.#pins = new ReadPins(this.#layers);
     this.#hashes = new SharedHashes(this.#layers, this.#pins);
     this.#sealedIndex = this.#layers.appliedIndex;
     this.#keyCount = new KeyCount(this.#layers);
@@ -128,39 +129,35 @@ export class MvccStore implements KeyValueStore {
     return kv;
   }
 
+  /** Runs a read on a pinned view at revision `requested` (0 or less: the latest), and adds the header's revision. */
+  *#read<Y, T>(
+    requested: number,
+    start: (view: ReadView) => Generator<Y, T, undefined>,
+    isStreamed = false,
+  ): Generator<Y, T & { readonly revision: Revision }, undefined> {
+    const { revision: current, compactRevision } = this.#layers;
+    const revision = readRevision(requested, current, compactRevision);
+    return { ...(yield* this.#pins.read({ revision, isStreamed }, start)), revision: current };
+  }
+
   *range(request: RangeRequest): Steps<RangeResult> {
-    const layers = this.#layers;
-    const { revision: current, compactRevision } = layers;
-    const revision = readRevision(request.revision, current, compactRevision);
-    const view = new ReadView(layers, revision);
-    const found = yield* whilePinned(this.#pins, view.backendRevision, rangeRows(view, request));
-    const kvs = yield* toKeyValues(request, found.rows);
-    return { kvs, count: found.count, more: found.more, revision: current };
+    const { rows, ...totals } = yield* this.#read(request.revision, (view) => rangeRows(view, request));
+    return { kvs: yield* toKeyValues(request, rows), ...totals };
   }
 
-  *rangeBatches(request: RangeRequest, batchRows: number, batchBytes: number, meter?: Meter): RangeBatches {
-    const layers = this.#layers;
-    const { revision: current, compactRevision } = layers;
-    const revision = readRevision(request.revision, current, compactRevision);
-    const view = new ReadView(layers, revision);
-    const batches = rangeInBatches(view, request, { rows: batchRows, bytes: batchBytes }, meter);
-    const totals = yield* whilePinned(this.#pins, view.backendRevision, batches);
-    return { ...totals, revision: current };
+  rangeBatches(request: RangeRequest, rows: number, bytes: number, meter?: Meter): RangeBatches {
+    return this.#read(request.revision, (view) => rangeInBatches(view, request, { rows, bytes }, meter));
   }
 
-  *encodedRange(
+  encodedRange(
     request: RangeRequest,
-    batchRows: number,
-    batchBytes: number,
+    rows: number,
+    bytes: number,
     meter?: Meter,
     isStreamed = false,
   ): EncodedRangeBatches {
-    const layers = this.#layers;
-    const { revision: current, compactRevision } = layers;
-    const view = new ReadView(layers, readRevision(request.revision, current, compactRevision));
-    const batches = encodedRange(view, request, { rows: batchRows, bytes: batchBytes }, meter, isStreamed);
-    const totals = yield* whilePinned(this.#pins, view.backendRevision, batches, isStreamed);
-    return { ...totals, revision: current };
+    const start = (view: ReadView) => encodedRange(view, request, { rows, bytes }, meter, isStreamed);
+    return this.#read(request.revision, start, isStreamed);
   }
 
   /** The size of the row cache in bytes. */
@@ -178,23 +175,12 @@ export class MvccStore implements KeyValueStore {
     return this.#layers.rows.evictUnused();
   }
 
-  *listLevel(
-    request: LevelRequest,
-    requestedRevision: number,
-  ): Steps<Level & { readonly revision: Revision }> {
-    const layers = this.#layers;
-    const { revision: current, compactRevision } = layers;
-    const view = new ReadView(layers, readRevision(requestedRevision, current, compactRevision));
-    const level = yield* whilePinned(this.#pins, view.backendRevision, readLevel(view, request));
-    return { ...level, revision: current };
+  listLevel(request: LevelRequest, revision: number): Steps<Level & { readonly revision: Revision }> {
+    return this.#read(revision, (view) => readLevel(view, request));
   }
 
-  *findKeys(request: FindRequest): Steps<FoundKeys & { readonly revision: Revision }> {
-    const layers = this.#layers;
-    const { revision } = layers;
-    const view = new ReadView(layers, revision);
-    const found = yield* whilePinned(this.#pins, view.backendRevision, findKeys(view, request));
-    return { ...found, revision };
+  findKeys(request: FindRequest): Steps<FoundKeys & { readonly revision: Revision }> {
+    return this.#read(0, (view) => findKeys(view, request));
   }
 
   readTxn(request: TxnRequest, meter?: Meter): Steps<TxnResponse> {
@@ -214,15 +200,12 @@ export class MvccStore implements KeyValueStore {
     meter: Meter | undefined,
     read: (view: ReadView, plan: TxnPlan, reads: TxnReads, compacted: Revision) => Steps<T>,
   ): Steps<T> {
-    const layers = this.#layers;
-    const { compactRevision } = layers;
-    const view = new ReadView(layers, layers.revision);
-    function* steps(): Steps<T> {
+    const { revision, compactRevision } = this.#layers;
+    const oldest = oldestRevisionOf(request, revision, compactRevision);
+    return yield* this.#pins.read({ revision, oldest }, function* (view) {
       const plan = yield* planTxn(view, request);
       return yield* read(view, plan, TxnReads.rejecting(compactRevision, meter), compactRevision);
-    }
-    // Pin the compact revision, because the transaction's ranges may read any revision from there on.
-    return yield* whilePinned(this.#pins, Math.max(compactRevision, 0) as Revision, steps());
+    });
   }
 
   changes(after: Revision, limitRows: number, limitBytes: number): Steps<ChangeSlice> {

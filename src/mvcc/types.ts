@@ -176,7 +176,7 @@ export interface KeyValueStore {
    * last dropped generation.
    */
   readonly oldestReadRevision: Revision;
-  /** Expires reads pinned below revision `before`. They fail with ErrCompacted at their next step. */
+  /** Unpins reads below revision `before`. Each fails with ErrCompacted if it still needs a compacted revision. */
   expireReads(before: Revision): void;
   /**
    * Like `expireReads`, but only for streamed reads and for reads that have not advanced since the previous

@@ -186,7 +186,7 @@ export class Storage {
     while (this.store.pins.oldest !== undefined && this.#clock.monotonicMs() < endMs) {
       await new Promise<void>((resolve) => this.#clock.after(retirePollIntervalMs, resolve));
     }
-    this.store.pins.expireAll();
+    this.store.pins.close();
     await this.backend.close();
   }
 }

@@ -85,14 +85,13 @@ function* countPast(view: ReadView, span: KeySpan): Steps<number> {
 }
 
 function* countRows(view: ReadView, { from, to }: KeySpan): Steps<number> {
-  while (!view.prepareIndexes()) yield;
-  let total = 0;
-  for (;;) {
-    const { live, end } = countPart(view, { from, to }, rowsPerStep);
+  for (let total = 0; ; yield) {
+    const current = view.at(view.revision);
+    if (!current.prepareIndexes()) continue;
+    const { live, end } = countPart(current, { from, to }, rowsPerStep);
     total += live;
     if (end === to) return total;
     from = end!;
-    yield;
   }
 }
 
@@ -104,7 +103,8 @@ interface PartialCount {
 
 /**
  * Counts the backend's rows and adjusts the result for keys that changed in the overlay. Each chain records
- * whether its key was live before the generation, so no key needs a backend lookup.
+ * whether its key was live before the generation, so no key needs a backend lookup. The adjustment applies to
+ * the backend at `baseRevision`, so the view must have been created in this step.
  */
 function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): PartialCount {
   const inOverlay = correction(view, { from, to });

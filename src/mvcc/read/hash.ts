@@ -27,8 +27,7 @@ import type { RevisionHash } from "../types.ts";
 import { MergedScan } from "./merged-scan.ts";
 import { readMeta } from "./meta.ts";
 import type { ReadPins } from "./read-pins.ts";
-import { assertNotExpired } from "./read-pins.ts";
-import { ReadView } from "./read-view.ts";
+import type { ReadView } from "./read-view.ts";
 
 const rowsPerStep = 128;
 const bytesPerStep = 1024 * 1024;
@@ -56,20 +55,13 @@ export function* hashByRevision(
   if (requested > 0 && requested < compactRevision) throw errors.compacted();
   if (requested > revision) throw errors.futureRev();
   const hashRevision = (requested > 0 ? requested : revision) as Revision;
-  // A later compaction would remove versions that this hash includes.
-  const pin = pins.hold(Math.max(compactRevision, 0) as Revision);
-  try {
-    const view = new ReadView(layers, hashRevision);
-    const hasher = new Hasher(view, compactRevision, compacted !== undefined);
-    const steps = hasher.run();
-    for (let step = steps.next(); !step.done; step = steps.next()) {
-      yield step.value;
-      assertNotExpired(pin);
-    }
-    return { hash: hasher.sum(), hashRevision, compactRevision, revision };
-  } finally {
-    pins.release(pin);
-  }
+  // Any later compaction would remove versions that this hash includes. No client can delay a hash, so a compaction
+  // that retains its revision waits for it.
+  const oldest = Math.max(compactRevision, 0) as Revision;
+  const hash = yield* pins.read({ revision: hashRevision, oldest, expiresAfter: hashRevision }, (view) =>
+    new Hasher(view, compactRevision, compacted !== undefined).run(),
+  );
+  return { hash, hashRevision, compactRevision, revision };
 }
 
 /** Hashes the entire store: the versions as in HashKV, then the rows of `buckets` in order. */
@@ -123,13 +115,13 @@ class Hasher {
   }
 
   /** Returns the hash of all rows added so far. */
-  sum(): number {
+  #sum(): number {
     this.#crc = crc32cOfView(this.#batchView, 0, this.#batchEnd, this.#crc);
     this.#batchEnd = 0;
     return this.#crc;
   }
 
-  *run(): DiskSteps<void> {
+  *run(): DiskSteps<number> {
     const view = this.#view;
     yield* this.#checkForLiveKeys();
     yield* this.#collectChangedKeys();
@@ -142,10 +134,10 @@ class Hasher {
         ? this.#digests(position)
         : view.backend.history(position, rowsPerStep, bytesPerStep);
       for (const version of page) {
-        if (version.modRevision <= view.backendRevision) this.#add(version);
+        if (version.modRevision <= view.baseRevision) this.#add(version);
       }
       const last = page[page.length - 1];
-      if (last === undefined || last.modRevision > view.backendRevision) break;
+      if (last === undefined || last.modRevision > view.baseRevision) break;
       position = { revision: last.modRevision, sub: last.sub };
     }
     for (const generation of [view.sealed, view.active]) {
@@ -160,6 +152,7 @@ class Hasher {
         yield;
       }
     }
+    return this.#sum();
   }
 
   /** Reads a page of the history, without its large values if the backend has their digests. */
@@ -208,15 +201,17 @@ class Hasher {
     const view = this.#view;
     const after = this.#compactRevision;
     if (after <= 0 || view.backend.position.compactedRevision < after) return;
+    // A compaction that has completed since the view was created removed nothing from its generations.
+    if (view.baseRevision < after) return;
     const changed = new Set<BinaryKey>();
     this.#changed = changed;
     if (this.#atCompaction !== undefined) return;
     let position = { revision: after, sub: Number.MAX_SAFE_INTEGER };
     for (;;) {
       const page = this.#digests(position);
-      for (const { key, modRevision } of page) if (modRevision <= view.backendRevision) changed.add(key);
+      for (const { key, modRevision } of page) if (modRevision <= view.baseRevision) changed.add(key);
       const last = page[page.length - 1];
-      if (last === undefined || last.modRevision > view.backendRevision) break;
+      if (last === undefined || last.modRevision > view.baseRevision) break;
       position = { revision: last.modRevision, sub: last.sub };
       if (changed.size > changedKeysMax) break;
       yield;
@@ -239,7 +234,7 @@ class Hasher {
     const isBare = isTombstone || keyBytes.length === 0;
     const kv = isBare ? bareKeyValue(keyBytes) : toKeyValue(version, keyBytes);
     const size = revisionBytesMax + keyValueSize(kv) + valuePrefixBytesMax;
-    if (this.#batchEnd + size > this.#batch.length) this.sum();
+    if (this.#batchEnd + size > this.#batch.length) this.#sum();
     if (size > this.#batch.length) {
       this.#batch = new Uint8Array(size * 2);
       this.#batchView = new DataView(this.#batch.buffer);
@@ -256,7 +251,7 @@ class Hasher {
   /** Adds the last two fields of a KeyValue. */
   #addValueAndLease({ valueBytes, crc32c }: ValueDigest, lease: LeaseId): void {
     this.#batchEnd = writeLength(this.#batch, this.#batchEnd, valueTag, valueBytes);
-    this.#crc = combineCrc32c(this.sum(), crc32c, valueBytes);
+    this.#crc = combineCrc32c(this.#sum(), crc32c, valueBytes);
     this.#batchEnd = writeBigField(this.#batch, 0, leaseTag, lease);
   }
 

@@ -11,8 +11,6 @@ import type { Layers } from "../overlay/layers.ts";
 import { countLive } from "./count.ts";
 import { metaRowAfter } from "./meta.ts";
 import type { ReadPins } from "./read-pins.ts";
-import { whilePinned } from "./read-pins.ts";
-import { ReadView } from "./read-view.ts";
 
 export const keyCountBucket = "etclite_keys";
 
@@ -57,9 +55,8 @@ export class KeyCount {
   *count(pins: ReadPins): Steps<void> {
     if (this.#atStart !== undefined) return;
     const { keysAdded, revision } = this.#layers;
-    const view = new ReadView(this.#layers, revision);
     const everything = { from: "", to: undefined };
-    const count = yield* whilePinned(pins, view.backendRevision, countLive(view, everything));
+    const count = yield* pins.read({ revision }, (view) => countLive(view, everything));
     this.#atStart = count - keysAdded;
   }
 }

@@ -48,7 +48,8 @@ function* mergeWithBackend(
   let next = 0;
   let after: BinaryKey | undefined;
   for (;;) {
-    const page = view.backend.keysOfLease(lease, after, keysPerStep);
+    // The index has no history, so compaction does not affect it and the view needs no pin.
+    const page = view.layers.backend.keysOfLease(lease, after, keysPerStep);
     for (const key of page) {
       while (next < overlay.length && overlay[next]! < key) merged.push(overlay[next++]!);
       // Keys that are in the overlay were handled by `attachedIn`.

@@ -1,33 +1,64 @@
-/**
- * Tracks the revisions that multi-step reads are using. The backend must not remove versions that such a read
- * still needs.
- */
-import { errors } from "../../errors/table.ts";
+/** Gives multi-step reads their views, and tracks the revisions that the backend must keep for them. */
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
+import type { Layers } from "../overlay/layers.ts";
+import { type ReadPin, ReadView } from "./read-view.ts";
 
-/** Held by one read from its first step to its last. */
-export interface ReadPin {
-  /** The highest revision at which the backend may be physically compacted while the pin is held. */
-  revision: Revision;
-  expired: boolean;
-  /** The pin never expires. Its holder advances it. */
-  readonly permanent: boolean;
-  /** The client sets the pace of the read, as in RangeStream. */
-  isStreamed: boolean;
-  /** The read has taken a step since the last `expireSlow`. */
-  hasAdvanced: boolean;
+export interface PinnedRead {
+  /** The revision of the view. */
+  readonly revision: Revision;
+  /** The oldest revision that the read needs, if that is an earlier one. It must not be physically compacted yet. */
+  readonly oldest?: Revision;
+  /** See `ReadPin.expiresAfter`. Default: the oldest revision. */
+  readonly expiresAfter?: Revision;
+  readonly isStreamed?: boolean;
 }
 
 export class ReadPins {
+  readonly #layers: Layers;
   readonly #pins = new Set<ReadPin>();
+  #isClosed = false;
 
-  hold(revision: Revision, permanent = false): ReadPin {
-    const pin = { revision, expired: false, permanent, isStreamed: false, hasAdvanced: true };
+  constructor(layers: Layers) {
+    this.#layers = layers;
+  }
+
+  /**
+   * Runs the steps that `start` returns on a pinned view, and releases the pin however they end.
+   * @throws EtcdError ErrCompacted if the pin has expired and the read still needs a compacted revision; Unavailable
+   * after `close`.
+   */
+  *read<Y, T>(
+    { revision, oldest = revision, expiresAfter = oldest, isStreamed = false }: PinnedRead,
+    start: (view: ReadView) => Generator<Y, T, undefined>,
+  ): Generator<Y, T, undefined> {
+    const pin = this.hold(oldest, expiresAfter, isStreamed);
+    try {
+      const steps = start(new ReadView(this.#layers, revision, pin));
+      while (!this.#isClosed) {
+        pin.hasAdvanced = true;
+        const step = steps.next();
+        if (step.done) return step.value;
+        yield step.value;
+      }
+      throw new EtcdError(
+        GrpcCode.unavailable,
+        "etclite: the member installed a snapshot during the read; retry it",
+      );
+    } finally {
+      this.release(pin);
+    }
+  }
+
+  /** By default, the pin never expires, and its holder advances it. */
+  hold(revision: Revision, expiresAfter = Number.POSITIVE_INFINITY, isStreamed = false): ReadPin {
+    const pin = { revision, expiresAfter, isStreamed, hasAdvanced: true };
     this.#pins.add(pin);
     return pin;
   }
 
   release(pin: ReadPin): void {
+    pin.revision = Number.POSITIVE_INFINITY as Revision;
     this.#pins.delete(pin);
   }
 
@@ -40,14 +71,14 @@ export class ReadPins {
     return oldest;
   }
 
-  /** Expires all reads. Called before the store is closed. */
-  expireAll(): void {
-    this.expire(Number.POSITIVE_INFINITY as Revision);
+  /** Fails all reads at their next step, because a snapshot has replaced the store. */
+  close(): void {
+    this.#isClosed = true;
   }
 
-  /** Expires reads pinned below revision `before`. Each fails with ErrCompacted at its next step. */
+  /** Releases the pins of reads whose revision is below `before`. */
   expire(before: Revision): void {
-    for (const pin of this.#pins) if (pin.revision < before) this.#expire(pin);
+    for (const pin of this.#pins) if (pin.expiresAfter < before) this.release(pin);
   }
 
   /**
@@ -56,48 +87,8 @@ export class ReadPins {
    */
   expireSlow(before: Revision): void {
     for (const pin of this.#pins) {
-      if (pin.revision < before && (pin.isStreamed || !pin.hasAdvanced)) this.#expire(pin);
+      if (pin.expiresAfter < before && (pin.isStreamed || !pin.hasAdvanced)) this.release(pin);
       pin.hasAdvanced = false;
     }
-  }
-
-  #expire(pin: ReadPin): void {
-    if (pin.permanent) return;
-    pin.expired = true;
-    this.#pins.delete(pin);
-  }
-}
-
-/**
- * A read must call this after each pause, before it accesses the backend again. It also records that the read
- * has advanced.
- * @throws EtcdError ErrCompacted if the pin has expired.
- */
-export function assertNotExpired(pin: ReadPin): void {
-  if (pin.expired) throw errors.compacted();
-  pin.hasAdvanced = true;
-}
-
-/** Runs a read with `revision` pinned, and releases the pin however the read ends. */
-export function* whilePinned<Y, T>(
-  pins: ReadPins,
-  revision: Revision,
-  steps: Generator<Y, T, undefined>,
-  isStreamed = false,
-): Generator<Y, T, undefined> {
-  let step = steps.next();
-  // Most reads finish in one step and need no pin.
-  if (step.done) return step.value;
-  const pin = pins.hold(revision);
-  pin.isStreamed = isStreamed;
-  try {
-    while (!step.done) {
-      yield step.value;
-      assertNotExpired(pin);
-      step = steps.next();
-    }
-    return step.value;
-  } finally {
-    pins.release(pin);
   }
 }

@@ -1,51 +1,79 @@
 /**
- * The key space at one revision. A view retains the layers that existed when it was created, so later writes,
- * seals and drops do not affect it. Compaction can, unless the revision is pinned (see read-pins.ts).
+ * The key space at one revision. A view retains the generations that existed when it was created, so later writes,
+ * seals and drops do not affect it. It rejects every backend read at a compacted revision that is not pinned. A read
+ * that compactions can overlap gets its view from `ReadPins.read`.
  */
 
 import type { BinaryKey, KeySpan, Version, VersionHead } from "../../backend/backend.ts";
 import { BackendCorruptError } from "../../backend/errors.ts";
+import { errors } from "../../errors/table.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers, ReadableBackend } from "../overlay/layers.ts";
 import type { ShadowedSpans } from "../overlay/shadowed-spans.ts";
 
+/** Held by one read from its first step to its last. */
+export interface ReadPin {
+  /** The highest revision at which the backend may be physically compacted. Infinity once the pin is released. */
+  revision: Revision;
+  /** Only a compaction beyond this revision may release the pin before the read ends. */
+  readonly expiresAfter: number;
+  /** The client sets the pace of the read, as in RangeStream. */
+  readonly isStreamed: boolean;
+  /** The read has taken a step since the last `ReadPins.expireSlow`. */
+  hasAdvanced: boolean;
+}
+
 export class ReadView {
   readonly revision: Revision;
-  /**
-   * The revision at which to read the backend. It can be lower than `revision`, because the sealed generation
-   * may appear in the backend at any time and a read must not mix the states before and after. A multi-step
-   * read must pin this revision: a count relies on the backend's state at it, even for keys that have changed
-   * in the overlay.
-   */
-  readonly backendRevision: Revision;
+  /** The view's generations hold its versions after this revision. */
+  readonly baseRevision: Revision;
   readonly active: OverlayGeneration;
   readonly sealed: OverlayGeneration | undefined;
   readonly shadowed: ShadowedSpans;
-  readonly backend: ReadableBackend;
   /** The current layers, which may have changed since the view was created. */
   readonly layers: Layers;
+  readonly #pin: ReadPin | undefined;
 
-  /** If `parent` is given, the view uses its generations, and `revision` must not exceed its revision. */
-  constructor(layers: Layers, revision: Revision, parent?: ReadView) {
+  constructor(layers: Layers, revision: Revision, pin?: ReadPin) {
     this.layers = layers;
     this.revision = revision;
-    this.active = parent?.active ?? layers.active;
-    this.sealed = parent === undefined ? layers.sealed : parent.sealed;
-    this.shadowed = (parent ?? layers).shadowed;
-    this.backend = layers.backend;
-    this.backendRevision = Math.min(revision, (this.sealed ?? this.active).baseRevision) as Revision;
+    this.active = layers.active;
+    this.sealed = layers.sealed;
+    this.shadowed = layers.shadowed;
+    this.baseRevision = this.backendRevision;
+    this.#pin = pin;
   }
 
-  /** Returns a view of the same layers at an earlier revision. */
+  /** Returns a view of the current generations, with the same pin. `revision` must not exceed this view's. */
   at(revision: Revision): ReadView {
     if (revision > this.revision) throw new Error("mvcc: cannot derive a view at a later revision");
-    return revision === this.revision ? this : new ReadView(this.layers, revision, this);
+    return new ReadView(this.layers, revision, this.#pin);
+  }
+
+  /**
+   * The backend, for use within one step.
+   * @throws EtcdError ErrCompacted if versions of this revision may have been removed.
+   */
+  get backend(): ReadableBackend {
+    const { revision, layers } = this;
+    const isPinned = this.#pin !== undefined && this.#pin.revision <= revision;
+    if (revision < layers.compactRevision && !isPinned) throw errors.compacted();
+    return layers.backend;
+  }
+
+  /**
+   * The revision at which to read the backend. It rises from `baseRevision` to `revision` as generations are dropped,
+   * so the view never needs history that a compaction at or before `revision` removes. The backend then repeats
+   * versions of the view's generations, which take precedence.
+   */
+  get backendRevision(): Revision {
+    return Math.min(this.revision, this.layers.baseRevision) as Revision;
   }
 
   /** Whether any overlay version may be visible. */
   get touchesOverlay(): boolean {
-    return this.revision > this.backendRevision;
+    return this.revision > this.baseRevision;
   }
 
   /** Does one step of the work that precedes a search of the generations' indexes. Returns true when none is left. */

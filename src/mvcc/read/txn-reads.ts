@@ -116,6 +116,17 @@ export const txnResponseTooLarge = (): EtcdError =>
     `etclite: transaction response would exceed ${txnResponseBytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,
   );
 
+/** Returns the oldest revision, from `compacted` to `current`, that any branch of a transaction reads. */
+export function oldestRevisionOf(request: TxnRequest, current: Revision, compacted: Revision): Revision {
+  let oldest = current;
+  for (const op of [...request.success, ...request.failure]) {
+    if (op.kind === "txn") oldest = oldestRevisionOf(op.txn, oldest, compacted);
+    if (op.kind === "range" && op.range.revision >= Math.max(compacted, 1))
+      oldest = Math.min(oldest, op.range.revision) as Revision;
+  }
+  return oldest;
+}
+
 /** Whether the response could exceed the limit, judging by the request alone, if no pair is larger than `pairBytesMax`. */
 export function mayExceedResponseLimit(request: TxnRequest, pairBytesMax: number): boolean {
   return pairsMax(request) * pairBytesMax > txnResponseBytesMax;

@@ -84,8 +84,13 @@ export class StoreUnderTest {
   }
 
   async drop(): Promise<void> {
-    if (this.#sealed === undefined) return;
     await this.write();
+    this.dropWritten();
+  }
+
+  /** Drops the sealed generation, which must have been written. */
+  dropWritten(): void {
+    if (this.#sealed === undefined) return;
     this.store.dropSealed();
     this.#sealed = undefined;
   }

@@ -6,7 +6,7 @@
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { ReadPin } from "../read/read-pins.ts";
+import type { ReadPin } from "../read/read-view.ts";
 import { CatchUps } from "./catch-up.ts";
 import { Cursor } from "./cursor.ts";
 import { deliverSlice } from "./deliver-slice.ts";
@@ -51,7 +51,7 @@ export class WatchHub implements StreamOwner {
     this.#source = source;
     this.#nowMs = nowMs;
     this.#synced = new Cursor(source.revision);
-    this.#pin = source.pins.hold(source.revision, true);
+    this.#pin = source.pins.hold(source.revision);
   }
 
   /** Replaces the store after a snapshot was installed. Watchers continue in its history; the old store is not read again. */
@@ -61,7 +61,7 @@ export class WatchHub implements StreamOwner {
     this.#catchUps.rewindAll();
     this.#source.pins.release(this.#pin);
     this.#source = source;
-    this.#pin = source.pins.hold(source.revision, true);
+    this.#pin = source.pins.hold(source.revision);
     const moved: Watcher[] = [];
     for (const watcher of synced.index.all()) {
       watcher.advanceTo(synced.position);

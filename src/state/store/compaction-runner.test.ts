@@ -89,10 +89,10 @@ describe("a physical compaction", () => {
     const done = runner.done(store.revision);
     streamed.next();
     await clock.advance(1000);
-    assert.throws(() => streamed.next(), /compacted/);
+    assert.throws(() => finish(streamed as DiskSteps<unknown>), /compacted/);
     advancing.next();
     await clock.advance(1000);
-    assert.throws(() => stalled.next(), /compacted/);
+    assert.throws(() => finish(stalled as DiskSteps<unknown>), /compacted/);
     assert.equal(finish(advancing as DiskSteps<{ count: number }>).count, 200);
     await clock.advance(100);
     await done;
