@@ -7,11 +7,12 @@
  * additional entry point, which `runtime/start-worker.ts` locates by its path in src/.
  */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { buildConsole } from "./scripts/console.ts";
+import { signAdHoc } from "./scripts/sign-ad-hoc.ts";
 
 const root = dirname(fileURLToPath(import.meta.url));
 const src = join(root, "src");
@@ -31,8 +32,8 @@ const { values } = parseArgs({
   },
 });
 
-const windows =
-  values.target === undefined ? process.platform === "win32" : values.target.includes("windows");
+const platform = values.target ?? `${process.platform}-${process.arch}`;
+const windows = /win32|windows/.test(platform);
 const named = values.target === undefined ? "etclite" : `etclite-${values.target.replace(/^bun-/, "")}`;
 const outfile = resolve(values.outfile ?? join(root, "dist", windows ? `${named}.exe` : named));
 
@@ -80,4 +81,5 @@ const build = spawnSync(process.execPath, buildArguments(), {
   stdio: ["ignore", "inherit", "inherit"],
 });
 if (build.status !== 0) process.exit(build.status ?? 1);
+if (platform.includes("darwin-x64")) writeFileSync(outfile, signAdHoc(readFileSync(outfile)));
 console.log(relative(process.cwd(), outfile) || outfile);
