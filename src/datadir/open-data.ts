@@ -94,7 +94,7 @@ export async function openData(
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
     started = diskMonitor;
     await diskMonitor.start();
-    const stores = await openStores(config, paths.stores, disks[0]!.reserveBytes);
+    const stores = await openStores(config, paths.stores, disks[0]!.reserveBytes, logger);
     if (marker && config.sharedLog === "") {
       await convertToRaft({ memberDir, walDir: paths.log }, marker, stores.current).catch(async (error) => {
         await closeStores(stores);
@@ -139,7 +139,7 @@ export async function openData(
   }
 }
 
-function openStores(config: Config, dir: string, reserveBytes: number): Promise<StoreSlots> {
+function openStores(config: Config, dir: string, reserveBytes: number, logger: Logger): Promise<StoreSlots> {
   const { readerCacheBytes, writerCacheBytes } = memoryBudget(config, systemMemory().bytes);
   return openStoreSlots(dir, (storeDir, isBulkLoad) =>
     openBackend({
@@ -151,6 +151,7 @@ function openStores(config: Config, dir: string, reserveBytes: number): Promise<
       walBytesMax: reserveBytes / 2,
       sync: !config.unsafeNoFsync,
       isBulkLoad,
+      logger: logger.at("datadir"),
     }),
   );
 }

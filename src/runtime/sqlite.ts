@@ -51,6 +51,8 @@ export const SqliteCode = {
   cannotOpen: 14,
   constraint: 19,
   notADatabase: 26,
+  /** SQLITE_IOERR_SHMMAP, an extended code: the -shm file could not be memory-mapped. */
+  shmMap: 5386,
 } as const;
 
 const codeOfName: ReadonlyMap<string, number> = new Map([
@@ -74,6 +76,7 @@ export function sqliteCodeOf(error: unknown): number | undefined {
   // node:sqlite has the (extended) code as `errcode`, bun:sqlite as `errno`; better-sqlite3 has only the name.
   if (errcode === ioErrorShmSize || errno === ioErrorShmSize) return SqliteCode.full;
   if (code === "SQLITE_IOERR_SHMSIZE") return SqliteCode.full;
+  if (errcode === SqliteCode.shmMap || code === "SQLITE_IOERR_SHMMAP") return SqliteCode.shmMap;
   if (code === "ERR_SQLITE_ERROR" && typeof errcode === "number") return errcode & 0xff;
   if (typeof code !== "string" || !code.startsWith("SQLITE_")) return undefined;
   if (typeof errno === "number") return errno & 0xff;

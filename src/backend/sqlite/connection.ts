@@ -9,7 +9,7 @@ import { dirname } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteDriver } from "../../runtime/sqlite.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
-import { isDiskFull } from "./failures.ts";
+import { isDiskFull, noSharedMemory } from "./failures.ts";
 import { applicationId, schema, schemaVersion, schemaVersionWithValueFile } from "./schema.ts";
 import { emptyState, insertState } from "./state.ts";
 import { schemaOf } from "./upgrade.ts";
@@ -25,6 +25,8 @@ export interface ConnectionOptions {
   readonly pagesMax: number;
   /** Disables the journal, for a new file that is discarded unless it is completed. */
   readonly isBulkLoad: boolean;
+  /** How long a checkpoint waits for readers. Default: 10 s. */
+  readonly busyTimeoutMs?: number | undefined;
 }
 
 /** Creates or opens the database for writing, checkpoints its WAL and validates it. */
@@ -42,7 +44,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   const db = driver.open(file, { readOnly: false });
   try {
     const pragma = (text: string) => pragmaValue(db, text);
-    pragma("busy_timeout = 10000");
+    pragma(`busy_timeout = ${options.busyTimeoutMs ?? 10_000}`);
     // These two pragmas take effect only in an empty file.
     pragma(`page_size = ${options.pageSize}`);
     pragma("auto_vacuum = INCREMENTAL");
@@ -115,13 +117,10 @@ export function hasSpaceForCheckpoint(db: SqliteDatabase, file: string): boolean
   return freeBytes === undefined || freeBytes >= growthBytes + reservedBytes;
 }
 
-/** Checkpoints and truncates the WAL. If the disk is full, syncs the WAL instead and returns false. */
+/** Checkpoints and truncates the WAL. If the disk is full or a reader blocks that, syncs the WAL instead and returns false. */
 function tryCheckpoint(db: SqliteDatabase, file: string, sync: boolean): boolean {
   try {
-    if (hasSpaceForCheckpoint(db, file)) {
-      db.prepare("PRAGMA wal_checkpoint(TRUNCATE)").all();
-      return true;
-    }
+    if (hasSpaceForCheckpoint(db, file) && pragmaValue(db, "wal_checkpoint(TRUNCATE)") === 0) return true;
   } catch (error) {
     if (!isDiskFull(error)) throw error;
   }
@@ -144,13 +143,7 @@ export function syncWal(file: string): void {
 
 /** Switches the database to WAL mode. */
 export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void {
-  if (pragmaValue(db, "journal_mode = WAL") !== "wal") {
-    throw new BackendIoError(
-      file,
-      "the file system does not support SQLite's WAL mode (no shared memory)",
-      false,
-    );
-  }
+  if (pragmaValue(db, "journal_mode = WAL") !== "wal") throw noSharedMemory(file);
   pragmaValue(db, `synchronous = ${sync ? "NORMAL" : "OFF"}`);
   pragmaValue(db, "wal_autocheckpoint = 0");
 }

@@ -39,6 +39,8 @@ export function toBackendError(error: unknown, file: string): Error {
         error,
       );
     }
+    case SqliteCode.shmMap:
+      return noSharedMemory(file, error);
     case SqliteCode.ioError:
     case SqliteCode.busy:
       return new BackendIoError(file, error.message, false, error);
@@ -53,6 +55,15 @@ export function toBackendError(error: unknown, file: string): Error {
       return error;
   }
 }
+
+/** The file system cannot map files for writing, as on JFFS2. */
+export const noSharedMemory = (file: string, cause?: unknown): BackendIoError =>
+  new BackendIoError(
+    file,
+    "the file system does not support SQLite's WAL mode (no shared memory); use a file system with writable mmap for the database",
+    false,
+    cause,
+  );
 
 /** An error as a plain object, so that its class can be restored in another thread. */
 export interface Failure {

@@ -40,6 +40,11 @@ export interface WriterStatus {
   readonly sizes: Sizes;
 }
 
+/** Sent between replies when a reader starts or stops blocking checkpoints. */
+export interface CheckpointNotice {
+  readonly isCheckpointBlocked: boolean;
+}
+
 export type Reply =
   | {
       readonly ok: true;

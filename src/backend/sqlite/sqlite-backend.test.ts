@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
+import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { type SqliteDatabase, type SqliteDriverName, sqliteDriverNames } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
@@ -13,6 +14,7 @@ import { importSuite } from "../testing/import-suite.ts";
 import { openLocally } from "../testing/local-client.ts";
 import { propertySuite } from "../testing/property-suite.ts";
 import { checkStore } from "./check.ts";
+import { toBackendError } from "./failures.ts";
 import { fileName } from "./schema.ts";
 import { openSqliteBackend, SqliteBackend } from "./sqlite-backend.ts";
 
@@ -132,6 +134,40 @@ it("fails a write that the read connection cannot see", async () => {
   reader!.exec("COMMIT");
   await store.write(builder.put("b").generation());
   await store.close();
+});
+
+it("reports a reader that blocks checkpoints, and keeps writing and restarts meanwhile", async () => {
+  const logger = recordingLogger();
+  const dir = mkdtempSync(join(tempDir, "blocked-"));
+  const options = { dir, sync: false, walBytesMax: 1, busyTimeoutMs: 200, logger };
+  const builder = new HistoryBuilder();
+  const write = async (store: SqliteBackend) => {
+    for (let i = 0; i < 20; i++) builder.put(`k${i}`, new Uint8Array(1000));
+    await store.write(builder.generation());
+    // The reply follows the checkpoint after the write.
+    await store.sync();
+  };
+  const first = await openSqliteBackend(options);
+  const reader = (await sqliteDriver()).open(first.file, { readOnly: true });
+  reader.exec("BEGIN");
+  reader.prepare("SELECT * FROM state").all();
+  for (let i = 0; i < 3; i++) await write(first);
+  await first.close();
+  const second = await openSqliteBackend(options);
+  await write(second);
+  reader.exec("ROLLBACK");
+  await write(second);
+  await second.close();
+  reader.close();
+  const reports = logger.lines.map(({ message }) => /is (no longer )?blocked/.exec(message)?.[0]);
+  assert.deepEqual(reports, ["is blocked", "is blocked", "is no longer blocked"]);
+});
+
+it("explains a file system without writable mmap, as each driver reports it", () => {
+  for (const fields of [{ code: "SQLITE_IOERR_SHMMAP" }, { code: "ERR_SQLITE_ERROR", errcode: 5386 }]) {
+    const error = toBackendError(Object.assign(new Error("disk I/O error"), fields), fileName);
+    assert.match(error.message, /no shared memory/);
+  }
 });
 
 it("becomes a regular durable store after a bulk load", async () => {

@@ -4,6 +4,7 @@ import { statSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import type { SqliteDatabase, SqliteDriverName } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
@@ -38,7 +39,7 @@ import { KnownKeys, keysMax } from "./known-keys.ts";
 import { ListReader } from "./lists.ts";
 import { PastReader } from "./past.ts";
 import { PointReader } from "./points.ts";
-import type { Request } from "./protocol.ts";
+import type { CheckpointNotice, Request } from "./protocol.ts";
 import { LogPrefetcher } from "./read-ahead.ts";
 import { ReadTransaction } from "./read-transaction.ts";
 import { ScanReader } from "./scan.ts";
@@ -71,6 +72,10 @@ export interface SqliteBackendOptions {
   readonly isBulkLoad?: boolean;
   /** Number of lookup misses after which a Bloom filter of all keys is built. Default 5,000. */
   readonly missesBeforeFilter?: number;
+  /** How long a checkpoint waits for readers. Default 10 s. */
+  readonly busyTimeoutMs?: number;
+  /** Receives the reports of blocked checkpoints. */
+  readonly logger?: Logger;
 }
 
 /** Maximum time for which one slice of background work delays queued writes. */
@@ -86,19 +91,34 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   await nodeDisk.makeDir(options.dir);
   const file = join(options.dir, fileName);
   const readEpoch = new SharedArrayBuffer(4);
-  const client = await WorkerClient.start({
-    file,
-    driver: options.driver,
-    options: {
-      pageSize,
-      cacheBytes: options.writerCacheBytes ?? 4 * 1024 * 1024,
-      walBytesMax: options.walBytesMax ?? 32 * 1024 * 1024,
-      sync: options.sync ?? true,
-      pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),
-      isBulkLoad: options.isBulkLoad ?? false,
-      readEpoch,
+  const onNotice = ({ isCheckpointBlocked }: CheckpointNotice) => {
+    if (!isCheckpointBlocked)
+      return options.logger?.info("SQLite checkpoint is no longer blocked", { path: file });
+    options.logger?.warn(
+      "SQLite checkpoint is blocked by a reader; the -wal file grows until the reader finishes",
+      {
+        path: file,
+        remedy: "stop the other process that has the database open, and use a snapshot for backups",
+      },
+    );
+  };
+  const client = await WorkerClient.start(
+    {
+      file,
+      driver: options.driver,
+      options: {
+        pageSize,
+        cacheBytes: options.writerCacheBytes ?? 4 * 1024 * 1024,
+        walBytesMax: options.walBytesMax ?? 32 * 1024 * 1024,
+        sync: options.sync ?? true,
+        pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),
+        isBulkLoad: options.isBulkLoad ?? false,
+        busyTimeoutMs: options.busyTimeoutMs,
+        readEpoch,
+      },
     },
-  });
+    onNotice,
+  );
   try {
     const driver = await sqliteDriver(options.driver);
     const journal = await openCorruptionJournal(options.dir);

@@ -8,7 +8,7 @@ import type { Generation } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
 import { fromFailure } from "./failures.ts";
 import { encodeGeneration } from "./generation-buffer.ts";
-import type { Reply, Request, SharedWrite, WorkerStart, WriterStatus } from "./protocol.ts";
+import type { CheckpointNotice, Reply, Request, SharedWrite, WorkerStart, WriterStatus } from "./protocol.ts";
 
 const workerPath = "backend/sqlite/worker.ts";
 /** Size limits of a shared buffer. A larger generation gets its own buffer, which is transferred. */
@@ -52,7 +52,10 @@ export class WorkerClient implements WriterClient {
   }
 
   /** Starts the worker and waits until it has opened the database. */
-  static async start(start: WorkerStart): Promise<WorkerClient> {
+  static async start(
+    start: WorkerStart,
+    onNotice?: (notice: CheckpointNotice) => void,
+  ): Promise<WorkerClient> {
     const worker = startLeanWorker(workerPath);
     worker.postMessage(start);
     const { promise, resolve, reject } = Promise.withResolvers<Reply>();
@@ -69,7 +72,9 @@ export class WorkerClient implements WriterClient {
       throw fromFailure(first.failure);
     }
     const client = new WorkerClient(worker, first.status);
-    worker.on("message", (reply: Reply) => client.#onReply(reply));
+    worker.on("message", (message: Reply | CheckpointNotice) =>
+      "ok" in message ? client.#onReply(message) : onNotice?.(message),
+    );
     worker.on("error", (error: Error) => client.#end(error));
     worker.on("exit", () => client.#end(new BackendClosedError()));
     return client;

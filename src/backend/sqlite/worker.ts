@@ -5,7 +5,7 @@ import { leanParentPort } from "../../runtime/start-worker.ts";
 import { verifyIfCopied } from "./check.ts";
 import { toBackendError, toFailure } from "./failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";
-import type { Reply, Request, SharedWrite, WorkerStart } from "./protocol.ts";
+import type { CheckpointNotice, Reply, Request, SharedWrite, WorkerStart } from "./protocol.ts";
 import { SqliteWriter } from "./writer.ts";
 
 /**
@@ -28,9 +28,11 @@ const pending: Request[] = [];
 /** The generation buffers that are shared with the main thread, by slot. */
 const sharedBuffers: SharedArrayBuffer[] = [];
 let writer: SqliteWriter | undefined;
+/** As last sent to the main thread. */
+let isCheckpointBlocked = false;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
-const send = leanParentPort<WorkerStart | Request | SharedWrite, Reply>((message) => {
+const send = leanParentPort<WorkerStart | Request | SharedWrite, Reply | CheckpointNotice>((message) => {
   if (!("kind" in message)) return void open(message);
   if (message.kind !== "shared write") return handle(message);
   if (message.buffer) sharedBuffers[message.slot] = message.buffer;
@@ -99,4 +101,7 @@ function runMaintenance(action: () => void): void {
   } catch (error) {
     writer?.fail(error);
   }
+  if (writer === undefined || writer.isCheckpointBlocked === isCheckpointBlocked) return;
+  isCheckpointBlocked = writer.isCheckpointBlocked;
+  send({ isCheckpointBlocked });
 }

@@ -68,6 +68,7 @@ export class SqliteWriter {
   #state: State;
   #durable: State;
   #bytesWritten = 0;
+  #isCheckpointBlocked = false;
   /**
    * The generation that failed. Other generations are rejected until it is written, to preserve their order.
    */
@@ -127,6 +128,11 @@ export class SqliteWriter {
   /** The state that survives a power failure. */
   get durable(): State {
     return this.#durable;
+  }
+
+  /** Whether a reader in another process blocked the last checkpoint. */
+  get isCheckpointBlocked(): boolean {
+    return this.#isCheckpointBlocked;
   }
 
   /** Total bytes of all generations, excluding the large values that were synced when they were written. */
@@ -233,14 +239,24 @@ export class SqliteWriter {
     this.#guard(() => {
       this.#announceCheckpoint(occasion);
       try {
-        const [row] = this.#checkpoint.all();
-        // Busy only if a reader in another process blocks the checkpoint. The next one retries.
-        if (row?.busy === 0) this.#durable = this.#state;
+        if (this.#runCheckpoint()) this.#durable = this.#state;
       } catch (error) {
         // The database could not grow. The WAL is intact for the next checkpoint.
         if (!isDiskFull(error)) throw error;
       }
     });
+  }
+
+  /** Returns false if a reader blocked the checkpoint. Retries follow every write, so they wait only briefly. */
+  #runCheckpoint(): boolean {
+    const timeoutMs = pragmaValue(this.#db, "busy_timeout");
+    if (this.#isCheckpointBlocked) pragmaValue(this.#db, "busy_timeout = 20");
+    try {
+      this.#isCheckpointBlocked = this.#checkpoint.all()[0]?.busy !== 0;
+    } finally {
+      pragmaValue(this.#db, `busy_timeout = ${timeoutMs}`);
+    }
+    return !this.#isCheckpointBlocked;
   }
 
   /** Syncs recent writes to limit the amount of dirty data, unless fsync is disabled. */
