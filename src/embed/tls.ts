@@ -201,7 +201,7 @@ async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSet
   }
   const { dir, validityYears, logger } = auto;
   const hosts = auto.urls.map(({ hostname }) => hostname);
-  const generated = await selfSigned({ dir, hosts, validityYears, logger, nowMs: Date.now() }).catch(
+  const generated = await selfSigned({ dir, hosts, validityYears, logger, wallMs: Date.now }).catch(
     (cause) => {
       throw new ConfigError(`failed to get ${side} self-signed certs: ${(cause as Error).message}`);
     },
@@ -210,8 +210,7 @@ async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSet
   const { cipherSuites: suites, minVersion, maxVersion } = settings;
   return {
     ...withoutTls(side),
-    certFile: generated.certFile,
-    keyFile: generated.keyFile,
+    ...generated,
     clientCertFile: generated.certFile,
     clientKeyFile: generated.keyFile,
     selfSigned: true,

@@ -16,25 +16,22 @@ const versions = { "TLS1.2": "TLSv1.2", "TLS1.3": "TLSv1.3" } as const;
  * Returns the listener's TLS identity, or undefined for plaintext. Rejects if a file is missing or invalid.
  */
 export async function listenTls(flags: FlagValues, logger: Logger): Promise<TlsIdentity | undefined> {
-  let certFile = flags.string("cert-file");
-  let keyFile = flags.string("key-file");
+  let files = { certFile: flags.string("cert-file"), keyFile: flags.string("key-file") };
   const trustedCaFile = flags.string("trusted-ca-file");
-  const hasFiles = certFile !== "" || keyFile !== "" || trustedCaFile !== "";
+  const hasFiles = files.certFile !== "" || files.keyFile !== "" || trustedCaFile !== "";
   if (!hasFiles && !flags.bool("auto-tls")) return undefined;
   if (!hasFiles) {
-    const generated = await selfSigned({
+    files = await selfSigned({
       dir: join(flags.string("data-dir"), "fixtures", "proxy"),
       hosts: [hostOf(flags.string("listen-addr"))],
       validityYears: Number(flags.uint("self-signed-cert-validity")),
       logger,
-      nowMs: Date.now(),
+      wallMs: Date.now,
     });
-    ({ certFile, keyFile } = generated);
   }
   const settings: TlsSettings = {
     ...withoutTls("client"),
-    certFile,
-    keyFile,
+    ...files,
     trustedCaFile,
     crlFile: flags.string("client-crl-file"),
     selfSigned: !hasFiles,
@@ -44,7 +41,7 @@ export async function listenTls(flags: FlagValues, logger: Logger): Promise<TlsI
   };
   const identity = await TlsIdentity.open(settings, logger);
   logger.info("gRPC proxy server TLS", {
-    "tls-info": `cert = ${certFile}, key = ${keyFile}, trusted-ca = ${trustedCaFile}, crl-file = ${settings.crlFile}`,
+    "tls-info": `cert = ${files.certFile}, key = ${files.keyFile}, trusted-ca = ${trustedCaFile}, crl-file = ${settings.crlFile}`,
   });
   return identity;
 }

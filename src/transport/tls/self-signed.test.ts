@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { readdir, readFile, rm, stat } from "node:fs/promises";
+import { mkdir, readdir, readFile, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { loadMaterial } from "./load-material.ts";
 import { selfSigned } from "./self-signed.ts";
 import { recordingLogger, TlsDir, TlsPort } from "./testing/tls-fixtures.ts";
+import { TlsIdentity } from "./tls-identity.ts";
 
 let tlsDir: TlsDir;
 before(async () => {
@@ -18,7 +19,7 @@ const nowMs = Date.UTC(2026, 5, 1);
 function generate(dir: string, validityYears = 2) {
   const { lines, logger } = recordingLogger();
   const options = { dir: tlsDir.path(dir), hosts: ["127.0.0.1", "::1", "localhost", "localhost", ""] };
-  const files = selfSigned({ ...options, validityYears, logger, nowMs });
+  const files = selfSigned({ ...options, validityYears, logger, wallMs: () => nowMs });
   return { lines, files };
 }
 
@@ -43,7 +44,7 @@ describe("a self-signed certificate", () => {
       hosts: ["127.0.0.1"],
       validityYears: 1,
       logger: recordingLogger().logger,
-      nowMs: Date.now(),
+      wallMs: Date.now,
     });
     const port = await TlsPort.open(tlsDir.settings({ certFile, keyFile }));
     assert.equal((await port.attempt({ rejectUnauthorized: false })).response, "secure anonymous");
@@ -55,7 +56,7 @@ describe("a self-signed certificate", () => {
     const first = await generate("again").files;
     const before = await readFile(first.certFile, "utf8");
     const { lines, files } = generate("again", 5);
-    assert.deepEqual(await files, first);
+    assert.equal((await files).certFile, first.certFile);
     assert.equal(await readFile(first.certFile, "utf8"), before);
     assert.deepEqual(lines, []);
   });
@@ -76,5 +77,47 @@ describe("a self-signed certificate", () => {
     assert.equal(lines[0]?.msg, "cannot generate cert");
     const { certFile } = await generate("for-ever", 100_000).files;
     assert.match(new X509Certificate(await readFile(certFile)).validTo, /9999/);
+  });
+});
+
+describe("a self-signed certificate on a host whose clock jumps", () => {
+  /** Starts in the year `clock.year`. `period` returns the years of the certificate that a handshake would get. */
+  async function start(dir: string, clock: { year: number }) {
+    const { lines, logger } = recordingLogger();
+    const wallMs = () => Date.UTC(clock.year, 5);
+    const files = await selfSigned({ dir: tlsDir.path(dir), hosts: [], validityYears: 1, logger, wallMs });
+    const identity = await TlsIdentity.open(tlsDir.settings(files), logger);
+    const loaded = () => {
+      const { validFrom, validTo } = new X509Certificate(String(identity.serverOptions.cert));
+      return [validFrom, validTo].map((date) => new Date(date).getUTCFullYear()).join("-");
+    };
+    const periodIn = async (year: number) => {
+      clock.year = year;
+      await identity.refresh();
+      return loaded();
+    };
+    return { ...files, lines, loaded, periodIn };
+  }
+
+  it("is replaced at startup if it has expired or is not yet valid", async () => {
+    await start("expired", { year: 1970 });
+    assert.equal((await start("expired", { year: 2026 })).loaded(), "1970-2027");
+    await start("future", { year: 2040 });
+    assert.equal((await start("future", { year: 2026 })).loaded(), "2026-2041");
+  });
+
+  it("is replaced once while the server runs, and not by a clock that is not set", async () => {
+    const { periodIn } = await start("running", { year: 2026 });
+    assert.equal(await periodIn(1970), "2026-2027");
+    assert.equal(await periodIn(2030), "2026-2031");
+    assert.equal(await periodIn(2026), "2026-2031");
+  });
+
+  it("stays in use if the new files cannot be written", async () => {
+    const { certFile, lines, periodIn } = await start("unwritable", { year: 2026 });
+    await mkdir(`${certFile}.new`);
+    assert.deepEqual([await periodIn(2030), await periodIn(2030)], ["2026-2027", "2026-2027"]);
+    assert.equal(lines.filter(({ msg }) => msg === "cannot generate cert").length, 1);
+    assert.equal((await start("unwritable", { year: 2030 })).loaded(), "2026-2027");
   });
 });

@@ -1,5 +1,5 @@
-/** Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. They are stored on disk and reused. */
-import { randomBytes, webcrypto } from "node:crypto";
+/** Self-signed certificates for `--auto-tls` and `--peer-auto-tls`. They are stored on disk and reused while they are valid. */
+import { randomBytes, webcrypto, X509Certificate } from "node:crypto";
 import { open, rename, rm } from "node:fs/promises";
 import { isIP } from "node:net";
 import { join, resolve } from "node:path";
@@ -15,12 +15,14 @@ export interface SelfSignedOptions {
   readonly hosts: readonly string[];
   readonly validityYears: number;
   readonly logger: Logger;
-  readonly nowMs: number;
+  readonly wallMs: () => number;
 }
 
 export interface CertificateFiles {
   readonly certFile: string;
   readonly keyFile: string;
+  /** See `TlsSettings.renew`. */
+  readonly renew: (pem: string) => Promise<boolean>;
 }
 
 /**
@@ -31,13 +33,16 @@ const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as con
 const yearMs = 365 * 86_400_000;
 /** X.509 years have four digits. */
 const lastMs = Date.UTC(9999, 11, 31, 23, 59, 59);
+/** A clock that shows an earlier time has not been set yet, as on a host without a battery-backed clock. */
+const plausibleFromMs = Date.UTC(2025, 0);
+const retryIntervalMs = 60_000;
 
 /**
  * Returns the paths of the certificate and key, generating both if either is missing. Rejects with etcd's
  * error if `validityYears` is 0, or with the system error.
  */
 export async function selfSigned(options: SelfSignedOptions): Promise<CertificateFiles> {
-  const { dir, hosts, validityYears, nowMs } = options;
+  const { dir, hosts, validityYears, wallMs } = options;
   const logger = options.logger.at("tls");
   if (validityYears === 0) {
     const error = "selfSignedCertValidity is invalid,it should be greater than 0";
@@ -47,35 +52,56 @@ export async function selfSigned(options: SelfSignedOptions): Promise<Certificat
   await nodeDisk.makeDir(dir);
   const certFile = resolve(join(dir, "cert.pem"));
   const keyFile = resolve(join(dir, "key.pem"));
-  if ((await exists(certFile)) && (await exists(keyFile))) return { certFile, keyFile };
-  const until = new Date(Math.min(nowMs + validityYears * yearMs, lastMs));
-  logger.warn("automatically generate certificates", {
-    "certificate-validity-bound-not-after": until.toISOString(),
-  });
-  const { cert, key } = await generate(hosts, new Date(nowMs), until);
-  // The next start assumes that two existing files are a matching pair, so the certificate must be absent
-  // until both are complete.
-  await rm(certFile, { force: true });
-  await nodeDisk.syncDir(dir);
-  await writeAtomically(keyFile, key, 0o600);
-  logger.info("created key file", { path: keyFile });
-  await writeAtomically(certFile, cert, 0o644);
-  logger.info("created cert file", { path: certFile });
-  await nodeDisk.syncDir(dir);
-  return { certFile, keyFile };
+  const create = async (fromMs: number, untilMs: number) => {
+    const until = new Date(Math.min(Math.max(untilMs, wallMs() + validityYears * yearMs), lastMs));
+    logger.warn("automatically generate certificates", {
+      "certificate-validity-bound-not-after": until.toISOString(),
+    });
+    const { cert, key } = await generate(hosts, new Date(fromMs), until);
+    // Write both files first, so that a full disk leaves the previous pair in place.
+    await writeSynced(`${keyFile}.new`, key, 0o600);
+    await writeSynced(`${certFile}.new`, cert, 0o644);
+    // The next start assumes that two existing files are a matching pair, so the certificate must be absent
+    // until both are complete.
+    await rm(certFile, { force: true });
+    await nodeDisk.syncDir(dir);
+    await rename(`${keyFile}.new`, keyFile);
+    logger.info("created key file", { path: keyFile });
+    await rename(`${certFile}.new`, certFile);
+    logger.info("created cert file", { path: certFile });
+    await nodeDisk.syncDir(dir);
+  };
+  let retryAtMs = 0;
+  const renew = async (pem: string) => {
+    const { validFrom, validTo } = new X509Certificate(pem);
+    const [nowMs, fromMs, untilMs] = [wallMs(), Date.parse(validFrom), Date.parse(validTo)];
+    // Clients may trust this exact certificate, so a clock that is not set must not replace it.
+    const isInvalid = nowMs > untilMs || (nowMs < fromMs && nowMs >= plausibleFromMs);
+    if (!isInvalid || performance.now() < retryAtMs) return false;
+    const fields = { path: certFile, "not-before": validFrom, "not-after": validTo };
+    logger.warn("replacing a self-signed certificate that has expired or is not yet valid", fields);
+    try {
+      // Cover the previous period too, so that a clock that jumps back does not cause another replacement.
+      await create(Math.min(nowMs, fromMs), untilMs);
+      return true;
+    } catch (cause) {
+      retryAtMs = performance.now() + retryIntervalMs;
+      logger.warn("cannot generate cert", { error: (cause as Error).message });
+      return false;
+    }
+  };
+  if (!((await exists(certFile)) && (await exists(keyFile)))) await create(wallMs(), 0);
+  return { certFile, keyFile, renew };
 }
 
-/** Writes to a temporary file, syncs it, and renames it to `path`. */
-async function writeAtomically(path: string, text: string, mode: number): Promise<void> {
-  const tempPath = `${path}.new`;
-  const file = await open(tempPath, "w", mode);
+async function writeSynced(path: string, text: string, mode: number): Promise<void> {
+  const file = await open(path, "w", mode);
   try {
     await file.writeFile(text);
     await file.sync();
   } finally {
     await file.close();
   }
-  await rename(tempPath, path);
 }
 
 async function generate(hosts: readonly string[], notBefore: Date, notAfter: Date) {

@@ -60,7 +60,9 @@ export class TlsIdentity implements TlsGate {
   ): Promise<TlsIdentity> {
     const fingerprint = await fingerprintOf(filesOf(settings));
     const material = await loadMaterial(settings);
-    return new TlsIdentity(settings, logger, resolver, { material, fingerprint });
+    const identity = new TlsIdentity(settings, logger, resolver, { material, fingerprint });
+    if (settings.renew) await identity.refresh();
+    return identity;
   }
 
   /** Options for listeners, as of the last check. */
@@ -97,7 +99,7 @@ export class TlsIdentity implements TlsGate {
    */
   refresh(): Promise<void> {
     if (this.#running === undefined) {
-      this.#running = this.#reloadIfChanged().finally(() => {
+      this.#running = this.#update().finally(() => {
         this.#running = undefined;
       });
       return this.#running;
@@ -107,6 +109,11 @@ export class TlsIdentity implements TlsGate {
       return this.refresh();
     });
     return this.#waiting;
+  }
+
+  async #update(): Promise<void> {
+    await this.#reloadIfChanged();
+    if (await this.settings.renew?.(String(this.#material.server.cert))) await this.#reloadIfChanged();
   }
 
   async #reloadIfChanged(): Promise<void> {

@@ -25,6 +25,11 @@ export interface TlsSettings {
   readonly verifyClientAddress: boolean;
   /** The certificate is self-signed. So are those of the peers, which are therefore not verified. */
   readonly selfSigned: boolean;
+  /**
+   * Called with the certificate in use at startup and before handshakes. Replaces the files if it is not valid now, and
+   * then resolves to true. Never rejects.
+   */
+  readonly renew?: ((pem: string) => Promise<boolean>) | undefined;
   /** Name to expect in server certificates instead of the dialed host; empty for none. */
   readonly serverName: string;
   /** OpenSSL names of TLS 1.2 cipher suites; empty for the runtime's defaults. */
