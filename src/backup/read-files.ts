@@ -1,8 +1,10 @@
 /** Reads and verifies backup files, and distinguishes a bad file from an unreachable target. */
+
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import type { Entry } from "../codec/raftpb/entry.ts";
-import { checksumBytes, readEntriesFile } from "./entries-file.ts";
+import { confirmRead } from "../runtime/confirm-read.ts";
+import { checksumBytes, type EntriesRecord, readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";
 import { type BackupTarget, BackupTargetError, type ListedFile } from "./target.ts";
@@ -21,6 +23,16 @@ export class BadFileError extends Error {
   }
 }
 
+/** Runs `read`, and repeats it to confirm wrong content or EIO. Other errors of the target are thrown at once. */
+export function confirmFile<T>(read: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+  const isFinal = (error: unknown) =>
+    signal?.aborted === true ||
+    error instanceof BadFileError ||
+    (error instanceof BackupTargetError &&
+      (error.cause as NodeJS.ErrnoException | undefined)?.code !== "EIO");
+  return confirmRead(read, { isFinal });
+}
+
 /**
  * Runs `read`, which reads one file or directory, and returns a `BadFileError` instead of throwing if that
  * file is bad. A target error is attributed to the file only if the target responds to another request and a
@@ -34,7 +46,7 @@ export async function tryRead<T>(
 ): Promise<T | BadFileError> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await read();
+      return await confirmFile(read, signal);
     } catch (error) {
       signal?.throwIfAborted();
       if (error instanceof BadFileError) return error;
@@ -120,6 +132,16 @@ async function readWithChecksum(target: BackupTarget, name: string): Promise<[Ui
     await nextIteration();
   }
   return [bytes, checksum];
+}
+
+/** Returns the records of an entries file, with a confirmed checksum. @throws EntriesFileError, BackupTargetError */
+export function readEntries(target: BackupTarget, name: string): Promise<Iterable<EntriesRecord>> {
+  return confirmFile(async () => {
+    const file = await readWithChecksum(target, name);
+    // The first step verifies the file.
+    readEntriesFile(name, ...file).next();
+    return readEntriesFile(name, ...file);
+  });
 }
 
 /** Reads an entries file and verifies its checksum, without blocking the event loop. @throws EntriesFileError, BackupTargetError */

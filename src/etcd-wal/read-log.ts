@@ -1,9 +1,11 @@
 /** Reads etcd's WAL, starting after the last entry applied to the database. */
+
 import { DecodeError } from "../codec/protowire-read.ts";
 import { decodeEntry, decodeHardState } from "../codec/raft-log.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
+import { confirmRead } from "../runtime/confirm-read.ts";
 import { type Frame, readFrames } from "./read-frames.ts";
 import { EtcdWalError, nextCrc, RecordType } from "./record.ts";
 import { parseSegmentNames, type SegmentName } from "./segment-names.ts";
@@ -44,13 +46,25 @@ export async function readEtcdLog(
   const first = segments.findLastIndex(({ index }) => index <= filter.after + 1);
   if (first < 0) throw new EtcdWalError(dir, undefined, `no segment containing entry ${filter.after + 1}`);
   const needed = segments.slice(first);
-  const log = new LogReader(from, filter, needed[0]!.index);
-  for (const [at, segment] of needed.entries()) {
-    const previous = needed[at - 1];
-    if (previous && segment.sequence !== previous.sequence + 1)
-      throw new EtcdWalError(dir, undefined, `missing segment between ${previous.name} and ${segment.name}`);
-    await readSegment(disk, dir, segment, at === needed.length - 1, log);
-  }
+  const read = async () => {
+    const log = new LogReader(from, filter, needed[0]!.index);
+    for (const [at, segment] of needed.entries()) {
+      const previous = needed[at - 1];
+      if (previous && segment.sequence !== previous.sequence + 1)
+        throw new EtcdWalError(
+          dir,
+          undefined,
+          `missing segment between ${previous.name} and ${segment.name}`,
+        );
+      await readSegment(disk, dir, segment, at === needed.length - 1, log);
+    }
+    return log;
+  };
+  // Zeros from a bad read look like the end of the log, so two reads must agree on it.
+  const log = await confirmRead(read, {
+    dropCaches: () => Promise.all(needed.map(({ name }) => disk.dropCache?.(`${dir}/${name}`))),
+    findingOf: ({ end, hardState }) => [end, hardState?.term, hardState?.vote].join(),
+  });
   if (log.metadata === undefined) throw new EtcdWalError(dir, undefined, "no metadata record");
   checkEnd(dir, from, log);
   return { ...log, metadata: log.metadata };

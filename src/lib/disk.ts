@@ -20,6 +20,8 @@ export interface Disk {
   remove(path: string): Promise<void>;
   /** Makes file creations, renames and removals in a directory durable. */
   syncDir(dir: string): Promise<void>;
+  /** Makes later reads of a file, from the offset `from` on, come from the disk. Absent if there is no cache. */
+  dropCache?(path: string, from?: number): Promise<void>;
 }
 
 /**

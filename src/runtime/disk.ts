@@ -16,6 +16,7 @@
  * power failure (but not a process or kernel crash) can therefore lose acknowledged writes.
  * `flushesDriveCache` is false in that case, and the server logs a warning.
  */
+
 import {
   close,
   constants,
@@ -31,8 +32,10 @@ import {
   rm,
   write,
 } from "node:fs";
+import { open as openHandle } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, OpenMode } from "../lib/disk.ts";
+import { dropCachedPages } from "./page-cache.ts";
 import { SectorWriter } from "./sector-writer.ts";
 
 /** Owner-only access, because the WAL contains every value. etcd uses the same modes. */
@@ -207,4 +210,8 @@ export const nodeDisk: Disk = {
     await promisified<void>((done) => rm(path, done as (error: NodeJS.ErrnoException | null) => void));
   },
   syncDir,
+  async dropCache(path, from) {
+    const file = await openHandle(path, "r");
+    await dropCachedPages(file, from).finally(() => file.close());
+  },
 };

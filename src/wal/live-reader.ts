@@ -3,18 +3,20 @@
  * write. Callers request only applied entries, which are completely on disk even while later frames are being
  * written.
  */
+
 import type { EntryRun } from "../codec/entry-record.ts";
 import type { LogPosition } from "../codec/raftpb/entry.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
+import { confirmRead } from "../runtime/confirm-read.ts";
 import { EntriesGoneError, EntryRuns } from "./entry-runs.ts";
 import { FileTruncatedError, FileWindow } from "./file-window.ts";
 import { frameHeaderBytes, segmentHeaderBytes } from "./format.ts";
 import { RecordError } from "./records.ts";
 import { listSegments, segmentsFrom } from "./segment-list.ts";
 import { readFrame, readSegmentStart, type SegmentStart } from "./segment-reader.ts";
-import { WalCorruptError } from "./wal.ts";
+import { WalCorruptError, WalIoError } from "./wal.ts";
 
 /**
  * Bytes per file read. Frames on a busy server are a few hundred kilobytes, so few of them span two reads.
@@ -51,11 +53,13 @@ export class LiveReader {
    * @throws EntriesGoneError if the WAL no longer has them.
    */
   static async open(options: LiveReaderOptions, after: RaftIndex): Promise<LiveReader> {
-    const { disk, dir } = options;
+    const { disk, dir, clock } = options;
     const { segments } = await listSegments(disk, dir);
     const name = segmentsFrom(segments, after)[0];
     if (name === undefined || name.firstIndex > after + 1) throw new EntriesGoneError(after);
-    const start = await mapMissingSegment(after, () => readSegmentStart(disk, dir, name));
+    const start = await mapMissingSegment(after, () =>
+      confirmRead(() => readSegmentStart(disk, dir, name), { clock }),
+    );
     return new LiveReader(
       options,
       new EntryRuns(after, (name.firstIndex - 1) as RaftIndex),
@@ -81,13 +85,18 @@ export class LiveReader {
     const runs = this.#runs;
     let bytes = runs.emit(to, onRun);
     const isDone = () => runs.emitted >= to.index || bytes >= bytesMax;
-    while (!isDone()) {
+    const readSegment = async () => {
       const problem = await this.#readFrames(() => {
         bytes += runs.emit(to, onRun);
         return isDone();
       }).catch(ignoreTruncation);
       if (problem !== undefined) await this.#nextSegment(problem);
-    }
+    };
+    const { disk, dir, clock } = this.#options;
+    const dropCaches = () => disk.dropCache?.(`${dir}/${this.#next.start.name.name}`, this.#next.position);
+    const isFinal = (error: unknown) => !(error instanceof WalCorruptError || error instanceof WalIoError);
+    // A failed read would cost the follower or the backup a snapshot.
+    while (!isDone()) await confirmRead(readSegment, { clock, dropCaches, isFinal });
   }
 
   /**

@@ -1,7 +1,9 @@
 /** Reads a sequence of segments to the end of the WAL. Shared by `open.ts` and `verify.ts`. */
+
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
+import { confirmRead } from "../runtime/confirm-read.ts";
 import { Replay } from "./replay.ts";
 import type { SegmentName } from "./segment-name.ts";
 import {
@@ -22,7 +24,7 @@ export interface ReadLogOptions {
   readonly from: RaftIndex;
   /** False when only verifying the WAL, so that memory use does not grow with its size. */
   readonly keepEntries: boolean;
-  /** Called after each segment is read. */
+  /** Called after each segment is read, and again if the read is repeated. */
   readonly onSegment?: (start: SegmentStart, read: ReadSegmentResult, replay: Replay) => void;
 }
 
@@ -34,10 +36,17 @@ export interface ReadLogResult {
 }
 
 /**
- * Replays the segments in order and verifies them. A torn tail is reported in the result, not repaired.
+ * Replays the segments in order and verifies them. A torn tail is reported in the result, not repaired. After an error, all
+ * segments are read again to confirm it.
  * @throws WalCorruptError if data is corrupt or missing; WalIoError if a file cannot be read.
  */
-export async function readLog(options: ReadLogOptions): Promise<ReadLogResult> {
+export function readLog(options: ReadLogOptions): Promise<ReadLogResult> {
+  const { disk, dir, segments, clock } = options;
+  const dropCaches = () => Promise.all(segments.map(({ name }) => disk.dropCache?.(`${dir}/${name}`)));
+  return confirmRead(() => readOnce(options), { clock, dropCaches });
+}
+
+async function readOnce(options: ReadLogOptions): Promise<ReadLogResult> {
   const { disk, dir, segments, clock, from } = options;
   let start = await readSegmentStart(disk, dir, segments[0]!);
   const replay = new Replay((start.header.firstIndex - 1) as RaftIndex, from, options.keepEntries);
@@ -73,6 +82,7 @@ async function replaySegment(
       start,
       next,
       clock,
+      dropCache: (from) => disk.dropCache?.(path, from),
       onPayload: (payload, position) => replay.payload(path, position, payload),
     });
   } finally {

@@ -65,6 +65,8 @@ export interface ReadSegmentOptions {
   /** The next segment, whose header records where this one ends. Undefined for the latest segment. */
   readonly next: SegmentStart | undefined;
   readonly clock: Clock;
+  /** @see Disk.dropCache */
+  readonly dropCache: (from: number) => Promise<void> | undefined;
   /**
    * Called with each frame's payload and its file offset. Must return true if it retains views into
    * `payload`, which is otherwise overwritten.
@@ -79,16 +81,24 @@ export interface ReadSegmentOptions {
  */
 export async function readSegment(options: ReadSegmentOptions): Promise<ReadSegmentResult> {
   const { start, next, clock, path } = options;
-  const window = await FileWindow.create(options.file, path);
+  let window = await FileWindow.create(options.file, path);
   let position = segmentHeaderBytes;
   let chain = start.checksum;
   let firstFrameEnd = position;
   let frames = 0;
   let torn: TornTail | undefined;
+  let rereadAt = 0;
   while (next === undefined || position < next.header.previousEnd) {
     const frame = await readFrame(window, { position, salt: start.header.salt, chain }, clock);
     if ("reason" in frame) {
       if (next !== undefined || frames === 0) throw new WalCorruptError(path, position, frame.reason);
+      if (rereadAt !== position) {
+        // A read that returns zeros or ends early looks like the end of the log, after which everything is overwritten.
+        rereadAt = position;
+        await options.dropCache(position);
+        window = await FileWindow.create(options.file, path);
+        continue;
+      }
       torn = await classifyTail(window, frame, clock);
       break;
     }

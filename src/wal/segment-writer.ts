@@ -1,6 +1,8 @@
 /** Appends frames to the latest segment, one at a time, and rotates to a new segment when it is full. */
+
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
+import { confirmRead } from "../runtime/confirm-read.ts";
 import { createSegment, type OpenSegment } from "./create-segment.ts";
 import { sectorBytes } from "./format.ts";
 import type { FrameBuffer } from "./frame-buffer.ts";
@@ -120,11 +122,17 @@ export class SegmentWriter {
     await whenFull(error);
   }
 
-  async #readSectorPrefix(): Promise<Uint8Array> {
-    const { file, name } = this.#open;
-    const bytes = new Uint8Array(this.#position % sectorBytes);
-    await withIoContext("read", this.#path(name.name), file.read(bytes, this.#position - bytes.length));
-    return bytes;
+  /** These bytes are written back over acknowledged frames, so two reads must agree on them. */
+  #readSectorPrefix(): Promise<Uint8Array> {
+    const { disk, clock } = this.#options;
+    const path = this.#path(this.#open.name.name);
+    const start = this.#position - (this.#position % sectorBytes);
+    const read = async () => {
+      const bytes = new Uint8Array(this.#position - start);
+      await withIoContext("read", path, this.#open.file.read(bytes, start));
+      return bytes;
+    };
+    return confirmRead(read, { clock, dropCaches: () => disk.dropCache?.(path, start), findingOf: String });
   }
 
   /** Removes the oldest `count` segments in the background. */

@@ -53,6 +53,7 @@ export async function verifyWal(
     from: (first.firstIndex - 1) as RaftIndex,
     keepEntries: false,
     onSegment: ({ name }, read, { entryRecords }) => {
+      if (name === first) [segments.length, entriesBefore] = [0, 0];
       const entries = entryRecords - entriesBefore;
       entriesBefore = entryRecords;
       const { frames, end: usedBytes, sizeBytes } = read;

@@ -39,6 +39,8 @@ export interface DiskFault {
   readonly code: string;
   /** Number of bytes written before the write fails. Defaults to 0. */
   readonly writtenBytes?: number;
+  /** Makes a read succeed, but return zeros. */
+  readonly returnsZeros?: boolean;
 }
 
 /** Called before each operation. It may delay to simulate a slow disk, and may return a fault to inject. */
@@ -197,7 +199,8 @@ export class FaultDisk implements Disk {
     length = 0,
   ): Promise<DiskFault | undefined> {
     const fault = await this.hook?.({ kind, path, position, length });
-    if (fault !== undefined && fault.writtenBytes === undefined) throw diskError(fault.code, path);
+    if (fault !== undefined && fault.writtenBytes === undefined && !fault.returnsZeros)
+      throw diskError(fault.code, path);
     return fault;
   }
 }
@@ -224,9 +227,10 @@ class FaultFile implements DiskFile {
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {
-    await this.#start("read", position, into.length);
+    const fault = await this.#start("read", position, into.length);
     const part = this.#node.bytes.subarray(position, Math.min(position + into.length, this.#node.size));
     into.set(part);
+    if (fault?.returnsZeros) into.fill(0);
     return part.length;
   }
 

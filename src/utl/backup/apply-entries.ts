@@ -1,7 +1,7 @@
 /**
  * Advances a backend from a snapshot to the requested recovery point by applying the backup's log entries.
  */
-import { EntriesFileError, readEntriesFile } from "../../backup/entries-file.ts";
+import { EntriesFileError } from "../../backup/entries-file.ts";
 import { sourcesAfter } from "../../backup/histories.ts";
 import type { RecoveryPoint } from "../../backup/names.ts";
 import type { Goal, RestorePlan } from "../../backup/plan-restore.ts";
@@ -9,10 +9,11 @@ import {
   BadFileError,
   type LogFile,
   logFiles,
+  readEntries,
   runAhead,
   type SnapshotFile,
 } from "../../backup/read-files.ts";
-import { type BackupTarget, BackupTargetError, readAll } from "../../backup/target.ts";
+import { type BackupTarget, BackupTargetError } from "../../backup/target.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
@@ -65,7 +66,7 @@ export async function applyEntries(
   let garbageBytes = 0;
   let fileName = "";
   const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, window.to.index);
-  const read = ({ name }: LogFile) => readAll(target, name);
+  const read = ({ name }: LogFile) => readEntries(target, name);
   try {
     for await (const { item: file, result } of runAhead(files, read, ({ bytes }) => bytes)) {
       // The entries between two recovery points. Only the later point shows whether they precede the goal.
@@ -77,7 +78,7 @@ export async function applyEntries(
         collectNow();
         garbageBytes = 0;
       }
-      for (const record of readEntriesFile(file.name, await result)) {
+      for (const record of await result) {
         if ("entry" in record) {
           const expected = replay.position.appliedIndex + between.length + 1;
           if (record.entry.index > expected && !isGoalReached)

@@ -1,6 +1,6 @@
 /** Downloads the snapshot from which a restore starts. */
 import type { RestorePlan } from "../../backup/plan-restore.ts";
-import type { SnapshotFile } from "../../backup/read-files.ts";
+import { confirmFile, type SnapshotFile } from "../../backup/read-files.ts";
 import { CorruptSnapshotError, readSnapshot } from "../../backup/read-snapshot.ts";
 import { type BackupTarget, BackupTargetError } from "../../backup/target.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -21,7 +21,7 @@ export async function fetchSnapshot(
   for (const snapshot of snapshots) {
     logger.info("restoring a backup", { from: target.location, snapshot: snapshot.name });
     try {
-      await download(target, snapshot.name, path);
+      await confirmFile(() => download(target, snapshot.name, path));
       return snapshot;
     } catch (error) {
       if (!(error instanceof CorruptSnapshotError || error instanceof BackupTargetError)) throw error;

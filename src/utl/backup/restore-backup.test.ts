@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { readCatalog } from "../../backup/catalog.ts";
 import { EntriesWriter } from "../../backup/entries-file.ts";
 import { formatName, parseName } from "../../backup/names.ts";
 import { CorruptSnapshotError } from "../../backup/read-snapshot.ts";
@@ -28,6 +29,7 @@ import { MvccStore } from "../../mvcc/store.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
 import { type BackupRestoreOptions, type Restored, restoreBackup } from "./restore-backup.ts";
 import { BackedUpServer, type State, stateOf } from "./testing/backed-up-server.ts";
+import { verifyBackup } from "./verify-backup.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-restore-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
@@ -242,6 +244,30 @@ describe("a restore from a backup", () => {
       file.totalBytes,
     );
     await assert.rejects(restore(server.target), /entries-\S+: an entry cannot be decoded.*--to-revision 1 /);
+  });
+
+  it("is not affected if the first read of every file returns a wrong byte", async () => {
+    const server = await BackedUpServer.start();
+    await server.snapshot();
+    await server.propose(
+      requestKinds.put,
+      encode(PutRequestSchema, { key: bytesOf("a"), value: bytesOf("1") }),
+    );
+    await server.endFile();
+    const { target } = server;
+    const expected = await restore(target);
+    const [read, seen] = [target.read.bind(target), new Set<string>()];
+    target.read = async function* (name) {
+      for await (const chunk of read(name)) {
+        const isFirst = !seen.has(name);
+        seen.add(name);
+        yield isFirst ? chunk.with(0, chunk[0]! ^ 1) : chunk;
+      }
+    };
+    const { state, problem } = await restore(target);
+    assert.deepEqual([state.keys, problem], [expected.state.keys, undefined]);
+    seen.clear();
+    assert.equal((await verifyBackup(target, await readCatalog(target), () => {})).badFiles, 0);
   });
 
   it("fails instead of restoring another point if the only snapshot after a gap is corrupt", async () => {

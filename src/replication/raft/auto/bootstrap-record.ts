@@ -1,5 +1,7 @@
 /** What `--initial-cluster-state auto` stores in a data directory. */
+
 import { type Disk, replaceFile } from "../../../lib/disk.ts";
+import { confirmRead } from "../../../runtime/confirm-read.ts";
 import type { BootstrapDecision } from "./protocol.ts";
 
 export interface BootstrapRecord {
@@ -44,7 +46,11 @@ export class RecordFile implements RecordStore {
     this.#createNonce = createNonce;
   }
 
-  async read(): Promise<BootstrapRecord | undefined> {
+  read(): Promise<BootstrapRecord | undefined> {
+    return confirmRead(() => this.#read());
+  }
+
+  async #read(): Promise<BootstrapRecord | undefined> {
     const disk = this.#disk();
     if (!(await disk.list(this.#dir)).includes(fileName)) return undefined;
     const file = await disk.open(`${this.#dir}/${fileName}`, "read");
