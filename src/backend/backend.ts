@@ -189,10 +189,21 @@ export type CorruptionRecord =
   /** The log entry `index` had no effect because it needed the corrupt row at `location`. */
   | { readonly event: "rejected"; readonly index: number; readonly location: string };
 
+/** The error of the alarm that `records` leave raised, if any. */
+export function storedAlarm(records: readonly CorruptionRecord[]): string | undefined {
+  const last = records.findLast(({ event }) => event !== "rejected");
+  return last?.event === "detected" ? last.error : undefined;
+}
+
+/** Repeats an operation that failed with a `BackendCorruptError`. Rejects if it fails again. */
+export type Retry = () => Promise<unknown>;
+
 /** Durable records that stay writable when the database is not, and that are removed together with it. */
 export interface CorruptionJournal {
   /** The records that existed when the backend was opened. */
   readonly records: readonly CorruptionRecord[];
+  /** Set if the records hold an alarm, but a check of the entire store found no problem when it was opened. */
+  readonly isRefuted?: boolean;
   /** Resolves when the record is durable. */
   append(record: CorruptionRecord): Promise<void>;
 }
@@ -202,10 +213,12 @@ export interface Backend {
   /** Undefined for a backend that cannot become corrupt. */
   readonly corruptionJournal?: CorruptionJournal | undefined;
   /**
-   * Sets the listener that receives every corruption error before it is thrown. If corruption was already
-   * detected, the listener is called at once with the latest error.
+   * Sets the listener that receives every corruption error before it is thrown, except those of `write` and `compact`, which
+   * only their callers may repeat. If corruption was already detected, the listener is called at once with the latest error.
    */
-  onCorruption?(listener: (error: BackendCorruptError) => void): void;
+  onCorruption?(listener: (error: BackendCorruptError, retry: Retry) => void): void;
+  /** Makes the following reads come from the disk, as far as the runtime allows. Never rejects. */
+  dropCaches?(): Promise<void>;
   /** The position that is guaranteed to be readable. */
   readonly position: BackendPosition;
   /**
@@ -261,7 +274,7 @@ export interface Backend {
 
   /**
    * Writes a generation and resolves when it is readable. Calls may be pipelined and run in order. After a
-   * failure nothing more is written, except when the disk was full (`isStoreFull`): the caller may then retry
+   * failure nothing more is written, except after a full disk (`isStoreFull`) or corruption: the caller may then retry
    * the same generation, before any other.
    */
   write(generation: Generation): Promise<void>;

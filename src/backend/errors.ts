@@ -12,6 +12,11 @@ export class BackendCorruptError extends CorruptionError {
     this.file = file;
     this.location = location;
   }
+
+  /** False if the read returned data that is wrong. True if it failed: SQLite reports EIO and a corrupt page with the same error. */
+  get mayBeIoError(): boolean {
+    return this.cause !== undefined;
+  }
 }
 
 /** The database is an inconsistent copy of a running one. Its rows may all be intact. */

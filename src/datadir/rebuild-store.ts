@@ -22,6 +22,7 @@ import { timesBucket } from "../state/store/revision-times.ts";
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;
 const keysPerScan = 1000;
+const placeholderFile = "the repaired database";
 
 export interface RebuildSource {
   /** Undefined if `entries` start at index 1, so that the WAL is sufficient. */
@@ -110,8 +111,7 @@ const idOf = (head: VersionHead | undefined): string => `${head?.modRevision}.${
 function withoutPlaceholders(backend: Backend, placeholders: readonly Version[]): Backend {
   const ids = new Set(placeholders.map(idOf));
   const check = (version: Version | undefined) => {
-    if (ids.has(idOf(version)))
-      throw new BackendCorruptError("the repaired database", idOf(version), "lost value");
+    if (ids.has(idOf(version))) throw new BackendCorruptError(placeholderFile, idOf(version), "lost value");
     return version;
   };
   const overrides: Partial<Backend> = {
@@ -142,7 +142,11 @@ async function replay(backend: Backend, { entries, rejected }: RebuildSource): P
       isSingleMember: true,
       hasRejectedBefore: (index) => (rejected[0] ?? index) < index,
       isRejected: (index) => known.has(index),
-      reject: (index) => void failed.add(index),
+      reject(index, error) {
+        // Any other error comes from the disk, and is no reason to drop the write.
+        if (error.file !== placeholderFile) throw error;
+        return void failed.add(index);
+      },
     },
   });
   for (const entry of entries) await replay.apply(entry);

@@ -27,7 +27,10 @@ export const GrpcCode = {
 export type GrpcCode = (typeof GrpcCode)[keyof typeof GrpcCode];
 
 /** Local data is corrupt. Not an `EtcdError`, because those are outcomes on which all members agree. Clients get `DataLoss`. */
-export class CorruptionError extends Error {}
+export class CorruptionError extends Error {
+  /** Set while the error may be a transient failure of the disk. Clients then get `Unavailable`, and try another member. */
+  isUnconfirmed = false;
+}
 
 /** Whether `error` is, or was caused by, a `CorruptionError`. */
 export const isCorruption = (error: unknown): error is Error =>
@@ -58,6 +61,10 @@ export class EtcdError extends Error {
    */
   static from(cause: unknown): EtcdError {
     if (cause instanceof EtcdError) return cause;
+    if (cause instanceof CorruptionError && cause.isUnconfirmed) {
+      const message = `etclite: this member failed to read its database: ${cause.message}`;
+      return new EtcdError(GrpcCode.unavailable, message, { cause });
+    }
     if (cause instanceof CorruptionError) {
       return new EtcdError(GrpcCode.dataLoss, `etclite: corrupt data on this member: ${cause.message}`, {
         cause,

@@ -69,6 +69,16 @@ const codeOfName: ReadonlyMap<string, number> = new Map([
 /** SQLITE_IOERR_SHMSIZE: the -shm file could not be extended, which indicates a full disk. */
 const ioErrorShmSize = 4874;
 
+/** Failed reads. SQLite itself reports most of them as SQLITE_CORRUPT, so these codes are treated in the same way. */
+const readErrors: readonly unknown[] = [
+  266,
+  522,
+  8458,
+  "SQLITE_IOERR_READ",
+  "SQLITE_IOERR_SHORT_READ",
+  "SQLITE_IOERR_CORRUPTFS",
+];
+
 /** The primary result code of an error thrown by any of the drivers; undefined if SQLite did not throw it. */
 export function sqliteCodeOf(error: unknown): number | undefined {
   if (typeof error !== "object" || error === null) return undefined;
@@ -77,6 +87,7 @@ export function sqliteCodeOf(error: unknown): number | undefined {
   if (errcode === ioErrorShmSize || errno === ioErrorShmSize) return SqliteCode.full;
   if (code === "SQLITE_IOERR_SHMSIZE") return SqliteCode.full;
   if (errcode === SqliteCode.shmMap || code === "SQLITE_IOERR_SHMMAP") return SqliteCode.shmMap;
+  if (readErrors.includes(errcode ?? code)) return SqliteCode.corrupt;
   if (code === "ERR_SQLITE_ERROR" && typeof errcode === "number") return errcode & 0xff;
   if (typeof code !== "string" || !code.startsWith("SQLITE_")) return undefined;
   if (typeof errno === "number") return errno & 0xff;

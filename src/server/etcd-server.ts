@@ -5,7 +5,6 @@
 
 import { authBuckets } from "../auth/auth-state.ts";
 import type { Backend } from "../backend/backend.ts";
-import type { BackendCorruptError } from "../backend/errors.ts";
 import { type HeaderFields, headerPrefix } from "../codec/header.ts";
 import { create, toBinary } from "../codec/messages.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
@@ -153,7 +152,6 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       cluster,
       clock,
       logger: logger.at("corruption"),
-      replacesData: settings.auto?.replacesCorruptData === true,
       isCache: settings.hasSharedLog,
       replayedIndex: options.replayIndex,
       // Deferred, because corruption may be detected inside a constructor or during apply.
@@ -256,6 +254,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     if (this.#isStopping) return;
     if (stepsDown && !this.#hasFailed && !this.#isRemoved) await this.#withinOneSecond(this.#stepDown());
     this.#isStopping = true;
+    this.corruption.stop();
     this.leases.stop();
     this.auth.stop();
     this.#stopRequests();
@@ -320,7 +319,9 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
 
   /** @see ReplicatedLog.readIndex */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
-    this.log.readIndex(ready, failed);
+    const error = this.corruption.applyError;
+    if (error === undefined) this.log.readIndex(ready, failed);
+    else failed(error);
   }
 
   runSteps<T>(
@@ -427,8 +428,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.auth.restored();
   }
 
-  corruptWrite(error: BackendCorruptError): void {
-    this.corruption.writeFailed(error);
+  corruptWrite(...failure: Parameters<CorruptionPolicy["detected"]>): void {
+    this.corruption.detected(...failure);
   }
 
   proposalCompleted(
@@ -519,7 +520,14 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   /** Returns this member's own status report. */
   report(): MemberReport {
     const writes = this.#options.settings.hasSharedLog ? "backend writes" : "WAL writes";
-    const problem = this.isWalStalled ? `${writes} are stalled` : "";
+    const isCorrupt = this.alarms().some(
+      ({ memberID, alarm }) => memberID === this.cluster.localId && alarm === AlarmType.CORRUPT,
+    );
+    const problem = this.isWalStalled
+      ? `${writes} are stalled`
+      : isCorrupt
+        ? "its data is corrupt or unreadable"
+        : "";
     return { status: statusFields(this), problem, ...this.#options.reportDetails?.() };
   }
 

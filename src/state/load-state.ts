@@ -4,6 +4,7 @@ import { AuthState, authBuckets } from "../auth/auth-state.ts";
 import type { Backend } from "../backend/backend.ts";
 import { type ConfState, emptyConfState } from "../codec/raftpb/entry.ts";
 import { Lessor, leaseBucket } from "../lease/lessor.ts";
+import type { Clock } from "../lib/clock.ts";
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Steps } from "../lib/steps.ts";
@@ -15,6 +16,8 @@ import { MvccStore } from "../mvcc/store.ts";
 import type { KeyValueStore } from "../mvcc/types.ts";
 import { Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
 import { detectDowngrade } from "../requests/cluster/detect-downgrade.ts";
+import { confirmRead } from "../runtime/confirm-read.ts";
+import { CooperativeScheduler } from "./cooperative-scheduler.ts";
 
 interface InMemoryState {
   readonly cluster: Cluster;
@@ -84,4 +87,10 @@ export function* loadState(
   );
   yield* into.lessor.load(yield* store.readMeta(leaseBucket));
   return confState;
+}
+
+/** Runs `openState` or `loadState` in time slices, and repeats it to confirm an error. Rejects with an EtcdError. */
+export function loadConfirmed<T>(backend: Backend, clock: Clock, load: () => Steps<T>): Promise<T> {
+  const options = { clock, dropCaches: () => backend.dropCaches?.() };
+  return confirmRead(() => new CooperativeScheduler(clock).toPromise(load()), options);
 }

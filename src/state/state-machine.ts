@@ -6,7 +6,6 @@
 
 import type { AuthState } from "../auth/auth-state.ts";
 import type { Backend } from "../backend/backend.ts";
-import type { BackendCorruptError } from "../backend/errors.ts";
 import type { ConfChange, ConfChangeV2 } from "../codec/conf-change.ts";
 import type { ConfState, Entry } from "../codec/raftpb/entry.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
@@ -29,11 +28,11 @@ import { ApplyLoop } from "./apply/apply-loop.ts";
 import { ApplyTimer } from "./apply/apply-timer.ts";
 import { type Proposal, Proposals } from "./apply/proposal.ts";
 import { CooperativeScheduler } from "./cooperative-scheduler.ts";
-import { type LoadedState, loadState } from "./load-state.ts";
+import { type LoadedState, loadConfirmed, loadState } from "./load-state.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "./snapshot/database-snapshot.ts";
 import { fillNextStore, type SnapshotFile } from "./snapshot/next-store.ts";
 import type { StoreSlots } from "./snapshot/store-slots.ts";
-import { Storage, type StorageSettings } from "./storage.ts";
+import { Storage, type StorageOptions, type StorageSettings } from "./storage.ts";
 import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
 import { WatchDriver } from "./watch-driver.ts";
 
@@ -74,8 +73,8 @@ export interface StateObserver {
   storeOpened?(backend: Backend, store: MvccStore): void;
   /** Called when a snapshot has replaced the entire state. */
   stateReplaced?(): void;
-  /** Corruption has prevented a write to the backend. No later change is written. Default: `failed`. */
-  corruptWrite?(error: BackendCorruptError): void;
+  /** See `StorageOptions.onCorruptWrite`. Default: `failed`. */
+  corruptWrite?: StorageOptions["onCorruptWrite"];
   /** Called when a local proposal completes, before its caller is notified. */
   proposalCompleted?(proposal: Proposal, error: EtcdError | undefined, result: unknown): void;
   /** @see ApplyState.leaseClockMs */
@@ -203,7 +202,7 @@ export class StateMachine {
       isBehind: () => this.#source?.isBehind?.() ?? false,
       onBackpressure: (isOn) => this.#source?.setBackpressure?.(isOn),
       onWritten: (index) => this.#source?.entriesWritten?.(index),
-      onCorruptWrite: (error) => (observer.corruptWrite ?? observer.failed).call(observer, error),
+      onCorruptWrite: observer.corruptWrite?.bind(observer) ?? ((error) => observer.failed(error)),
       onFatal: (error) => {
         // Shutdown aborts the writes that wait for disk space. Their entries are still in the log.
         if (!(this.#isStopped && this.#options.diskSpace.isFull)) observer.failed(error);
@@ -307,7 +306,7 @@ export class StateMachine {
     const { current: backend } = stores;
     const store = new MvccStore({ ...settings, backend, leases: state.lessor });
     try {
-      await this.scheduler.toPromise(loadState(store, state, logger));
+      await loadConfirmed(backend, this.#options.clock, () => loadState(store, state, logger));
     } catch (error) {
       // Shutdown does not wait for the load, and closes the new store together with the data directory.
       if (!this.#isStopped) throw error;

@@ -3,7 +3,7 @@
  * leader's snapshot replaces the entire `Storage`.
  */
 
-import type { Backend } from "../backend/backend.ts";
+import type { Backend, Retry } from "../backend/backend.ts";
 import { BackendCorruptError, unlessCorrupt } from "../backend/errors.ts";
 import { hasReason } from "../errors/etcd-error.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
@@ -49,8 +49,8 @@ export interface StorageOptions {
   readonly onBackpressure: (isOn: boolean) => void;
   /** Called when all entries up to `index` are in the backend. */
   readonly onWritten: (index: RaftIndex) => void;
-  /** Corruption has prevented the write of a generation. No later generation is written. */
-  readonly onCorruptWrite: (error: BackendCorruptError) => void;
+  /** Corruption has stopped a compaction, or the write of a generation and therefore of all later ones. */
+  readonly onCorruptWrite: (error: BackendCorruptError, retry: Retry, what: "write" | "compaction") => void;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -93,8 +93,8 @@ export class Storage {
       entriesMax: settings.snapshotCount,
       whenFull,
       beforeWrite: (bytes) => diskSpace.waitForWalHeadroom(bytes),
-      onFatal: (error) =>
-        error instanceof BackendCorruptError ? options.onCorruptWrite(error) : onFatal(error),
+      onFatal: (error, retry) =>
+        error instanceof BackendCorruptError ? options.onCorruptWrite(error, retry, "write") : onFatal(error),
       onFull: () => options.onBackpressure(true),
       onCapacity: () => options.onBackpressure(false),
       onWritten: (applied) => {
@@ -114,6 +114,7 @@ export class Storage {
       clock,
       logger: logger.at("mvcc"),
       whenFull,
+      onCorruption: (error, retry) => options.onCorruptWrite(error, retry, "compaction"),
       onFatal,
       onFinished: (removed, tookMs) => {
         metrics.compactedKeys.inc(removed);

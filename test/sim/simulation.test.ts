@@ -37,6 +37,7 @@ describe("simulated clusters uphold their guarantees", () => {
     assert.ok(sum(({ completed }) => completed) > 5_000);
     assert.ok(sum(({ elections }) => elections) > reports.length);
     assert.ok(sum(({ snapshots }) => snapshots) > 0);
+    assert.ok(sum(({ faults }) => faults.get("read error") ?? 0) > 5);
     assert.ok(sum(({ memberChanges }) => memberChanges) > 0);
     assert.ok(sum(({ watchEvents }) => watchEvents) > 5_000);
     assert.ok(sum(({ watchCompactions }) => watchCompactions) > 0);

@@ -3,6 +3,7 @@
  * The checkers run throughout, and the first violation ends the run.
  */
 
+import { isCorruption } from "../../src/errors/etcd-error.ts";
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
 import { Prng } from "../../src/lib/prng.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
@@ -27,6 +28,7 @@ import type { WatchClient } from "./clients/watch-client.ts";
 import type { Workload, WorkloadCounts } from "./clients/workload.ts";
 import { type FaultPlan, Faults, planFaults } from "./faults.ts";
 import type { InjectedBug } from "./injected-bug.ts";
+import { startReadFaults } from "./read-faults.ts";
 import { Runner } from "./runner.ts";
 import { SimCluster } from "./world/sim-cluster.ts";
 import type { SimServer } from "./world/sim-member.ts";
@@ -43,6 +45,8 @@ export interface SimulationOptions {
   /** Time limit of the recovery phase. Default 90 s. */
   readonly calmMsMax?: number;
   readonly plan?: FaultPlan;
+  /** Adds the faults in read-faults.ts. By default a third of the seeds have them, unless a bug is injected. */
+  readonly hasReadFaults?: boolean;
   readonly settings?: Partial<RaftServerSettings>;
   readonly bug?: InjectedBug;
   /** Receives the members' log lines, prefixed with the time. By default they are discarded. */
@@ -94,6 +98,7 @@ export class Simulation {
   #isOver = false;
   #calmMs = Number.POSITIVE_INFINITY;
   #snapshots = 0;
+  #readFaults = 0;
 
   constructor(options: SimulationOptions) {
     const { seed, bug, log } = options;
@@ -141,7 +146,8 @@ export class Simulation {
             (member.server === undefined && "code" in error) ||
             (options.isAuto && isLostData(error)) ||
             (error instanceof BootstrapError && member.id === undefined);
-          if (mayEnd) {
+          // No data in this simulation is corrupt.
+          if (mayEnd && !isCorruption(error)) {
             member.crash("kill");
             // A write failure injected earlier may surface after the fault phase, when nothing else would
             // restart the member. Delay the restart: a member that cannot join fails again immediately, and
@@ -195,6 +201,9 @@ export class Simulation {
       this.#startClients();
       this.#faults.start();
       this.#autoFaults?.start();
+      const random = new Prng(seed, 20);
+      if (this.#options.hasReadFaults ?? (random.chance(1 / 3) && !this.#options.bug))
+        startReadFaults(this.#cluster, this.#faults, random, () => this.#readFaults++);
       this.#scheduleChecks();
       await this.#runner.runUntil(faultyMs);
       await this.#recover();
@@ -240,7 +249,8 @@ export class Simulation {
   #scheduleChecks(): void {
     this.#cluster.events.after(300, () => {
       if (this.#isOver) return;
-      this.#runner.check(() => this.#members.compare(this.#cluster.members));
+      const readable = this.#cluster.members.filter(({ failsReads }) => !failsReads);
+      this.#runner.check(() => this.#members.compare(readable));
       this.#runner.check(() => this.#leases.checkNewEntries());
       const alarm = this.#cluster.running.map(({ auto }) => auto.monitor?.splitBrain).find(Boolean);
       if (alarm !== undefined) this.#runner.fail(new Violation("no split brain", alarm));
@@ -282,12 +292,14 @@ export class Simulation {
 
   #pendingCondition(): string {
     const { members } = this.#cluster;
+    if (members.some(({ failsReads }) => failsReads)) return "the disks to recover";
     for (const { name, peerUrl, server, id, isGone } of members) {
       // A member that never joined may have been removed before it started.
       const isNone = id === undefined && this.#operator?.isMember(peerUrl) === false;
       if (isGone || isNone || this.#isDouble(name, server)) continue;
       const applied = server?.raftStatus().appliedIndex;
       if (applied !== this.#truth.index) return `${name} to apply ${this.#truth.index} (it is at ${applied})`;
+      if (server?.corruption.alarm !== undefined) return `${name} to clear its alarm`;
     }
     const missing = this.#operator?.missing;
     if (missing !== undefined) return missing;
@@ -321,7 +333,11 @@ export class Simulation {
       leaseExpiries: this.#leases.expiries,
       histories: [...this.#history.keys].length,
       memberChanges: this.#operator?.changes ?? 0,
-      faults: new Map([...this.#faults.counts, ...(this.#autoFaults?.counts ?? [])]),
+      faults: new Map([
+        ...this.#faults.counts,
+        ...(this.#autoFaults?.counts ?? []),
+        ["read error", this.#readFaults],
+      ]),
     };
   }
 }

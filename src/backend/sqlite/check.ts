@@ -2,6 +2,7 @@
  * Read-only check of an entire store: SQLite's structure, every checksum, and the consistency of `log`,
  * `cur`, `tombstone`, `milestone` and `state`. Intended for stores that are not open elsewhere, and for tests.
  */
+
 import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { toBinaryKey } from "../../lib/binary-key.ts";
@@ -11,10 +12,12 @@ import type { BinaryKey } from "../backend.ts";
 import { BackendCopyError, BackendCorruptError } from "../errors.ts";
 import { ValueFileCheck } from "./check-values.ts";
 import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
+import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.ts";
-import { toBackendError } from "./failures.ts";
+import { isCorrupt, toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
 import { headerProblems } from "./header.ts";
+import type { WorkerStart } from "./protocol.ts";
 import {
   type CurRow,
   fileName,
@@ -60,9 +63,22 @@ const rowsPerReport = 4096;
 
 /**
  * Checks the store in `dir` without modifying it. Corruption and I/O errors during the check are returned as
- * problems.
+ * problems, once a second check has confirmed them.
  */
-export async function checkStore(
+export function checkStore(
+  dir: string,
+  driver?: SqliteDriverName,
+  onProgress?: OnCheckProgress,
+): Promise<StoreReport> {
+  return confirmStoreRead(
+    join(dir, fileName),
+    () => checkOnce(dir, driver, onProgress),
+    ({ problems }) => problems.join() || undefined,
+  );
+}
+
+/** `checkStore` without confirmation. */
+export async function checkOnce(
   dir: string,
   driver?: SqliteDriverName,
   onProgress: OnCheckProgress = () => {},
@@ -97,14 +113,23 @@ export async function checkStore(
  * Runs `checkStore` if the database appears to have been copied while it was open. A copy made after a crash
  * or from a file system snapshot passes. So does a database whose only problems are corrupt rows, because
  * reads detect those. Call this before opening the database for writing, which would checkpoint the -wal file
- * into it.
+ * into it. A store that `isSuspect` is checked in any case. Returns whether a check ran and found no problem.
  * @throws BackendCorruptError if the files are inconsistent.
  */
-export async function verifyIfCopied(file: string, driver: SqliteDriverName | undefined): Promise<void> {
-  if (!existsSync(file)) return;
+export async function verifyBeforeOpen({ file, driver, isSuspect }: WorkerStart): Promise<boolean> {
+  if (!existsSync(file)) return false;
   const walBytes = statSync(`${file}-wal`, { throwIfNoEntry: false })?.size;
   try {
-    await verifyCopy(file, driver, walBytes);
+    const ErrorType = await errorTypeIfCopied(file, driver, walBytes);
+    if (ErrorType === undefined && !isSuspect) return false;
+    const { problems, hasOnlyCorruptRows } = await checkStore(dirname(file), driver);
+    const [problem] = problems;
+    if (ErrorType === undefined || problem === undefined || hasOnlyCorruptRows) return problem === undefined;
+    throw new ErrorType(
+      file,
+      problem,
+      "the database is corrupt or was copied while the server was running; restore from a snapshot or backup",
+    );
   } finally {
     // A read-only connection leaves these files behind, and the next start would treat them as evidence of a
     // crash.
@@ -112,33 +137,25 @@ export async function verifyIfCopied(file: string, driver: SqliteDriverName | un
   }
 }
 
-async function verifyCopy(
+/** Undefined unless the database appears to be a copy. */
+async function errorTypeIfCopied(
   file: string,
   driver: SqliteDriverName | undefined,
   walBytes: number | undefined,
-): Promise<void> {
+): Promise<typeof BackendCorruptError | undefined> {
   requireDiskSpace(file);
   let db: SqliteDatabase | undefined;
-  let ErrorType = BackendCorruptError;
   try {
     db = openReader(await sqliteDriver(driver), file, cacheBytes);
-    if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return;
-    if (isOtherFile(db, file)) ErrorType = BackendCopyError;
+    if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return undefined;
+    return isOtherFile(db, file) ? BackendCopyError : BackendCorruptError;
   } catch (error) {
     // Leave the error to the writer if it is an I/O error or if the database was closed cleanly (it has no
     // -wal file).
-    if (walBytes === undefined || !(toBackendError(error, file) instanceof BackendCorruptError)) return;
+    return walBytes !== undefined && isCorrupt(error) ? BackendCorruptError : undefined;
   } finally {
     db?.close();
   }
-  const { problems, hasOnlyCorruptRows } = await checkStore(dirname(file), driver);
-  const [problem] = problems;
-  if (problem === undefined || hasOnlyCorruptRows) return;
-  throw new ErrorType(
-    file,
-    problem,
-    "the database is corrupt or was copied while the server was running; restore from a snapshot or backup",
-  );
 }
 
 class StoreCheck {

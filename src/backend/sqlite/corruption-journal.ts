@@ -2,8 +2,10 @@
  * `corruption.jsonl`, next to the database: one JSON record per line. It is a separate file because a corrupt database may not be
  * writable, and it is in the same directory so that it disappears when the database is replaced.
  */
+
 import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { confirmRead } from "../../runtime/confirm-read.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import type { CorruptionJournal, CorruptionRecord } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
@@ -15,8 +17,12 @@ const fileName = "corruption.jsonl";
  * later overwritten.
  * @throws BackendCorruptError if a complete line is invalid.
  */
-export async function openCorruptionJournal(dir: string): Promise<CorruptionJournal> {
+export function openCorruptionJournal(dir: string): Promise<CorruptionJournal> {
   const file = join(dir, fileName);
+  return confirmRead(() => readJournal(dir, file), { dropCaches: () => nodeDisk.dropCache?.(file) });
+}
+
+async function readJournal(dir: string, file: string): Promise<CorruptionJournal> {
   const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return Buffer.alloc(0);
     throw error;

@@ -16,6 +16,10 @@ const unsupported = /^(unsupported file format|.*malformed database schema)/;
 export const isDiskFull = (error: unknown): boolean =>
   sqliteCodeOf(error) === SqliteCode.full || isStoreFull(error);
 
+/** Whether `error`, from SQLite or from the backend, reports corruption or a failed read. */
+export const isCorrupt = (error: unknown): boolean =>
+  toBackendError(error, "") instanceof BackendCorruptError;
+
 /** Converts an SQLite error to a backend error. Other errors are returned unchanged. */
 export function toBackendError(error: unknown, file: string): Error {
   if (!(error instanceof Error)) return new Error(String(error));
@@ -73,13 +77,14 @@ export interface Failure {
   readonly file: string;
   readonly location: string;
   readonly diskFull: boolean;
+  readonly mayBeIoError?: boolean;
 }
 
 export function toFailure(error: Error): Failure {
   const base = { message: error.message, stack: error.stack, file: "", location: "", diskFull: false };
   if (error instanceof BackendCorruptError) {
     const kind = error instanceof BackendCopyError ? "copy" : "corrupt";
-    return { ...base, kind, file: error.file, location: error.location };
+    return { ...base, kind, file: error.file, location: error.location, mayBeIoError: error.mayBeIoError };
   }
   if (error instanceof BackendIoError) {
     return { ...base, kind: "io", file: error.file, diskFull: error.diskFull };
@@ -94,10 +99,10 @@ export function fromFailure(failure: Failure): Error {
   return error;
 }
 
-function revive({ kind, file, location, diskFull, message }: Failure): Error {
+function revive({ kind, file, location, diskFull, message, mayBeIoError }: Failure): Error {
   switch (kind) {
     case "corrupt":
-      return new BackendCorruptError(file, location, message);
+      return new BackendCorruptError(file, location, message, mayBeIoError ? message : undefined);
     case "copy":
       return new BackendCopyError(file, location, message);
     case "io":

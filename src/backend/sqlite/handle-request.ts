@@ -1,4 +1,5 @@
 /** Dispatches worker requests to the writer. */
+import { isCorrupt } from "./failures.ts";
 import type { Reply, Request, WriterStatus } from "./protocol.ts";
 import type { SqliteWriter } from "./writer.ts";
 
@@ -6,7 +7,20 @@ export function statusOf(writer: SqliteWriter): WriterStatus {
   return { state: writer.state, durable: writer.durable, sizes: writer.sizes() };
 }
 
+/** A request that encounters corruption has no effect, and is repeated once in case a single read was bad. */
 export function handleRequest(writer: SqliteWriter, request: Request): Extract<Reply, { ok: true }> {
+  for (let isLast = false; ; isLast = true) {
+    try {
+      return dispatch(writer, request);
+    } catch (error) {
+      if (!isCorrupt(error) || request.kind === "close") throw error;
+      writer.dropCache();
+      if (isLast) throw error;
+    }
+  }
+}
+
+function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: true }> {
   let removed = 0;
   let scanned = 0;
   let done = true;

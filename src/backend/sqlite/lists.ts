@@ -81,19 +81,13 @@ export class ListReader {
       ORDER BY bucket, key LIMIT 1`);
   }
 
-  /** With `onCorruption`, the read is lenient (see `Backend.history`) and reports the errors that it does not throw. */
-  history(
-    after: HistoryPosition,
-    limit: number,
-    bytes: number,
-    onCorruption?: (error: unknown) => void,
-  ): Version[] {
+  /** @see Backend.history */
+  history(after: HistoryPosition, limit: number, bytes: number, isLenient = false): Version[] {
     const versions: Version[] = [];
     try {
-      this.#readHistory(versions, after, { limit, bytes }, (row) => this.#versionOf(row, onCorruption));
+      this.#readHistory(versions, after, { limit, bytes }, (row) => this.#versionOf(row, isLenient));
     } catch (error) {
-      if (onCorruption === undefined || versions.length === 0) throw error;
-      onCorruption(error);
+      if (!isLenient || versions.length === 0) throw error;
     }
     return versions;
   }
@@ -101,7 +95,7 @@ export class ListReader {
   historyDigests(after: HistoryPosition, limit: number, bytes: number): DigestedVersion[] {
     const versions: DigestedVersion[] = [];
     this.#readHistory(versions, after, { limit, bytes }, (row): DigestedVersion => {
-      if (typeof row.value !== "string") return this.#versionOf(row, undefined);
+      if (typeof row.value !== "string") return this.#versionOf(row, false);
       verifyValue(row, this.#file);
       return { ...versionFrom(row, toBinaryKey(row.key), noBytes), digest: parseReference(row.value) };
     });
@@ -139,14 +133,13 @@ export class ListReader {
     }
   }
 
-  #versionOf(row: LogRow, onCorruption: ((error: unknown) => void) | undefined): Version | CorruptVersion {
+  #versionOf(row: LogRow, isLenient: boolean): Version | CorruptVersion {
     const key = toBinaryKey(row.key);
     try {
       verifyValue(row, this.#file);
       return versionFrom(row, key, this.#values.valueOf(row), row.prev);
     } catch (error) {
-      if (onCorruption === undefined || !(error instanceof BackendCorruptError)) throw error;
-      onCorruption(error);
+      if (!isLenient || !(error instanceof BackendCorruptError)) throw error;
       return { ...versionFrom(row, key, noBytes), corruption: error };
     }
   }

@@ -12,6 +12,8 @@ export interface WorkerStart {
   readonly file: string;
   readonly driver: SqliteDriverName | undefined;
   readonly options: WriterOptions;
+  /** Whether to check the entire store first. */
+  readonly isSuspect?: boolean;
 }
 
 export type Request =
@@ -55,5 +57,7 @@ export type Reply =
       /** The rows prefetched; undefined at the end of `log`. */
       readonly prefetched?: PrefetchResult | undefined;
       readonly done: boolean;
+      /** In the first reply: whether the entire store was checked and has no problem. */
+      readonly isIntact?: boolean;
     }
   | { readonly ok: false; readonly failure: Failure };

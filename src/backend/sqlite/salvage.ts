@@ -2,6 +2,7 @@
  * Copies what is intact in a corrupt database into an empty backend. The `log` table is the source. `cur` and `tombstone` confirm the
  * latest version of each key, and name the keys whose row in `log` is lost. All other index tables are rebuilt by the copy.
  */
+
 import { join } from "node:path";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase } from "../../runtime/sqlite.ts";
@@ -9,6 +10,7 @@ import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, metaCheck, valueCheck } from "./checks.ts";
+import { confirmStoreRead } from "./confirm.ts";
 import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
@@ -68,14 +70,16 @@ export class Salvage {
    */
   static async open(dir: string): Promise<Salvage> {
     const file = join(dir, fileName);
-    let db: SqliteDatabase | undefined;
-    try {
-      db = openReader(await sqliteDriver(), file, cacheBytes);
-      return new Salvage(db, file);
-    } catch (error) {
-      db?.close();
-      throw toBackendError(error, file);
-    }
+    return confirmStoreRead(file, async () => {
+      let db: SqliteDatabase | undefined;
+      try {
+        db = openReader(await sqliteDriver(), file, cacheBytes);
+        return new Salvage(db, file);
+      } catch (error) {
+        db?.close();
+        throw toBackendError(error, file);
+      }
+    });
   }
 
   close(): void {
@@ -88,14 +92,28 @@ export class Salvage {
    * @throws BackendCorruptError for a corrupt row in a bucket that is not expendable.
    */
   async copyTo(target: Pick<Backend, "write">, options: SalvageOptions): Promise<Salvaged> {
-    const { meta, incompleteBuckets } = this.#readMeta(options);
-    const { replacements, unconfirmed, isIndexIntact, unexplained, hasLostRows, rowCount } = this.#survey();
+    // Nothing counts as lost until two surveys agree.
+    const survey = async () => {
+      this.#db.exec("PRAGMA shrink_memory");
+      return { ...this.#readMeta(options), ...this.#survey() };
+    };
+    const found = await confirmStoreRead(this.#file, survey, (found) =>
+      [
+        found.meta.length,
+        found.rowCount,
+        found.valueCount,
+        found.unconfirmed.size,
+        found.isIndexIntact,
+      ].join(),
+    );
+    const { meta, incompleteBuckets, replacements, unconfirmed, isIndexIntact, unexplained, hasLostRows } =
+      found;
     const lastUnexplained = isIndexIntact ? 0 : (unexplained.at(-1) ?? 0);
     const placeholders: Version[] = [];
     const empty = toPosition(emptyState);
     let versions: Version[] = [];
     let sizeBytes = 0;
-    let copied = 0;
+    let [copied, values] = [0, 0];
     for (const { row, value } of this.#merged(replacements)) {
       const last = versions.at(-1);
       if (last !== undefined && sizeBytes >= generationBytes && last.modRevision < row.main) {
@@ -108,10 +126,11 @@ export class Salvage {
       if (row.version !== 0 && (value === undefined || mayBeStale)) placeholders.push(version);
       versions.push(version);
       copied++;
+      if (value !== undefined) values++;
       sizeBytes += row.key.length + version.value.length + rowOverheadBytes;
     }
-    if (copied !== rowCount)
-      throw new Error(`${this.#file} returned different rows when read again: check the disk`);
+    if (copied !== found.rowCount || values !== found.valueCount)
+      throw new Error(`${this.#file} returned different rows when read again: check the disk and try again`);
     await target.write({ ...this.position, versions, meta, isImport: true });
     return {
       placeholders: placeholders.map((version) => ({ ...version, value: noBytes })),
@@ -127,10 +146,11 @@ export class Salvage {
     const unconfirmed = new Map<BinaryKey, number>();
     const lost = new Set<number>();
     const superseded = new Set<number>();
-    let intactRows = 0;
+    let [intactRows, intactValues] = [0, 0];
     for (const row of this.#logRows((seq) => lost.add(seq))) {
       unconfirmed.set(toBinaryKey(row.key), row.seq);
       intactRows++;
+      if (this.#intactValue(row, row.head_check)) intactValues++;
       if (lost.has(row.prev)) superseded.add(row.prev);
     }
     const replacements: CurRow[] = [];
@@ -150,6 +170,7 @@ export class Salvage {
     return {
       replacements: replacements.sort((a, b) => a.seq - b.seq),
       rowCount: intactRows + replacements.length,
+      valueCount: intactValues + replacements.filter((row) => this.#recover(row).value).length,
       unconfirmed,
       isIndexIntact: isIndexIntact && unconfirmed.size === 0,
       unexplained: [...lost].filter((seq) => !superseded.has(seq)),

@@ -1,11 +1,14 @@
 /** The SQLite backend. Reads use a read-only connection on the main thread; writes run in a worker. */
 
 import { statSync } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
 import { join } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { confirmRead } from "../../runtime/confirm-read.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
+import { dropCachedPages } from "../../runtime/page-cache.ts";
 import type { SqliteDatabase, SqliteDriverName } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type {
@@ -21,6 +24,7 @@ import type {
   HistoryPosition,
   HistoryPrefetcher,
   KeySpan,
+  Retry,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
@@ -28,12 +32,14 @@ import type {
   VersionHead,
   VersionSize,
 } from "../backend.ts";
-import { BackendClosedError, BackendCorruptError } from "../errors.ts";
+import { storedAlarm } from "../backend.ts";
+import { BackendClosedError, BackendCorruptError, unlessCorrupt } from "../errors.ts";
+import { filesOf } from "./confirm.ts";
 import { assertPageSize, openReader } from "./connection.ts";
 import { openCorruptionJournal } from "./corruption-journal.ts";
 import { CountReader } from "./count.ts";
 import { DeletedReader } from "./deleted.ts";
-import { toBackendError } from "./failures.ts";
+import { isCorrupt, toBackendError } from "./failures.ts";
 import { Horizon } from "./horizon.ts";
 import { KnownKeys, keysMax } from "./known-keys.ts";
 import { ListReader } from "./lists.ts";
@@ -91,6 +97,8 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   await nodeDisk.makeDir(options.dir);
   const file = join(options.dir, fileName);
   const readEpoch = new SharedArrayBuffer(4);
+  const journal = await openCorruptionJournal(options.dir);
+  const isSuspect = storedAlarm(journal.records) !== undefined;
   const onNotice = ({ isCheckpointBlocked }: CheckpointNotice) => {
     if (!isCheckpointBlocked)
       return options.logger?.info("SQLite checkpoint is no longer blocked", { path: file });
@@ -105,6 +113,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   const client = await WorkerClient.start(
     {
       file,
+      isSuspect,
       driver: options.driver,
       options: {
         pageSize,
@@ -121,12 +130,21 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   );
   try {
     const driver = await sqliteDriver(options.driver);
-    const journal = await openCorruptionJournal(options.dir);
-    const db = openReader(driver, file, options.cacheBytes ?? 16 * 1024 * 1024);
-    return new SqliteBackend(file, db, client, { ...options, readEpoch }, journal);
+    const checked = { ...journal, isRefuted: isSuspect && client.wasIntact };
+    return await confirmRead(async () => {
+      let db: SqliteDatabase | undefined;
+      try {
+        db = openReader(driver, file, options.cacheBytes ?? 16 * 1024 * 1024);
+        return new SqliteBackend(file, db, client, { ...options, readEpoch }, checked);
+      } catch (error) {
+        db?.close();
+        // The writer has just read the same pages.
+        throw Object.assign(toBackendError(error, file), { isUnconfirmed: isCorrupt(error) });
+      }
+    });
   } catch (error) {
     await client.close();
-    throw toBackendError(error, file);
+    throw error;
   }
 }
 
@@ -145,8 +163,11 @@ export class SqliteBackend implements Backend {
   readonly #deleted: DeletedReader;
   readonly #transaction: ReadTransaction;
   readonly corruptionJournal: CorruptionJournal | undefined;
-  #onCorruption: ((error: BackendCorruptError) => void) | undefined;
-  #lastCorruption: BackendCorruptError | undefined;
+  #onCorruption: ((error: BackendCorruptError, retry: Retry) => void) | undefined;
+  #lastCorruption: [BackendCorruptError, Retry] | undefined;
+  /** Opened by `dropCaches`. It stays open, because closing it would release SQLite's locks. */
+  #handle: FileHandle | undefined;
+  #dropping: Promise<void> | undefined;
   #position: BackendPosition;
   #durable: BackendPosition;
   /**
@@ -193,9 +214,30 @@ export class SqliteBackend implements Backend {
     return this.#durable;
   }
 
-  onCorruption(listener: (error: BackendCorruptError) => void): void {
+  onCorruption(listener: (error: BackendCorruptError, retry: Retry) => void): void {
     this.#onCorruption = listener;
-    if (this.#lastCorruption !== undefined) listener(this.#lastCorruption);
+    if (this.#lastCorruption !== undefined) listener(...this.#lastCorruption);
+  }
+
+  dropCaches(): Promise<void> {
+    const drop = async () => {
+      if (this.#closed) return;
+      this.#handle ??= await open(this.file, "r");
+      await dropCachedPages(this.#handle);
+      for (const path of filesOf(this.file).slice(1)) await nodeDisk.dropCache?.(path);
+      if (!this.#closed) this.#dropPageCache();
+    };
+    this.#dropping ??= drop()
+      .catch(() => {})
+      .finally(() => {
+        this.#dropping = undefined;
+      });
+    return this.#dropping;
+  }
+
+  #dropPageCache(): void {
+    this.#transaction.end();
+    this.#db.exec("PRAGMA shrink_memory");
   }
 
   versionAt(key: BinaryKey, atRevision: Revision, link?: number): Version | undefined {
@@ -219,8 +261,13 @@ export class SqliteBackend implements Backend {
   }
 
   history(after: HistoryPosition, limit: number, bytes: number, isLenient = false): Version[] {
-    const onSkipped = isLenient ? (error: unknown) => this.#report(error) : undefined;
-    return this.#read(() => this.#lists.history(after, limit, bytes, onSkipped));
+    try {
+      return this.#read(() => this.#lists.history(after, limit, bytes));
+    } catch (error) {
+      // Nothing is skipped for an error that may be transient.
+      if (!isLenient || !(error instanceof BackendCorruptError) || error.isUnconfirmed) throw error;
+      return this.#read(() => this.#lists.history(after, limit, bytes, true));
+    }
   }
 
   historyDigests(after: HistoryPosition, limit: number, bytes: number): DigestedVersion[] {
@@ -253,7 +300,8 @@ export class SqliteBackend implements Backend {
     await this.#client.write(generation);
     this.#lists.written();
     this.#transaction.end();
-    if (!this.#closed && !this.#isBulkLoad) this.#assertReadable();
+    // The generation is written, so the caller must not see a failed read and repeat it.
+    if (!this.#closed && !this.#isBulkLoad) unlessCorrupt(() => this.#assertReadable());
     this.#catchUp();
     const { inUseBytes } = this.sizes();
     // Imported keys are not in `cur` until the import completes.
@@ -262,7 +310,7 @@ export class SqliteBackend implements Backend {
 
   #collectKeys(bytesInUse: number): void {
     const memory = this.#keys.begin(bytesInUse);
-    this.#inBackground(async () => {
+    this.#maintain(async () => {
       let keys = 0;
       while (!this.#closed && keys <= keysMax) {
         const slice = { kind: "keys", memory: keys === 0 ? memory : undefined, budgetMs: sliceMs } as const;
@@ -321,7 +369,7 @@ export class SqliteBackend implements Backend {
   }
 
   defragment(signal?: { readonly aborted: boolean }): Promise<void> {
-    return this.#inBackground(async () => {
+    return this.#maintain(async () => {
       while (!this.#closed && !signal?.aborted) {
         if ((await this.#request({ kind: "vacuum", budgetMs: sliceMs })).done) break;
       }
@@ -341,6 +389,11 @@ export class SqliteBackend implements Backend {
     this.#values.close();
     this.#transaction.end();
     await this.#background.catch(() => undefined);
+    await this.#dropping;
+    await this.#closeConnections().finally(() => this.#handle?.close());
+  }
+
+  async #closeConnections(): Promise<void> {
     await this.#request({ kind: "checkpoint" }).catch(() => undefined);
     if ((statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0) {
       this.#db.close();
@@ -358,35 +411,59 @@ export class SqliteBackend implements Backend {
     return this.#client.request(request);
   }
 
+  /** Repeats a read that encounters corruption once, in case a single read of the disk was bad. */
   #read<T>(read: () => T): T {
+    try {
+      return this.#readOnce(read);
+    } catch (error) {
+      if (!(error instanceof BackendCorruptError)) throw error;
+    }
+    try {
+      return this.#readOnce(read);
+    } catch (error) {
+      throw this.#report(error, async () => {
+        try {
+          this.#readOnce(read);
+        } catch (again) {
+          // Another error proves nothing: a compaction may have removed what the read refers to.
+          if ((again as BackendCorruptError).location === (error as BackendCorruptError).location)
+            throw again;
+        }
+      });
+    }
+  }
+
+  #readOnce<T>(read: () => T): T {
     if (this.#closed) throw new BackendClosedError();
     try {
       this.#transaction.begin();
       return read();
-    } catch (error) {
-      this.#transaction.end();
-      return this.#fail(error);
+    } catch (cause) {
+      this.#dropPageCache();
+      throw toBackendError(cause, this.file);
     }
   }
 
-  #fail(cause: unknown): never {
-    throw this.#report(cause);
-  }
-
-  #report(cause: unknown): Error {
-    const error = toBackendError(cause, this.file);
+  #report(error: unknown, retry: Retry): unknown {
     if (!(error instanceof BackendCorruptError)) return error;
-    this.#lastCorruption = error;
+    error.isUnconfirmed = error.mayBeIoError;
+    this.#lastCorruption = [error, retry];
     // Stop using the Bloom filter. It would let lookups bypass corrupt rows that the same lookups encounter
     // after a restart.
     this.#keys.discard();
-    this.#onCorruption?.(error);
+    this.#onCorruption?.(error, retry);
     return error;
+  }
+
+  /** Runs background work that can be repeated at any time. */
+  #maintain(work: () => Promise<void>): Promise<void> {
+    const run = () => this.#inBackground(work);
+    return run().catch((error: unknown) => Promise.reject(this.#report(error, run)));
   }
 
   #inBackground<T>(work: () => Promise<T>): Promise<T> {
     if (this.#closed) return Promise.reject(new BackendClosedError());
-    const result = this.#background.then(work, work).catch((error: unknown) => this.#fail(error));
+    const result = this.#background.then(work, work);
     this.#background = result;
     return result;
   }

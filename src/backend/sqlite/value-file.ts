@@ -74,7 +74,7 @@ export class ValueReader {
 
   /**
    * Returns the value of a row that has passed its checksums.
-   * @throws BackendCorruptError if the value file does not hold that value; BackendIoError if it cannot be read.
+   * @throws BackendCorruptError if the value file does not return that value; BackendIoError if it cannot be opened.
    */
   valueOf({ seq, value }: Pick<LogRow, "seq" | "value">): Uint8Array {
     if (typeof value !== "string") return value;
@@ -99,6 +99,14 @@ export class ValueReader {
       }
       return true;
     } catch (error) {
+      // As in the database, a block that stays unreadable is corrupt.
+      if ((error as NodeJS.ErrnoException).code === "EIO")
+        throw new BackendCorruptError(
+          this.#path,
+          `block ${extents[0]?.start}`,
+          "a value is unreadable",
+          error,
+        );
       throw toValueFileError(error, this.#path);
     }
   }

@@ -11,7 +11,7 @@ import { dirname } from "node:path";
 import { crc32c } from "../../lib/crc32c.ts";
 import { crc32 } from "../../runtime/crc32.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import { BackendCorruptError } from "../errors.ts";
+import { BackendCorruptError, unlessCorrupt } from "../errors.ts";
 import { valueCheck } from "./checks.ts";
 import { syncDir } from "./connection.ts";
 import { FreeBlocks } from "./free-blocks.ts";
@@ -140,7 +140,7 @@ export class ValueWriter {
 
   /**
    * Moves blocks from the end of the file into free blocks for about `budgetMs`. Returns true when all rows have
-   * been processed. Blocks are copied without verification, so a corrupt value still fails its checksum.
+   * been processed. A value that fails its checksum is not moved, because the disk may hold a better copy than it returned.
    */
   defragment(budgetMs: number): boolean {
     const startMs = performance.now();
@@ -212,21 +212,22 @@ export class ValueWriter {
   /** Moves the blocks of a row that are at or above `limit`, and returns their number. */
   #moveBelow(row: ReferenceRow, limit: number): number {
     const reference = intactReference(row);
-    if (reference === undefined) return 0;
+    if (reference === undefined || reference.extents.every(({ end }) => end <= limit)) return 0;
+    const value = unlessCorrupt(() => this.#reader.valueOf({ seq: row.seq, value: row.reference! }));
+    if (value === undefined) return 0;
     const extents: Extent[] = [];
-    let moved = 0;
+    let [moved, blocks] = [0, 0];
     for (const { start, end } of reference.extents) {
+      blocks += end - start;
       if (start < limit) extents.push({ start, end: Math.min(end, limit) });
       if (end <= limit) continue;
       const source = { start: Math.max(start, limit), end };
-      const bytes = new Uint8Array((end - source.start) * blockBytes);
-      this.#reader.read([source], bytes);
+      const bytes = value.subarray((blocks - (end - source.start)) * blockBytes, blocks * blockBytes);
       this.reserve(end - source.start, false);
       for (const extent of this.#write(bytes)) extents.push(extent);
       this.#freed.push(source);
       moved += end - source.start;
     }
-    if (moved === 0) return 0;
     const text = formatReference({ ...reference, extents });
     this.#update.run(text, valueCheck(text, row.head_check), row.seq);
     return moved;

@@ -44,9 +44,12 @@ export class WorkerClient implements WriterClient {
   readonly #slots: readonly Slot[] = [{ isBusy: false }, { isBusy: false }];
   /** The status from the last reply. */
   status: WriterStatus;
+  /** Whether the entire store was checked when it was opened, and had no problem. */
+  readonly wasIntact: boolean;
   #exitError: Error | undefined;
 
-  private constructor(worker: LeanWorker, status: WriterStatus) {
+  private constructor(worker: LeanWorker, { status, isIntact = false }: SuccessReply) {
+    this.wasIntact = isIntact;
     this.#worker = worker;
     this.status = status;
   }
@@ -71,7 +74,7 @@ export class WorkerClient implements WriterClient {
       await worker.terminate();
       throw fromFailure(first.failure);
     }
-    const client = new WorkerClient(worker, first.status);
+    const client = new WorkerClient(worker, first);
     worker.on("message", (message: Reply | CheckpointNotice) =>
       "ok" in message ? client.#onReply(message) : onNotice?.(message),
     );

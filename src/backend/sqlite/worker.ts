@@ -2,8 +2,9 @@
 import { collectNow } from "../../runtime/release-memory.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import { leanParentPort } from "../../runtime/start-worker.ts";
-import { verifyIfCopied } from "./check.ts";
-import { toBackendError, toFailure } from "./failures.ts";
+import { verifyBeforeOpen } from "./check.ts";
+import { confirmStoreRead, recoverWal } from "./confirm.ts";
+import { isCorrupt, toBackendError, toFailure } from "./failures.ts";
 import { handleRequest, statusOf } from "./handle-request.ts";
 import type { CheckpointNotice, Reply, Request, SharedWrite, WorkerStart } from "./protocol.ts";
 import { SqliteWriter } from "./writer.ts";
@@ -41,15 +42,23 @@ const send = leanParentPort<WorkerStart | Request | SharedWrite, Reply | Checkpo
 
 async function open(message: WorkerStart): Promise<void> {
   start = message;
+  let isIntact: boolean;
   try {
     const driver = await sqliteDriver(start.driver);
-    await verifyIfCopied(start.file, start.driver);
-    writer = new SqliteWriter(driver, start.file, start.options);
+    isIntact = await verifyBeforeOpen(start);
+    writer = await confirmStoreRead(start.file, async () => {
+      const recovered = await recoverWal(driver, start.file);
+      try {
+        return new SqliteWriter(driver, start.file, start.options);
+      } finally {
+        recovered?.close();
+      }
+    });
   } catch (error) {
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
     return;
   }
-  send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true });
+  send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true, isIntact });
   for (const request of pending.splice(0)) handle(request);
 }
 
@@ -94,12 +103,12 @@ function collectAfter(writtenBytes: number): void {
   collectNow();
 }
 
-/** Runs a maintenance task. A failure is recorded in the writer and returned to the next request. */
+/** Runs a maintenance task. A failure is recorded in the writer and returned to the next request; a failed read is left to recur. */
 function runMaintenance(action: () => void): void {
   try {
     action();
   } catch (error) {
-    writer?.fail(error);
+    if (!isCorrupt(error)) writer?.fail(error);
   }
   if (writer === undefined || writer.isCheckpointBlocked === isCheckpointBlocked) return;
   isCheckpointBlocked = writer.isCheckpointBlocked;

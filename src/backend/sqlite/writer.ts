@@ -3,7 +3,6 @@
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { HistoryContent } from "../backend.ts";
-import { BackendCorruptError } from "../errors.ts";
 import { GenerationWriter } from "./apply-generation.ts";
 import { BulkLoadSyncer } from "./bulk-load.ts";
 import { Compactor, type CompactRequest } from "./compactor.ts";
@@ -15,7 +14,7 @@ import {
   pragmaValue,
   syncWal,
 } from "./connection.ts";
-import { isDiskFull, toBackendError } from "./failures.ts";
+import { isCorrupt, isDiskFull, toBackendError } from "./failures.ts";
 import { GenerationReader } from "./generation-buffer.ts";
 import { KeyCollector } from "./known-keys.ts";
 import { MetaWriter } from "./meta-writer.ts";
@@ -73,6 +72,9 @@ export class SqliteWriter {
    * The generation that failed. Other generations are rejected until it is written, to preserve their order.
    */
   #failedWrite: { readonly appliedIndex: number; readonly error: unknown } | undefined;
+  /** Set by a checkpoint that could not read a page. The next transaction repeats it, and so reports a lasting error. */
+  #isCheckpointOwed = false;
+  #sizes: Sizes | undefined;
   /** The fatal error that stopped all writes, if any. */
   #fatalError: Error | undefined;
 
@@ -236,15 +238,17 @@ export class SqliteWriter {
 
   #sealAndCheckpoint(occasion: SealOccasion): void {
     if (this.#fatalError || !hasSpaceForCheckpoint(this.#db, this.file)) return;
-    this.#guard(() => {
+    try {
       this.#announceCheckpoint(occasion);
-      try {
-        if (this.#runCheckpoint()) this.#durable = this.#state;
-      } catch (error) {
-        // The database could not grow. The WAL is intact for the next checkpoint.
-        if (!isDiskFull(error)) throw error;
-      }
-    });
+      if (this.#runCheckpoint()) this.#durable = this.#state;
+      this.#isCheckpointOwed = false;
+    } catch (error) {
+      // If the database could not grow or a read failed, the WAL is intact for the next checkpoint.
+      if (isDiskFull(error)) return;
+      if (isCorrupt(error)) this.#isCheckpointOwed = true;
+      else this.fail(error);
+      throw toBackendError(error, this.file);
+    }
   }
 
   /** Returns false if a reader blocked the checkpoint. Retries follow every write, so they wait only briefly. */
@@ -276,18 +280,29 @@ export class SqliteWriter {
     this.#durable = this.#state;
   }
 
+  /** Returns the previous sizes if they cannot be read: a committed transaction must not be reported as failed. */
   sizes(): Sizes {
-    const pages = this.#pageCount.get()!.page_count;
-    return {
-      totalBytes: pages * this.#pageSize + this.#values.fileBytes,
-      inUseBytes: (pages - this.#freePages()) * this.#pageSize + this.#values.inUseBytes,
-    };
+    try {
+      const pages = this.#pageCount.get()!.page_count;
+      this.#sizes = {
+        totalBytes: pages * this.#pageSize + this.#values.fileBytes,
+        inUseBytes: (pages - this.#freePages()) * this.#pageSize + this.#values.inUseBytes,
+      };
+    } catch (error) {
+      if (this.#sizes === undefined || !isCorrupt(error)) throw error;
+    }
+    return this.#sizes;
+  }
+
+  /** Releases SQLite's cache, so that every page is read again. */
+  dropCache(): void {
+    this.#db.exec("PRAGMA shrink_memory");
   }
 
   /** Idle maintenance: checkpoints a large WAL and releases SQLite's caches. */
   onIdle(): void {
     if (this.#walBytes() >= idleWalBytesMin) this.checkpoint();
-    this.#db.exec("PRAGMA shrink_memory");
+    this.dropCache();
   }
 
   /**
@@ -361,7 +376,7 @@ export class SqliteWriter {
   #transaction(change: () => State): void {
     this.#throwIfFailed();
     // Clear the seal's closed flag in the database file before a checkpoint changes any other page.
-    if (this.#seal.isClosed) this.#sealAndCheckpoint("checkpoint");
+    if (this.#seal.isClosed || this.#isCheckpointOwed) this.#sealAndCheckpoint("checkpoint");
     try {
       this.#begin.run();
       const next = change();
@@ -394,7 +409,7 @@ export class SqliteWriter {
    * database unchanged, so other transactions may still succeed.
    */
   #canContinueAfter(error: unknown): boolean {
-    return isDiskFull(error) || toBackendError(error, this.file) instanceof BackendCorruptError;
+    return isDiskFull(error) || isCorrupt(error);
   }
 
   /**

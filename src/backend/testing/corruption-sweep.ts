@@ -1,5 +1,5 @@
 /**
- * Corrupts a closed store one byte at a time. `checkStore` must report corruption in any used byte, and reads
+ * Corrupts a closed store one byte at a time. `checkOnce` must report corruption in any used byte, and reads
  * must either be correct or fail.
  */
 import assert from "node:assert/strict";
@@ -9,7 +9,7 @@ import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import type { Generation } from "../backend.ts";
 import { BackendCorruptError, BackendIoError } from "../errors.ts";
-import { checkStore } from "../sqlite/check.ts";
+import { checkOnce } from "../sqlite/check.ts";
 import { fileName } from "../sqlite/schema.ts";
 import type { SqliteBackend } from "../sqlite/sqlite-backend.ts";
 import { valueFileOf } from "../sqlite/value-file.ts";
@@ -74,7 +74,7 @@ export async function storeToSweep(dir: string, seed: number): Promise<SweptStor
   compareWith(store, expected);
   compareCounts(store, expected);
   await store.close();
-  assert.deepEqual((await checkStore(dir)).problems, []);
+  assert.deepEqual((await checkOnce(dir)).problems, []);
   const bytes = readFileSync(join(dir, fileName));
   return { bytes, values: readFileSync(valueFileOf(join(dir, fileName))), used: usedBytes(bytes), expected };
 }
@@ -101,11 +101,11 @@ export interface Trial {
   /** Whether the change alters the meaning of a used byte. */
   readonly used: boolean;
   /**
-   * Whether neither row checksums nor SQLite protect the byte, so that only `checkStore` detects the change
+   * Whether neither row checksums nor SQLite protect the byte, so that only `checkOnce` detects the change
    * (see DESIGN.md).
    */
   readonly isStructure: boolean;
-  /** Whether `checkStore` reported a problem. */
+  /** Whether `checkOnce` reported a problem. */
   readonly reported: boolean;
   /** The outcome of reading everything: correct data, an error that names the file, or wrong data. */
   readonly read: "correct" | "rejected" | { readonly wrong: string };
@@ -129,7 +129,7 @@ export async function tryByte(
     writeFileSync(valueFileOf(join(dir, fileName)), store.values);
   };
   put();
-  const reported = (await checkStore(dir)).problems.length > 0;
+  const reported = (await checkOnce(dir)).problems.length > 0;
   put();
   let read: Trial["read"] = "correct";
   let counted: Trial["counted"];
@@ -160,8 +160,8 @@ export function violationIn(trial: Trial): string | undefined {
   const wrong = [read, counted].find((outcome) => typeof outcome === "object");
   const name = `byte ${offset}, changed by ${change}`;
   if (wrong !== undefined && !isStructure) return `${name}: ${JSON.stringify(wrong)}`;
-  if (read === "rejected" && !reported) return `${name}: detected by a read but not by checkStore`;
-  if (used && !reported) return `${name}: in use, but not detected by checkStore`;
+  if (read === "rejected" && !reported) return `${name}: detected by a read but not by checkOnce`;
+  if (used && !reported) return `${name}: in use, but not detected by checkOnce`;
   return undefined;
 }
 

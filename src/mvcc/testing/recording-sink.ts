@@ -59,8 +59,8 @@ export class RecordingSink implements WatchSink {
     return this.#take({ kind: "progress", id, revision });
   }
 
-  canceled(id: bigint, reason: string): void {
-    throw new Error(`watcher ${id} was canceled: ${reason}`);
+  failed(id: bigint, error: Error): void {
+    throw new Error(`watcher ${id} was canceled: ${error.message}`);
   }
 
   compacted(id: bigint, revision: Revision): boolean {

@@ -1,4 +1,5 @@
 /** The interfaces that the watch hub needs from the store below it and the connection above it. */
+import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { ReadPins } from "../read/read-pins.ts";
 import type { KeyValueStore } from "../types.ts";
@@ -56,8 +57,8 @@ export interface WatchSink {
    * `compact_revision`, no reason, and a header without a revision.
    */
   compacted(watchId: bigint, compactRevision: Revision): boolean;
-  /** The watcher is canceled because it needs a corrupt row. Called even if the stream is full. */
-  canceled(watchId: bigint, reason: string): void;
+  /** The watcher has ended because it needs a row that is corrupt or unreadable. Called even if the stream is full. */
+  failed(watchId: bigint, error: EtcdError): void;
 }
 
 /** A WatchCreateRequest. Only `key` is required. */

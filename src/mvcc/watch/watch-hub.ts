@@ -184,7 +184,7 @@ export class WatchHub implements StreamOwner {
       cancel: (watcher, error) => {
         if (watcher.state === "ended") return;
         this.end(watcher);
-        watcher.stream.sink.canceled(watcher.id, EtcdError.from(error).message);
+        watcher.stream.sink.failed(watcher.id, EtcdError.from(error));
       },
       sent: (events) => {
         this.#events += events;

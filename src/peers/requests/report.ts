@@ -1,7 +1,9 @@
 /** GET /etclite/report: fetches a peer's status report. */
+
 import { fromBinary } from "../../codec/messages.ts";
 import { MemberStateSchema } from "../../gen/tables/etclitepb/explore.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
+import { noMember } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
 import type { MemberReport } from "../../server/members/member-report.ts";
 import { reportPath } from "../handlers/explore.ts";
@@ -16,7 +18,7 @@ const timeoutMs = 2_000;
 
 /**
  * Fetches a member's report. etcd lacks this endpoint, so the report of an etcd member contains only its
- * version. Rejects if the member does not respond.
+ * version. Rejects if the member does not respond. With the ID `noMember`, any member at its URLs may.
  */
 export async function fetchReport(member: Member, options: RequestOptions): Promise<MemberReport> {
   const request = { method: "GET", path: reportPath, headers: {} };
@@ -28,7 +30,8 @@ export async function fetchReport(member: Member, options: RequestOptions): Prom
       return { status: { version }, problem: "" };
     }
     const { status, problem, metrics, etcliteVersion } = fromBinary(MemberStateSchema, bodyOf(response));
-    if (status?.header?.memberId !== member.id) throw new Error(`a different member responded at ${url}`);
+    if (status === undefined || (member.id !== noMember && status.header?.memberId !== member.id))
+      throw new Error(`a different member responded at ${url}`);
     return { status, problem, metrics, etcliteVersion };
   });
 }

@@ -17,8 +17,7 @@ import { computeClusterId, formatId, type Member } from "../../membership/member
 import type { RaftConfig } from "../../raft/config.ts";
 import { freshStart, type RaftStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
-import { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
-import { type LoadedState, type OpenStateOptions, openState } from "../../state/load-state.ts";
+import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 import { missingEntries } from "../../wal/missing-entries.ts";
 import type { Wal, WalBatch, WalContents } from "../../wal/wal.ts";
@@ -123,8 +122,9 @@ async function bootstrapWith(
   await recoverStores(stores, contents, logger);
   const backend = stores.current;
   const { nodeId: localId, clusterId } = decodeLogMetadata(contents.metadata);
-  const loading = openState(backend, { ...options, clusterId, localId });
-  const state = await new CooperativeScheduler(clock).toPromise(loading);
+  const state = await loadConfirmed(backend, clock, () =>
+    openState(backend, { ...options, clusterId, localId }),
+  );
   const { cluster, lessor, store, confState } = state;
   if (!fresh) await options.validate?.(localStateOf(cluster, contents, backend.position.appliedIndex));
   if (settings.auto && !options.forceNewCluster) checkNotRemoved(cluster);

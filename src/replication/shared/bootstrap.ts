@@ -7,8 +7,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { Cluster, membershipBuckets } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import type { SharedLogMetrics } from "../../metrics/shared-log-metrics.ts";
-import { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
-import { type LoadedState, type OpenStateOptions, openState } from "../../state/load-state.ts";
+import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 import { firstTerm } from "../initial-members.ts";
 import { electionTimeoutMs, type LogFactory, type Timing } from "../log.ts";
@@ -133,8 +132,8 @@ export interface SharedMember {
 export async function openSharedMember(options: SharedMemberOptions): Promise<SharedMember> {
   const { stores, settings, clock, logger, clusterId } = options;
   const { plan, endIndex } = options.prepared;
-  const loading = openState(stores.current, { ...options, localId: plan.id });
-  const state = await new CooperativeScheduler(clock).toPromise(loading);
+  const load = () => openState(stores.current, { ...options, localId: plan.id });
+  const state = await loadConfirmed(stores.current, clock, load);
   const { appliedIndex: index, appliedTerm: term } = stores.current.position;
   logger.info("joining the cluster of the shared log", {
     "shared-log": options.store.displayName,

@@ -69,7 +69,7 @@ export class KeyWatch implements WatchSink {
     return true;
   }
 
-  canceled(): void {
+  failed(): void {
     this.compacted();
   }
 

@@ -1,4 +1,5 @@
 /** Writes the WatchResponses of one stream, with etcd's message boundaries. */
+
 import {
   emptyWatchResponse,
   encodeWatchHead,
@@ -6,6 +7,7 @@ import {
   type WatchResponse,
 } from "../../codec/watch.ts";
 import type { ResponseEvents } from "../../codec/watch-events.ts";
+import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { EventBatch } from "../../mvcc/watch/event-batch.ts";
 import { noWatchId, type WatcherInfo, type WatchSink } from "../../mvcc/watch/types.ts";
@@ -34,6 +36,7 @@ type Output = EventResponses | Uint8Array;
 export class WatchResponseWriter implements WatchSink {
   readonly #server: WatchService;
   readonly #call: GrpcCall;
+  readonly #onEnd: () => void;
   readonly #sendBudget: StreamBudget;
   /** The call's send buffer is above its high-water mark. */
   isFull = false;
@@ -44,8 +47,12 @@ export class WatchResponseWriter implements WatchSink {
    */
   #kept: EventBatch | undefined;
 
-  /** `onCapacity` is called when the connection has send budget again after a capacity check failed. */
-  constructor(server: WatchService, call: GrpcCall, onCapacity: () => void) {
+  /**
+   * `onCapacity` is called when the connection has send budget again after a capacity check failed, and `onEnd` before this
+   * writer fails the call.
+   */
+  constructor(server: WatchService, call: GrpcCall, onCapacity: () => void, onEnd = () => {}) {
+    this.#onEnd = onEnd;
     this.#server = server;
     this.#call = call;
     this.#sendBudget = new StreamBudget(call, onCapacity);
@@ -86,6 +93,16 @@ export class WatchResponseWriter implements WatchSink {
 
   canceled(watchId: bigint, cancelReason = ""): void {
     this.#notify({ watchId, canceled: true, cancelReason }, this.#server.store.revision);
+  }
+
+  failed(watchId: bigint, error: EtcdError): void {
+    if (error.code !== GrpcCode.unavailable) {
+      this.canceled(watchId, error.message);
+      return;
+    }
+    // Clients resume the watches of a stream that fails with Unavailable, but not a canceled watch.
+    this.#onEnd();
+    this.#call.fail(error);
   }
 
   compacted(watchId: bigint, compactRevision: Revision): boolean {

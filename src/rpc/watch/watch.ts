@@ -63,7 +63,7 @@ class WatchHandler {
       call.resume();
       this.#stream.drained();
     };
-    this.#responses = new WatchResponseWriter(server, call, resume);
+    this.#responses = new WatchResponseWriter(server, call, resume, () => this.#close());
     this.#stream = server.watchHub.openStream(this.#responses);
     call.onDrain(resume);
     call.onCancel(() => this.#close());

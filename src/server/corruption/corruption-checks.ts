@@ -7,13 +7,16 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import { linearize, type ReplicatedLog, requestTimeoutMs, type Timing } from "../../replication/log.ts";
+import type { AutoSettings } from "../../replication/raft/auto/protocol.ts";
 import { alarmChange } from "../../requests/alarm/alarm.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { PeerQueries } from "../peers.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
+import type { CorruptionPolicy } from "./corruption-policy.ts";
 import { checkAgainstMajority, heal } from "./heal.ts";
 import { initialCheck } from "./initial-check.ts";
+import { reasonToStay, stepDown } from "./leave.ts";
 import { type CheckDependencies, fetchPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
 
@@ -29,20 +32,27 @@ const scrubIntervalMs = 86_400_000;
 const firstScrubDelayMs = 3_600_000;
 /** Interval between hash comparisons while a CORRUPT alarm blocks all writes. */
 const healIntervalMs = 2_000;
+/** A corrupt member that has to stay polls its peers less and less often, down to this interval. */
+const stayIntervalMaxMs = 60_000;
 
 export interface CorruptionChecksOptions {
   readonly settings: Timing & {
     readonly corruption?: CorruptionSettings | undefined;
-    readonly auto?: { readonly replacesCorruptData: boolean } | undefined;
+    readonly auto?: Pick<AutoSettings, "replacesCorruptData" | "prepareReplacement"> | undefined;
+    readonly hasSharedLog?: boolean | undefined;
   };
   readonly machine: StateMachine;
-  readonly log: Pick<ReplicatedLog, "isLeader" | "readIndex">;
+  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "readIndex">;
   readonly peers: PeerQueries;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Stops the server, so that its data can be replaced. */
+  /** Stops the server, so that it halts or its data can be replaced. */
   readonly onFatal: (error: Error) => void;
-  readonly server: { propose(request: ProposedRequest): void };
+  readonly server: {
+    readonly corruption: CorruptionPolicy;
+    propose(request: ProposedRequest): void;
+    moveLeader(to: MemberId): Promise<void>;
+  };
 }
 
 export class CorruptionChecks {
@@ -106,7 +116,7 @@ export class CorruptionChecks {
       this.#every(checkMs, () => periodicCheck(this.#check), { firstMs });
     }
     if (auto) this.#scheduleScrub();
-    if (this.#replacesData) this.#scheduleHealing();
+    if (!this.#options.settings.hasSharedLog) this.#scheduleHealing();
     const compactions = new CompactHashCheck(this.#check);
     if (compactHashCheckMs > 0) this.#every(compactHashCheckMs, () => compactions.run());
   }
@@ -125,8 +135,10 @@ export class CorruptionChecks {
     this.#every(scrubIntervalMs, this.#check.hashNow, { isDue: () => true, firstMs: firstScrubDelayMs });
   }
 
+  /** Disarms a replicated alarm once all hashes agree, and stops this member if it is corrupt and the cluster can spare it. */
   #scheduleHealing(): void {
-    const { machine, log, onFatal } = this.#options;
+    const { machine, log, peers, settings, clock, server, onFatal } = this.#options;
+    const { corruption } = server;
     const healing = {
       check: this.#check,
       isLeader: () => log.isLeader,
@@ -134,10 +146,42 @@ export class CorruptionChecks {
         for (const { memberID } of machine.alarms.list(AlarmType.CORRUPT))
           this.#change(memberID, "DEACTIVATE");
       },
-      replaceData: onFatal,
     };
-    const isNeeded = () => machine.alarms.has(AlarmType.CORRUPT);
-    this.#every(healIntervalMs, () => heal(healing), { isDue: isNeeded });
+    const leaving = {
+      cluster: machine.cluster,
+      peers,
+      log,
+      prepareReplacement: this.#replacesData ? async () => settings.auto?.prepareReplacement?.() : undefined,
+      moveLeader: (to: MemberId) => server.moveLeader(to),
+    };
+    const ownCause = () => {
+      if (this.#replacesData) return corruption.lasting;
+      return corruption.blocking?.state === "lasting" ? corruption.blocking.error : undefined;
+    };
+    const comparesHashes = () => this.#replacesData && machine.alarms.has(AlarmType.CORRUPT);
+    let stay: { readonly reason: string; readonly sinceMs: number; nextMs: number } | undefined;
+    const run = async () => {
+      const own = ownCause();
+      const cause = own ?? (comparesHashes() && !corruption.blocking ? await heal(healing) : undefined);
+      if (cause !== undefined || corruption.blocking) await stepDown(leaving);
+      if (cause === undefined) return;
+      const reason = await reasonToStay(leaving).catch((error: Error) => error.message);
+      if (this.#stopped || (own !== undefined && ownCause() === undefined)) return;
+      if (reason === undefined) return onFatal(cause);
+      const nowMs = clock.monotonicMs();
+      if (reason !== stay?.reason) {
+        this.#check.logger.warn("this member is corrupt, but stays in the cluster for now", { reason });
+        stay = { reason, sinceMs: nowMs, nextMs: 0 };
+      }
+      stay.nextMs = nowMs + Math.min((nowMs - stay.sinceMs) / 4, stayIntervalMaxMs);
+    };
+    const isDue = () => {
+      const isNeeded =
+        comparesHashes() || ((ownCause() || corruption.blocking) && !corruption.isSingleMember);
+      if (!isNeeded) stay = undefined;
+      return Boolean(isNeeded) && (stay === undefined || clock.monotonicMs() >= stay.nextMs);
+    };
+    this.#every(healIntervalMs, run, { isDue });
   }
 
   /**

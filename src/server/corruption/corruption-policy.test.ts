@@ -4,6 +4,7 @@ import type { Backend, CorruptionRecord } from "../../backend/backend.ts";
 import { BackendCorruptError } from "../../backend/errors.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import type { Member } from "../../membership/member.ts";
 import { CorruptionPolicy } from "./corruption-policy.ts";
 
@@ -20,9 +21,8 @@ function policyWith(records: CorruptionRecord[], ids = [1n], append = async () =
   const halts: Error[] = [];
   const policy = new CorruptionPolicy({
     cluster: { localId: 1n as MemberId, members: () => ids.map((id) => ({ id }) as Member) },
-    clock: { monotonicMs: () => 0 },
+    clock: new FakeClock(),
     logger: silentLogger,
-    replacesData: false,
     replayedIndex: 10 as RaftIndex,
     halt: (error) => halts.push(error),
   });

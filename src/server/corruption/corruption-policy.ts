@@ -1,31 +1,41 @@
 /**
  * Decides what a member does about corruption in its own backend. docs/corruption.md states the policy for operators.
  *
+ * An error is a finding that lasts only while the failed operation keeps failing, so that operation is repeated with backoff.
+ *
  * Reads need no decision: they fail with the backend's error. Applying an entry does, because every replica, and every replay of
  * the log, must reach the same outcome. Only a single member may reject an entry, and only after it has recorded that durably.
+ * A member with peers waits, and `leave.ts` decides whether it leaves.
  */
-import type { Backend, CorruptionJournal, CorruptionRecord } from "../../backend/backend.ts";
+import {
+  type Backend,
+  type CorruptionJournal,
+  type CorruptionRecord,
+  type Retry,
+  storedAlarm,
+} from "../../backend/backend.ts";
 import type { BackendCorruptError } from "../../backend/errors.ts";
 import { CorruptionError, EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { Clock } from "../../lib/clock.ts";
+import type { Clock, Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Pause } from "../../lib/steps.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { MvccStore } from "../../mvcc/store.ts";
+import { retryDelayMs, transientMsMax } from "../../runtime/confirm-read.ts";
 import type { EntryRejections } from "../../state/apply/apply-context.ts";
 
 /** Minimum interval between log messages, so that client retries do not flood the server log. */
 const logIntervalMs = 60_000;
 /** Bounds the journal and its copy in memory. Beyond it, all writes are rejected before they reach the log. */
 const rejectedEntriesMax = 1_000_000;
+/** Further failed reads share the outcome of the oldest finding. */
+const findingsMax = 16;
 
 export interface CorruptionPolicyOptions {
   readonly cluster: Pick<Cluster, "localId" | "members">;
-  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly clock: Pick<Clock, "monotonicMs" | "after">;
   readonly logger: Logger;
-  /** Whether a member with peers replaces its data with theirs (`--replace-damaged-data`). */
-  readonly replacesData: boolean;
   /** Whether the store is the cache of a shared log. It is then always replaced, as if the member had peers. */
   readonly isCache?: boolean | undefined;
   /** The last index of the WAL at startup. A previous process may have acknowledged the entries up to it. */
@@ -34,55 +44,166 @@ export interface CorruptionPolicyOptions {
   readonly halt: (error: Error) => void;
 }
 
+interface Finding {
+  readonly error: CorruptionError;
+  /**
+   * `confirmed`: the disk has returned the same wrong data again, or the finding is `lasting`. Requests fail with `DataLoss`.
+   * `lasting`: the operation has failed for `transientMsMax`. The member may stop serving.
+   */
+  state: "new" | "confirmed" | "lasting";
+  timer?: Timer;
+}
+
 export class CorruptionPolicy implements EntryRejections {
   readonly #options: CorruptionPolicyOptions;
+  #backend: Pick<Backend, "dropCaches"> | undefined;
   #journal: CorruptionJournal | undefined;
   #store: Pick<MvccStore, "dropCaches"> | undefined;
-  #alarm: string | undefined;
+  /** By the location of a read, or by "write", "compaction" or "stored". Oldest first. */
+  readonly #findings = new Map<string, Finding>();
+  /** Whether the journal holds an alarm. */
+  #isStored = false;
+  /** The finding for which an entry waits, and the function that applies the entry again. */
+  #waiting: { readonly finding: Finding; readonly mayFail: boolean; readonly retry: () => void } | undefined;
   readonly #rejected = new Set<number>();
   /**
    * Maps each corrupt row that has caused a rejection to the index of the first entry that it caused to be
    * rejected.
    */
   readonly #causes = new Map<string, number>();
-  /** The error that stopped the backend from accepting further generations. */
-  #writeFailure: BackendCorruptError | undefined;
   #nextLogMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: CorruptionPolicyOptions) {
     this.#options = options;
   }
 
-  /** The first error since the alarm was last disarmed, or undefined if there is none. Survives restarts. */
+  /** The error of the oldest finding, or undefined if there is none. Unlike a replicated CORRUPT alarm, it blocks no request. */
   get alarm(): string | undefined {
-    return this.#alarm;
+    return this.#findings.values().next().value?.error.message;
+  }
+
+  /** An error that has lasted too long to be transient, if there is one. */
+  get lasting(): CorruptionError | undefined {
+    return [...this.#findings.values()].find(({ state }) => state === "lasting")?.error;
+  }
+
+  /** The finding that stops this member from applying or storing entries, if there is one. */
+  get blocking(): Readonly<Finding> | undefined {
+    return this.#waiting?.finding ?? this.#findings.get("write");
+  }
+
+  /** The error for requests that would wait for an entry that cannot be applied, otherwise undefined. */
+  get applyError(): EtcdError | undefined {
+    if (this.#waiting?.finding.state !== "lasting") return undefined;
+    return new EtcdError(GrpcCode.unavailable, "etclite: corruption stops this member from applying entries");
   }
 
   /** Starts to monitor the backend in use, and discards the state of the previous one. */
   attach(backend: Backend, store: Pick<MvccStore, "dropCaches">): void {
     const journal = backend.corruptionJournal;
+    this.stop();
+    this.#retryEntry();
+    this.#backend = backend;
     this.#journal = journal;
     this.#store = store;
-    this.#alarm = undefined;
-    this.#writeFailure = undefined;
     this.#rejected.clear();
     this.#causes.clear();
     for (const record of journal?.records ?? []) this.#load(record);
-    if (this.#alarm !== undefined) this.#respond(new CorruptionError(this.#alarm));
-    backend.onCorruption?.((error) => {
-      if (this.#journal === journal) this.detected(error);
+    const stored = storedAlarm(journal?.records ?? []);
+    this.#isStored = stored !== undefined;
+    if (stored !== undefined) {
+      const finding: Finding = { error: new CorruptionError(stored), state: "new" };
+      this.#findings.set("stored", finding);
+      if (journal?.isRefuted) this.#clear("stored");
+      else this.#advance(finding, "lasting");
+    }
+    backend.onCorruption?.((error, retry) => {
+      if (this.#backend === backend) this.detected(error, retry);
     });
   }
 
-  /** Raises the alarm. The alarm is local: unlike a replicated CORRUPT alarm, it blocks no request. */
-  detected(error: BackendCorruptError): void {
-    if (this.#alarm === undefined) this.#record({ event: "detected", error: error.message });
-    this.#respond(error);
+  /** Forgets all findings and ignores the backend. */
+  stop(): void {
+    this.#backend = undefined;
+    for (const { timer } of this.#findings.values()) timer?.cancel();
+    this.#findings.clear();
   }
 
-  /** Clears the alarm until corruption is detected again. Has no effect while the backend is unwritable. */
+  /** Raises the alarm until `retry` succeeds. `what` names an operation other than a read. */
+  detected(error: BackendCorruptError, retry: Retry, what?: "write" | "compaction"): void {
+    if (this.#backend === undefined) return;
+    const key = what ?? error.location;
+    if (!this.#findings.has(key) && (what !== undefined || this.#findings.size < findingsMax)) {
+      const finding: Finding = { error, state: "new" };
+      this.#findings.set(key, finding);
+      this.#repeat(key, finding, { retry, sinceMs: this.#options.clock.monotonicMs(), error });
+    }
+    const { state } = this.#findingOf(key)!;
+    error.isUnconfirmed = error.mayBeIoError && state === "new";
+    if (state !== "new") this.#log(error);
+  }
+
+  #findingOf(key: string): Finding | undefined {
+    return this.#findings.get(key) ?? this.#findings.values().next().value;
+  }
+
+  #repeat(
+    key: string,
+    finding: Finding,
+    failure: { retry: Retry; sinceMs: number; error: BackendCorruptError },
+  ): void {
+    const { clock } = this.#options;
+    const failingMs = () => clock.monotonicMs() - failure.sinceMs;
+    const isCurrent = () => this.#findings.get(key) === finding;
+    const delayMs = retryDelayMs(failingMs());
+    const untilLastingMs = finding.state === "lasting" ? delayMs : Math.max(0, transientMsMax - failingMs());
+    finding.timer = clock.after(Math.min(delayMs, untilLastingMs), async () => {
+      await this.#backend?.dropCaches?.();
+      const isFixed =
+        isCurrent() &&
+        (await failure.retry().then(
+          () => true,
+          () => false,
+        ));
+      if (!isCurrent()) return;
+      if (isFixed) return this.#clear(key);
+      if (failingMs() >= transientMsMax) this.#advance(finding, "lasting");
+      else if (!failure.error.mayBeIoError) this.#advance(finding, "confirmed");
+      this.#repeat(key, finding, failure);
+    });
+  }
+
+  #advance(finding: Finding, state: Finding["state"]): void {
+    if (finding.state === state) return;
+    finding.state = state;
+    finding.error.isUnconfirmed = false;
+    if (!this.#isStored) this.#record({ event: "detected", error: finding.error.message });
+    this.#log(finding.error);
+    if (this.#options.isCache) this.#options.halt(finding.error);
+    else if (this.#waiting?.finding === finding && this.#waiting.mayFail) this.#retryEntry();
+  }
+
+  #clear(key: string): void {
+    const finding = this.#findings.get(key)!;
+    this.#findings.delete(key);
+    this.#options.logger.warn("a read of the backend failed, but the error no longer occurs", {
+      error: finding.error.message,
+    });
+    if (this.#findings.size === 0 && this.#isStored) this.#record({ event: "disarmed" });
+    if (this.#waiting?.finding === finding) this.#retryEntry();
+  }
+
+  #retryEntry(): void {
+    this.#waiting?.retry();
+    this.#waiting = undefined;
+  }
+
+  /** Clears the alarm until corruption is detected again. Has no effect while entries cannot be applied or stored. */
   disarm(): void {
-    if (this.#alarm !== undefined && this.#writeFailure === undefined) this.#record({ event: "disarmed" });
+    if (this.blocking !== undefined) return;
+    for (const { timer } of this.#findings.values()) timer?.cancel();
+    this.#findings.clear();
+    if (this.#isStored) this.#record({ event: "disarmed" });
   }
 
   hasRejectedBefore(index: RaftIndex): boolean {
@@ -94,14 +215,29 @@ export class CorruptionPolicy implements EntryRejections {
     return this.#rejected.has(index);
   }
 
+  beforeRetry(index: RaftIndex, error: BackendCorruptError, mayFail: boolean): Pause {
+    const finding = this.#findingOf(error.location);
+    if (finding === undefined) return undefined;
+    const wouldHalt = this.isSingleMember && this.#mayBeAcknowledged(index, error);
+    const isFinal = wouldHalt ? finding.state === "lasting" : finding.state !== "new";
+    if (mayFail && isFinal) return undefined;
+    return new Promise((retry) => {
+      this.#waiting = { finding, mayFail, retry };
+    });
+  }
+
+  /**
+   * A replayed entry that is not in the journal may have been acknowledged before the row became corrupt. If the row had
+   * already caused a rejection, the entry cannot have succeeded: the previous process was killed before it rejected it.
+   * This does not hold for errors from SQLite, which name no row and need not recur.
+   */
+  #mayBeAcknowledged(index: RaftIndex, error: BackendCorruptError): boolean {
+    const wasKnown = !error.mayBeIoError && (this.#causes.get(error.location) ?? index) < index;
+    return index <= this.#options.replayedIndex && !wasKnown;
+  }
+
   reject(index: RaftIndex, error: BackendCorruptError): Pause {
-    this.detected(error);
-    // A replayed entry that is not in the journal may have been acknowledged before the row became corrupt. If the row had
-    // already caused a rejection, the entry cannot have succeeded: the previous process was killed before it rejected it.
-    // This does not hold for errors from SQLite, which name no row and need not recur.
-    const wasKnown = error.cause === undefined && (this.#causes.get(error.location) ?? index) < index;
-    const mayBeAcknowledged = index <= this.#options.replayedIndex && !wasKnown;
-    if (!this.isSingleMember || mayBeAcknowledged) throw error;
+    if (!this.isSingleMember || this.#mayBeAcknowledged(index, error)) throw error;
     const record = { event: "rejected", index, location: error.location } as const;
     this.#load(record);
     return new Promise((resolve) => {
@@ -110,22 +246,16 @@ export class CorruptionPolicy implements EntryRejections {
   }
 
   /**
-   * Call when the backend failed to write a generation. A single member continues with its changes in memory
-   * and in the WAL; a member with peers halts.
+   * The error for new writes once a corrupt member has no capacity left for them, otherwise undefined. Until then, a member whose
+   * backend is unwritable keeps its changes in memory and in the WAL.
    */
-  writeFailed(error: BackendCorruptError): void {
-    this.detected(error);
-    if (this.isSingleMember) this.#writeFailure = error;
-    else this.#options.halt(error);
-  }
-
-  /** The error for new writes once a corrupt member has no capacity left for them, otherwise undefined. */
   writeError(hasOverlayCapacity: boolean): EtcdError | undefined {
-    const isFull = this.#writeFailure !== undefined && !hasOverlayCapacity;
-    if (!isFull && this.#rejected.size < rejectedEntriesMax) return undefined;
+    const failed = hasOverlayCapacity ? undefined : this.#findings.get("write");
+    if (failed?.state === "new") return EtcdError.from(failed.error);
+    if (failed === undefined && this.#rejected.size < rejectedEntriesMax) return this.applyError;
     return new EtcdError(
       GrpcCode.dataLoss,
-      `etclite: the member is corrupt and accepts no more writes until \`etclite utl repair\` is run: ${this.#alarm}`,
+      `etclite: the member is corrupt and accepts no more writes; ${this.#remedy}: ${this.alarm}`,
     );
   }
 
@@ -135,33 +265,30 @@ export class CorruptionPolicy implements EntryRejections {
     return !isCache && members.length === 1 && members[0]!.id === cluster.localId;
   }
 
-  #respond(error: CorruptionError): void {
-    const { clock, logger, replacesData, isCache, halt } = this.#options;
+  get #remedy(): string {
+    if (this.isSingleMember) return "stop the member and run `etclite utl repair`";
+    return this.#options.isCache
+      ? "none: the member rebuilds its data from the shared log"
+      : "replace the member";
+  }
+
+  #log(error: CorruptionError): void {
+    const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (nowMs >= this.#nextLogMs) {
-      this.#nextLogMs = nowMs + logIntervalMs;
-      const remedy = this.isSingleMember
-        ? "stop the member and run `etclite utl repair`"
-        : isCache
-          ? "none: the member rebuilds its data from the shared log"
-          : "replace the member";
-      logger.error("detected corruption in the backend", { error: error.message, remedy });
-    }
-    if (isCache || (replacesData && !this.isSingleMember)) halt(error);
+    if (nowMs < this.#nextLogMs) return;
+    this.#nextLogMs = nowMs + logIntervalMs;
+    logger.error("detected corruption in the backend", { error: error.message, remedy: this.#remedy });
   }
 
   #record(record: CorruptionRecord): void {
-    this.#load(record);
+    this.#isStored = record.event === "detected";
     this.#journal?.append(record).catch((error: Error) => {
       this.#options.logger.warn("failed to record the corruption alarm", { error: error.message });
     });
   }
 
   #load(record: CorruptionRecord): void {
-    if (record.event !== "rejected") {
-      this.#alarm = record.event === "detected" ? record.error : undefined;
-      return;
-    }
+    if (record.event !== "rejected") return;
     this.#rejected.add(record.index);
     if (!this.#causes.has(record.location)) this.#causes.set(record.location, record.index);
     // A cache must not let a later entry succeed that would fail in a replay.

@@ -12,18 +12,20 @@ export interface HealDependencies {
   readonly isLeader: () => boolean;
   /** Proposes to disarm the alarm. */
   readonly disarmAlarm: () => void;
-  /** Called if the local data differs from the majority's. */
-  readonly replaceData: (error: LostDataError) => void;
 }
 
 /**
- * Compares all members' hashes once. Call it repeatedly while the alarm is active. Rejects if the local data
- * cannot be read.
+ * Compares all members' hashes once. Call it repeatedly while the alarm is active. Returns an error if the local
+ * data differs from the majority's, and rejects if it cannot be read.
  */
-export async function heal({ check, isLeader, disarmAlarm, replaceData }: HealDependencies): Promise<void> {
+export async function heal({
+  check,
+  isLeader,
+  disarmAlarm,
+}: HealDependencies): Promise<LostDataError | undefined> {
   const { outvoted, isUnanimous } = await compare(check);
-  if (outvoted) replaceData(outvoted);
-  else if (isUnanimous && isLeader()) disarmAlarm();
+  if (isUnanimous && isLeader()) disarmAlarm();
+  return outvoted;
 }
 
 /** Returns an error if a majority agrees on a hash that differs from the local one. */

@@ -98,8 +98,14 @@ export class Applier {
   *#rejectIfCorrupt(error: unknown, applying: Applying): DiskSteps<void> {
     const { rejections, store } = this.#context;
     if (!(error instanceof BackendCorruptError) || rejections === undefined) throw error;
-    if (!rejections.isSingleMember && isAwaited(applying)) return yield* this.#applyAsPeers(applying, error);
     const { index, term } = applying.entry;
+    const pause = rejections.beforeRetry?.(index, error, rejections.isSingleMember || isAwaited(applying));
+    if (pause !== undefined) {
+      yield pause;
+      yield* this.#applyRequest(applying) ?? [];
+      return;
+    }
+    if (!rejections.isSingleMember && isAwaited(applying)) return yield* this.#applyAsPeers(applying, error);
     yield rejections.reject(index, error);
     store.applyNothing(index, term);
     this.#finish({ error: EtcdError.from(error) }, applying);

@@ -19,6 +19,11 @@ export interface EntryRejections {
   hasRejectedBefore(index: RaftIndex): boolean;
   isRejected(index: RaftIndex): boolean;
   /**
+   * Returns a promise after which the entry must be applied again, or undefined if `error` is final. `mayFail` is false if the
+   * entry can only be applied in full, as on the peers.
+   */
+  beforeRetry?(index: RaftIndex, error: BackendCorruptError, mayFail: boolean): Pause;
+  /**
    * Rejects an entry. The result resolves when every later replay will reject it too.
    * @throws `error` if the entry must not be rejected.
    */

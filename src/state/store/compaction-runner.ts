@@ -4,7 +4,7 @@
  * the next start.
  */
 
-import type { Backend, CompactionPace } from "../../backend/backend.ts";
+import type { Backend, CompactionPace, Retry } from "../../backend/backend.ts";
 import { BackendCorruptError, isStoreFull } from "../../backend/errors.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -44,6 +44,8 @@ export interface CompactionRunnerOptions {
   readonly releaseHolds: () => void;
   /** Called when the disk is full. Resolves when to retry; rejects if the server stops. */
   readonly whenFull: (error: Error) => Promise<void>;
+  /** Called when corruption has stopped a compaction. */
+  readonly onCorruption?: ((error: BackendCorruptError, retry: Retry) => void) | undefined;
   readonly onFatal: (error: Error) => void;
   /** Reports the number of versions removed and the duration, for metrics. */
   readonly onFinished: (removed: number, tookMs: number) => void;
@@ -190,6 +192,10 @@ export class CompactionRunner {
       }
       logger.warn("failed to compact", { "compact-revision": revision, error: error.message });
       this.#failed = { revision, error };
+      this.#options.onCorruption?.(error, () => {
+        this.#failed = undefined;
+        return this.done(revision);
+      });
     } finally {
       this.#running = undefined;
     }

@@ -3,7 +3,7 @@
  * old WAL segments and compacted versions to be released. Responses never wait for this; only new proposals
  * do, when the overlay fills up (`admit`).
  */
-import type { Backend, Generation } from "../../backend/backend.ts";
+import type { Backend, Generation, Retry } from "../../backend/backend.ts";
 import { isStoreFull } from "../../backend/errors.ts";
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -47,8 +47,8 @@ export interface StoreWriterOptions {
    * rejects if the server stops.
    */
   readonly beforeWrite?: (bytes: number) => Promise<void> | undefined;
-  /** Called if a generation cannot be written. No later generation is written. */
-  readonly onFatal: (error: Error) => void;
+  /** Called if a generation cannot be written. No later generation is written unless `retry` succeeds. */
+  readonly onFatal: (error: Error, retry: Retry) => void;
   /** Called when the overlay exceeds its limit. */
   readonly onFull: () => void;
   /** Called when the overlay has capacity again. */
@@ -223,9 +223,10 @@ export class StoreWriter {
     this.#writing = true;
     this.#writeStartMs = this.#options.clock.monotonicMs();
     this.#pace.start(store.overlayBytes, this.#writeStartMs);
-    this.#writeWithRetry(generation).then(
-      () => this.#written(generation.appliedIndex),
-      (error: unknown) => this.#failed(error instanceof Error ? error : new Error(String(error))),
+    const write = () => this.#writeWithRetry(generation);
+    const written = () => this.#written(generation.appliedIndex);
+    write().then(written, (error: unknown) =>
+      this.#failed(error instanceof Error ? error : new Error(String(error)), () => write().then(written)),
     );
   }
 
@@ -247,16 +248,17 @@ export class StoreWriter {
     }
   }
 
-  #failed(error: Error): void {
+  #failed(error: Error, retry: Retry): void {
     this.#failure = error;
     for (const { reject } of this.#holdWaiters.splice(0)) reject(error);
     this.#onHalted?.();
-    this.#options.onFatal(error);
+    this.#options.onFatal(error, retry);
   }
 
   #written(applied: RaftIndex): void {
     const { store, limits, onWritten, onCapacity, clock } = this.#options;
     this.#writing = false;
+    this.#failure = undefined;
     this.#pace.end(clock.monotonicMs());
     store.dropSealed();
     this.#seenBytes = store.overlayBytes;

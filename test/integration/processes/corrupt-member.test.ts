@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { after, afterEach, describe, it } from "node:test";
 import { configFromObject } from "../../../src/config/from-object.ts";
 import { type RunningMember, startMember } from "../../../src/embed/member.ts";
-import { isCorruption } from "../../../src/errors/etcd-error.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { nodeDisk } from "../../../src/runtime/disk.ts";
@@ -212,12 +211,24 @@ describe("a single member", () => {
     await member.stop();
     await member.start();
     assert.deepEqual(await member.keys(), ["a@2", "b@7", "bad@7", "c@5", "z@6"]);
-    const [alarm] = (await member.call("maintenance/alarm", { action: "GET" })).alarms;
-    assert.equal(alarm.alarm, "CORRUPT");
     await member.call("maintenance/hashkv");
-    await member.call("maintenance/alarm", { action: "DEACTIVATE", ...alarm });
     assert.equal(await member.get("/readyz"), "ok\n");
     assert.deepEqual(member.fatal, []);
+  });
+
+  it("keeps its alarm across a restart only while the data is corrupt", slow, async () => {
+    const member = await (await withBadValue("stored")).start();
+    await assert.rejects(member.call("kv/txn", valueCompare), corrupt);
+    await member.stop();
+    await member.start();
+    const [alarm] = (await member.call("maintenance/alarm", { action: "GET" })).alarms;
+    assert.equal(alarm.alarm, "CORRUPT");
+    await member.call("maintenance/alarm", { action: "DEACTIVATE", ...alarm });
+    assert.equal(await member.get("/readyz"), "ok\n");
+    await assert.rejects(member.call("kv/txn", valueCompare), corrupt);
+    await member.stop();
+    member.replace("value of BAD", "value of bad");
+    assert.equal(await (await member.start()).get("/readyz"), "ok\n");
   });
 
   it("replays every write with its acknowledged outcome, also from a backup", slow, async () => {
@@ -296,7 +307,7 @@ describe("a single member", () => {
     await member.zeroTable("leased");
     await member.start({ storageOverlayBytes: 1024 * 1024 });
     await member.call("kv/deleterange", key("bad"));
-    await assert.rejects(member.call("maintenance/defragment"), corrupt);
+    await assert.rejects(member.call("maintenance/defragment"), /^Error: 14 .*failed to read its database/);
     await member.call("kv/put", put("d", "x".repeat(200_000)));
     await until("writes are rejected", () =>
       member.call("kv/put", put("e", "x".repeat(200_000))).then(
@@ -404,7 +415,7 @@ describe("utl repair", () => {
   });
 });
 
-it("a cluster member halts instead of rejecting an entry that its peers apply", slow, async () => {
+it("a cluster member waits instead of rejecting an entry that its peers apply", slow, async () => {
   const members = [new Member("m0"), new Member("m1")] as const;
   const urls = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
   const initialCluster = `m0=${urls[0]},m1=${urls[1]}`;
@@ -431,8 +442,13 @@ it("a cluster member halts instead of rejecting an entry that its peers apply", 
     await assert.rejects(members[1].call("kv/txn", { success }), /15 .*the request was applied/);
     for (const member of members) assert.deepEqual(await member.keys(), ["a@3", "bad@2"]);
     assert.equal(await members[0].get("/readyz"), "ok\n");
-    members[0].call("kv/txn", valueCompare).catch(() => {});
-    await until("the member halts", () => members[1].fatal.some(isCorruption));
+    await members[0].call("kv/txn", valueCompare);
+    await members[0].call("kv/put", put("e"));
+    assert.equal(
+      (await members[1].call("kv/range", { ...all, count_only: true, serializable: true })).count,
+      "2",
+    );
+    assert.deepEqual(members[1].fatal, []);
   } finally {
     await stopAll();
   }

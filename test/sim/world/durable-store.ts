@@ -2,14 +2,18 @@
  * An in-memory store with a simulated disk image that outlives the process. A crash keeps everything durable,
  * plus any prefix of the later writes.
  */
+
 import type {
   Backend,
   BackendPosition,
   BinaryKey,
   CompactionPace,
   CompactionProgress,
+  CorruptionJournal,
+  CorruptionRecord,
   Generation,
   KeySpan,
+  Retry,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
@@ -18,6 +22,7 @@ import type {
   VersionSize,
 } from "../../../src/backend/backend.ts";
 import { sizeOfVersion } from "../../../src/backend/backend.ts";
+import { BackendCorruptError } from "../../../src/backend/errors.ts";
 import { MemoryBackend } from "../../../src/backend/memory/memory-backend.ts";
 import type { LeaseId, Revision } from "../../../src/lib/ids.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
@@ -32,10 +37,19 @@ export interface StoreImage {
   durableCount: number;
   /** The store's position after the durable writes. */
   durable: BackendPosition;
+  /** The keys whose values fail their checksums. */
+  readonly corruptKeys: Set<BinaryKey>;
+  readonly journal: CorruptionRecord[];
 }
 
 export function emptyImage(): StoreImage {
-  return { written: [], durableCount: 0, durable: new MemoryBackend().position };
+  return {
+    written: [],
+    durableCount: 0,
+    durable: new MemoryBackend().position,
+    corruptKeys: new Set(),
+    journal: [],
+  };
 }
 
 /** The image after a power failure. */
@@ -75,6 +89,10 @@ export class DurableStore implements Backend {
   readonly #image: StoreImage;
   readonly #inner: MemoryBackend;
   readonly #delay: Delay;
+  readonly corruptionJournal: CorruptionJournal;
+  /** Whether the disk currently fails every read. */
+  failsReads = () => false;
+  #onCorruption: ((error: BackendCorruptError, retry: Retry) => void) | undefined;
   #closed = false;
   /** Serializes writes in call order. */
   #writes: Promise<void> = Promise.resolve();
@@ -83,6 +101,46 @@ export class DurableStore implements Backend {
     this.#image = image;
     this.#inner = inner;
     this.#delay = delay;
+    this.corruptionJournal = {
+      records: [...image.journal],
+      isRefuted: image.corruptKeys.size === 0,
+      append: async (record) => void image.journal.push(record),
+    };
+  }
+
+  /** Makes every stored value of `key` fail its checksum. */
+  corrupt(key: BinaryKey): void {
+    this.#image.corruptKeys.add(key);
+  }
+
+  onCorruption(listener: (error: BackendCorruptError, retry: Retry) => void): void {
+    this.#onCorruption = listener;
+  }
+
+  /** Fails as SQLite does, which reports EIO as corruption. */
+  #checkDisk(): void {
+    if (this.failsReads()) throw new BackendCorruptError("store", "page", "failed read", new Error("EIO"));
+  }
+
+  #read<T>(read: () => T): T {
+    const attempt = () => {
+      this.#checkDisk();
+      const result = read();
+      const { corruptKeys } = this.#image;
+      if (corruptKeys.size === 0) return result;
+      const rows = [(result as Partial<ScanPart> | undefined)?.rows ?? result].flat() as Partial<Version>[];
+      const bad = rows.find((row) => row?.value?.length && corruptKeys.has(row.key!));
+      if (bad) throw new BackendCorruptError("store", bad.key!, "a value fails its checksum");
+      return result;
+    };
+    try {
+      return attempt();
+    } catch (error) {
+      if (!(error instanceof BackendCorruptError)) throw error;
+      error.isUnconfirmed = error.mayBeIoError;
+      this.#onCorruption?.(error, async () => attempt());
+      throw error;
+    }
   }
 
   get position(): BackendPosition {
@@ -92,40 +150,42 @@ export class DurableStore implements Backend {
     return this.#image.durable;
   }
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
-    return this.#inner.versionAt(key, atRevision);
+    return this.#read(() => this.#inner.versionAt(key, atRevision));
   }
   latestHead(key: BinaryKey): VersionHead | undefined {
-    return this.#inner.latestHead(key);
+    return this.#read(() => this.#inner.latestHead(key));
   }
   scan(span: KeySpan, options: ScanOptions): Version[] {
-    return this.#inner.scan(span, options);
+    return this.#read(() => this.#inner.scan(span, options));
   }
   scanPart(span: KeySpan, options: ScanPartOptions): ScanPart {
-    return this.#inner.scanPart(span, options);
+    return this.#read(() => this.#inner.scanPart(span, options));
   }
   count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined } {
-    return this.#inner.count(span, atRevision, limit);
+    return this.#read(() => this.#inner.count(span, atRevision, limit));
   }
   history(after: { revision: Revision; sub: number }, limit: number, bytes: number): Version[] {
-    return this.#inner.history(after, limit, bytes);
+    return this.#read(() => this.#inner.history(after, limit, bytes));
   }
   historySizes(after: { revision: Revision; sub: number }, limit: number): VersionSize[] {
     return this.history(after, limit, Number.POSITIVE_INFINITY).map(sizeOfVersion);
   }
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[] {
-    return this.#inner.keysOfLease(lease, after, limit);
+    return this.#read(() => this.#inner.keysOfLease(lease, after, limit));
   }
   meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[] {
-    return this.#inner.meta(bucket, after, limit);
+    return this.#read(() => this.#inner.meta(bucket, after, limit));
   }
 
   write(generation: Generation): Promise<void> {
-    this.#writes = this.#writes.then(() => this.#write(generation));
-    return this.#writes;
+    const written = this.#writes.then(() => this.#write(generation));
+    this.#writes = written.catch(() => {});
+    return written;
   }
 
   async #write(generation: Generation): Promise<void> {
     await this.#delay("write");
+    this.#checkDisk();
     await this.#inner.write(generation);
     this.#image.written.push({ generation });
   }
@@ -145,6 +205,7 @@ export class DurableStore implements Backend {
     signal?: { readonly aborted: boolean },
     pace?: CompactionPace,
   ): Promise<CompactionProgress> {
+    this.#checkDisk();
     const progress = await this.#inner.compact(revision, signal, pace);
     if (!signal?.aborted && !this.#closed) this.#image.written.push({ compact: revision });
     return progress;

@@ -122,6 +122,10 @@ export class SimMember implements Station {
   initialCluster: ReadonlyMap<string, readonly string[]>;
   /** The error code with which the next WAL write fails. */
   failNextWrite: string | undefined;
+  /** Reads of the WAL and the store fail until this time. */
+  readsFailUntilMs = Number.NEGATIVE_INFINITY;
+  /** After this many reads of the WAL, one returns zeros. */
+  readsBeforeZeros = Number.POSITIVE_INFINITY;
   readonly diskSpeed: DiskSpeed = { minMs: 0.1, maxMs: 1, slow: 0, slowMs: 0 };
 
   constructor(options: SimMemberOptions, initialCluster: ReadonlyMap<string, readonly string[]>) {
@@ -147,6 +151,10 @@ export class SimMember implements Station {
   /** Whether peers can reach it. A process paused with SIGSTOP keeps its connections. */
   get isUp(): boolean {
     return this.#isRunning && this.server !== undefined;
+  }
+
+  get failsReads(): boolean {
+    return this.#options.events.nowMs < this.readsFailUntilMs;
   }
 
   get isServing(): boolean {
@@ -338,7 +346,10 @@ export class SimMember implements Station {
     const isOver = () => this.incarnation !== incarnation || !this.#isRunning;
     const disk = this.#openDisk(isOver);
     const delay = () => this.#delay(isOver);
-    const stores = await openSlots(this.#slots, delay, (store) => hooks.onStore(store, this));
+    const stores = await openSlots(this.#slots, delay, (store) => {
+      store.failsReads = () => this.failsReads;
+      hooks.onStore(store, this);
+    });
     this.stores = stores;
     return {
       settings: { ...defaultSettings, name: this.name, ...settings },
@@ -414,7 +425,7 @@ export class SimMember implements Station {
    */
   #openDisk(isOver: () => boolean): Disk {
     const disk = this.#disk;
-    disk.hook = async ({ kind, position, length }) => {
+    disk.hook = async ({ kind, path, position, length }) => {
       if (
         kind === "write" ||
         kind === "writeDurably" ||
@@ -425,6 +436,10 @@ export class SimMember implements Station {
         await this.#delay(isOver);
       } else if (isOver()) {
         await new Promise(() => {});
+      }
+      if (kind === "read" && path.startsWith(walDir)) {
+        if (this.failsReads) return { code: "EIO" };
+        if (this.readsBeforeZeros-- === 0) return { code: "", returnsZeros: true };
       }
       return kind === "write" || kind === "writeDurably" ? this.#fault(position, length) : undefined;
     };

@@ -126,7 +126,8 @@ export class SimPeers implements Peers {
   }
 
   report(member: Member): Promise<MemberReport> {
-    return this.#request(member.id, async ({ server }) => server.report());
+    const atUrl = [...this.#known].findLast(([, urls]) => urls[0] === member.peerUrls[0])?.[0];
+    return this.#request(member.id || (atUrl ?? member.id), async ({ server }) => server.report());
   }
 
   maintain(): Promise<void> {

@@ -1,4 +1,5 @@
 /** The state machine of `--initial-cluster-state auto`, shared by the server and the simulation. DESIGN.md has the diagram. */
+import { isCorruption } from "../../../errors/etcd-error.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Identity } from "../identity.ts";
@@ -19,6 +20,9 @@ import {
   ShutdownRequestedError,
   validateLocalState,
 } from "./validate-local-state.ts";
+
+/** A member with a corrupt database that cannot join for this long tries its data again. */
+const reopenAfterMs = 30_000;
 
 /** What the state machine passes to the server that it starts. */
 export interface AutoStart {
@@ -111,7 +115,11 @@ async function step<Data, Server>(
         error: state.cause.message,
       });
       await host.prepareReplacement();
-      const identity = await resolve(host, true);
+      // A disk that has failed reads for a while may recover, and the peers may need this member for a quorum.
+      const reopenMs =
+        host.clock.monotonicMs() + (isCorruption(state.cause) ? reopenAfterMs : Number.POSITIVE_INFINITY);
+      const identity = await resolve(host, true, () => host.clock.monotonicMs() >= reopenMs);
+      if (identity === undefined) return { name: "opening" };
       await host.quarantine();
       return { name: "opening", identity };
     }
@@ -120,7 +128,12 @@ async function step<Data, Server>(
       const decision = (await closingOnError(host, data, host.record.read()))?.decision;
       const server = await host.start(data, {
         identity,
-        settings: { ...host.flags, replacesCorruptData: host.replacesData, decision },
+        settings: {
+          ...host.flags,
+          replacesCorruptData: host.replacesData,
+          prepareReplacement: host.prepareReplacement,
+          decision,
+        },
         initialCluster: decision && clusterOf(decision, host.flags.token),
         validate: (local, client) => validate(host, local, client),
       });
@@ -142,13 +155,19 @@ async function closingOnError<Data, T>(
   }
 }
 
-async function resolve<Data>(host: AutoHost<Data, unknown>, hasData: boolean): Promise<Identity> {
+/** Resolves with undefined if `isOver` returns true first. */
+async function resolve<Data>(
+  host: AutoHost<Data, unknown>,
+  hasData: boolean,
+  isOver = () => false,
+): Promise<Identity | undefined> {
   const { urlsByName, ...network } = await host.discover();
   const listener = await host.listen();
   try {
     const flags = { ...host.flags, urlsByName };
-    const identity = await resolveIdentity({ ...host, ...network, flags, listener, hasData });
-    if (identity === undefined) throw new ShutdownRequestedError();
+    const isStopped = () => host.isStopped() || isOver();
+    const identity = await resolveIdentity({ ...host, ...network, flags, listener, hasData, isStopped });
+    if (identity === undefined && host.isStopped()) throw new ShutdownRequestedError();
     return identity;
   } finally {
     await listener.close();

@@ -183,6 +183,8 @@ export interface AutoSettings extends AutoFlags {
    * data can be replaced.
    */
   readonly replacesCorruptData: boolean;
+  /** @see AutoHost.prepareReplacement */
+  readonly prepareReplacement?: () => Promise<void>;
   /**
    * The bootstrap decision, for initial members that have not seen it yet. Undefined if this member did not
    * take part in it.

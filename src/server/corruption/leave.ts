@@ -1,0 +1,90 @@
+/**
+ * Decides when a corrupt member leaves its cluster, to replace its data or to halt. It stays, and keeps voting, for as long as the
+ * quorum depends on it.
+ *
+ * A member reports its problem to its peers for seconds before it polls them, so two members that want to leave see each other.
+ * The one with the lower ID goes first. The other then waits for a complete cluster.
+ */
+import { type MemberId, noMember } from "../../lib/ids.ts";
+import { quorumOf } from "../../lib/quorum.ts";
+import type { Cluster } from "../../membership/cluster.ts";
+import { formatId, type Member } from "../../membership/member.ts";
+import type { ReplicatedLog } from "../../replication/log.ts";
+import type { PeerQueries } from "../peers.ts";
+
+export interface LeaveDependencies {
+  readonly cluster: Cluster;
+  readonly peers: Pick<PeerQueries, "report" | "hashKv">;
+  /** Undefined if the member halts instead of replacing its data. Rejects if there is no disk space for a copy. */
+  readonly prepareReplacement: (() => Promise<void>) | undefined;
+  readonly log: Pick<ReplicatedLog, "leader" | "isLeader">;
+  readonly moveLeader: (to: MemberId) => Promise<void>;
+}
+
+interface Peer {
+  readonly member: Member;
+  readonly id: MemberId;
+  readonly isLearner: boolean;
+  readonly isLeader: boolean;
+  readonly isHealthy: boolean;
+}
+
+/** Transfers leadership to a healthy voter, if this member is the leader and there is one. Never rejects. */
+export async function stepDown(deps: LeaveDependencies): Promise<void> {
+  if (!deps.log.isLeader) return;
+  const successor = (await pollPeers(deps)).find(({ isHealthy, isLearner }) => isHealthy && !isLearner);
+  if (successor !== undefined) await deps.moveLeader(successor.id).catch(() => {});
+}
+
+/** Resolves with the reason why this member must stay, or with undefined if it may leave now. */
+export async function reasonToStay(deps: LeaveDependencies): Promise<string | undefined> {
+  const peers = await pollPeers(deps);
+  const reason = reasonAmong(peers, deps);
+  if (reason !== undefined || deps.prepareReplacement === undefined) return reason;
+  await deps.prepareReplacement();
+  // The leader supplies the copy. A hash reads all of its data, so the next poll shows corruption that it has not noticed yet.
+  const { member } = peers.find(({ isLeader }) => isLeader)!;
+  await deps.peers.hashKv(member, member.peerUrls[0]!, 0).catch(() => {});
+  return reasonAmong(await pollPeers(deps), deps);
+}
+
+function reasonAmong(
+  peers: readonly Peer[],
+  { cluster, prepareReplacement }: LeaveDependencies,
+): string | undefined {
+  const rejoins = prepareReplacement !== undefined;
+  const quorum = quorumOf(cluster.members().filter(({ isLearner }) => !isLearner).length);
+  // A corrupt peer keeps voting until this member is back. One that never comes back must not rely on that.
+  const staying = peers.filter(({ isLearner, isHealthy }) => !isLearner && (isHealthy || rejoins));
+  if (staying.length < quorum) {
+    const id = formatId(cluster.localId);
+    return `the other members have no quorum without it; repair or start them, or run \`etclite ctl member remove ${id}\``;
+  }
+  if (!peers.some(({ isLeader, isHealthy }) => isLeader && isHealthy))
+    return "no intact member is the leader";
+  if (!rejoins || cluster.isLearner) return undefined;
+  const first = peers.find(
+    ({ id, isLearner, isHealthy }) => isLearner || (!isHealthy && id < cluster.localId),
+  );
+  return first && `member ${formatId(first.id)} is replaced first`;
+}
+
+/** The other members that respond and have a leader. */
+async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Peer[]> {
+  const poll = async (member: Member): Promise<Peer[]> => {
+    // A member that cannot apply entries does not know the new ID of a peer that has been replaced.
+    const { status, problem } = await peers.report({ ...member, id: noMember });
+    const id = (status?.header?.memberId ?? member.id) as MemberId;
+    if (status?.leader === noMember || (status?.header?.clusterId ?? cluster.id) !== cluster.id) return [];
+    // An etcd member reports only its version.
+    const isLeader = (status?.leader ?? log.leader) === id;
+    return [
+      { member, id, isLeader, isLearner: status?.isLearner ?? member.isLearner, isHealthy: problem === "" },
+    ];
+  };
+  const others = cluster.members().filter(({ id }) => id !== cluster.localId);
+  const found = (await Promise.all(others.map((member) => poll(member).catch(() => [])))).flat();
+  return [...new Map(found.map((peer) => [peer.id, peer])).values()].filter(
+    ({ id }) => id !== cluster.localId,
+  );
+}

@@ -1,0 +1,137 @@
+/** Read errors that pass, and corruption on several members at once. Neither may cost the quorum. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { CorruptionError, GrpcCode } from "../../../src/errors/etcd-error.ts";
+import { bytesOf } from "../clients/workload.ts";
+import type { DurableStore } from "../world/durable-store.ts";
+import { SimCluster } from "../world/sim-cluster.ts";
+import type { SimMember } from "../world/sim-member.ts";
+import { ClusterClient } from "./cluster-client.ts";
+
+/** Starts a cluster with the keys k0 to k2 in its stores and empty caches. `left` receives the members that stop. */
+async function started(size: number, isAuto: boolean) {
+  const left: SimMember[] = [];
+  const onFatal = (member: SimMember, error: Error) => {
+    if (!(error instanceof CorruptionError)) cluster.fatal.push({ member, error });
+    if (cluster.servers.filter((server) => server.servesAll).length < size)
+      cluster.fatal.push({ member, error: new Error("left an incomplete cluster") });
+    left.push(member);
+    member.crash("kill");
+    if (!isAuto) return;
+    member.loseData(error);
+    member.start();
+  };
+  const cluster = new SimCluster({ seed: 5, size, isAuto, hooks: { onFatal } });
+  const client = new ClusterClient(cluster);
+  cluster.startAll();
+  await cluster.until("a leader", () => cluster.leader !== undefined);
+  for (const key of ["k0", "k1", "k2"]) await client.put(cluster.leader!, key, "intact");
+  await cluster.run(6_000);
+  for (const { server } of cluster.members) server!.store.dropCaches();
+  const corrupt = (member: SimMember, key: string) => (member.stores!.current as DurableStore).corrupt(key);
+  const detect = async (member: SimMember, key: string) => {
+    corrupt(member, key);
+    await assert.rejects(client.get(member, key, true), { code: GrpcCode.dataLoss });
+  };
+  /** Proposes a write that every member can apply only by reading the value of `key`. */
+  const touch = (member: SimMember, key: string) =>
+    client.call(member, "put", { key: bytesOf(key), ignoreValue: true });
+  const assertHealed = async () => {
+    const isWell = ({ server }: SimMember) => server?.servesAll && server.alarms().length === 0;
+    await cluster.until("all members to be well", () => cluster.members.every(isWell), 120_000);
+    await client.put(cluster.leader!, "after", "1");
+    for (const member of cluster.members)
+      for (const key of ["k0", "k1", "k2"]) assert.equal(await client.get(member, key), "intact");
+  };
+  return { cluster, client, left, corrupt, detect, touch, assertHealed };
+}
+
+describe("reads that fail on every member", () => {
+  for (const [size, isAuto] of [
+    [3, true],
+    [3, false],
+    [1, false],
+  ] as const) {
+    const failsMs = size === 1 ? 5_000 : 40_000;
+    it(`for ${failsMs} ms stop none of ${size}${isAuto ? ", with auto" : ""}`, async () => {
+      const { cluster, client, left, touch, assertHealed } = await started(size, isAuto);
+      const [member] = cluster.members as [SimMember];
+      for (const one of cluster.members) one.readsFailUntilMs = cluster.events.nowMs + failsMs;
+      await assert.rejects(client.get(member, "k0"), { code: GrpcCode.unavailable });
+      await touch(member, "k1").catch(() => {});
+      await cluster.run(failsMs);
+      await assertHealed();
+      assert.deepEqual(left, []);
+      assert.equal((await client.call(member, "range", { key: bytesOf("k1") })).kvs[0]!.version, 2n);
+    });
+  }
+});
+
+describe("with auto, corruption of different rows", () => {
+  it("on the leader and a follower is healed on one after the other", async () => {
+    const { cluster, left, detect, assertHealed } = await started(3, true);
+    const victims = [cluster.leader!, cluster.members.find((member) => member !== cluster.leader)!];
+    for (const [at, member] of victims.entries()) await detect(member, `k${at}`);
+    await assertHealed();
+    assert.deepEqual(new Set(left), new Set(victims));
+  });
+
+  it("is healed even if it stops two members from applying entries", async () => {
+    const { cluster, client, left, corrupt, touch, assertHealed } = await started(3, true);
+    const [intact, follower] = cluster.members.filter((member) => member !== cluster.leader) as SimMember[];
+    for (const [at, member] of [cluster.leader!, follower!].entries()) corrupt(member, `k${at}`);
+    for (const key of ["k0", "k1"]) await touch(intact!, key);
+    await cluster.run(5_000);
+    await client.put(intact!, "meanwhile", "1");
+    await assertHealed();
+    assert.equal(left.length, 2);
+  });
+
+  it("on all members takes none out, even if only one has noticed it", async () => {
+    const { cluster, client, left, corrupt, detect } = await started(3, true);
+    for (const [at, member] of cluster.members.entries()) corrupt(member, `k${at}`);
+    const at = cluster.members.findIndex((member) => member !== cluster.leader);
+    await detect(cluster.members[at]!, `k${at}`);
+    await cluster.run(60_000);
+    await client.put(cluster.leader!, "after", "1");
+    assert.deepEqual(left, []);
+  });
+});
+
+describe("a corrupt member", () => {
+  it("stays while a peer is down, and is replaced afterwards", async () => {
+    const { cluster, client, left, detect, assertHealed } = await started(3, true);
+    const [victim, down] = cluster.members as [SimMember, SimMember];
+    down.crash("kill");
+    await detect(victim, "k0");
+    await cluster.run(30_000);
+    await client.put(victim, "meanwhile", "1");
+    down.start();
+    await assertHealed();
+    assert.deepEqual(left, [victim]);
+  });
+
+  for (const size of [2, 3]) {
+    it(`without auto that cannot apply entries ${size === 2 ? "keeps voting" : "halts"} in a cluster of ${size}`, async () => {
+      const { cluster, client, left, corrupt, touch } = await started(size, false);
+      const victim = cluster.leader!;
+      const intact = cluster.members.find((member) => member !== victim)!;
+      corrupt(victim, "k0");
+      await touch(intact, "k0");
+      await cluster.run(20_000);
+      await client.put(intact, "after", "1");
+      assert.deepEqual(left, size === 2 ? [] : [victim]);
+      if (size === 2) await assert.rejects(client.get(victim, "k1"), /stops this member from applying/);
+    });
+  }
+
+  it("with auto tries its data again if it cannot join", async () => {
+    const { cluster, assertHealed } = await started(3, true);
+    for (const member of cluster.members.slice(1)) {
+      member.crash("kill");
+      member.loseData(new CorruptionError("unreadable at startup"));
+      member.start();
+    }
+    await assertHealed();
+  });
+});
