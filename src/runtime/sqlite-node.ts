@@ -8,6 +8,10 @@ import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "./sqlite.ts"
 
 export async function openDriver(): Promise<SqliteDriver> {
   const { DatabaseSync } = withoutWarning(() => process.getBuiltinModule("node:sqlite"));
+  const probe = new DatabaseSync(":memory:");
+  const empty = probe.prepare("SELECT x'' AS value").get()!["value"]!;
+  const bindsEmptyAsNull = probe.prepare("SELECT ? AS value").get(empty)!["value"] === null;
+  probe.close();
   return {
     name: "node:sqlite",
     open: (file, { readOnly }): SqliteDatabase => {
@@ -17,12 +21,26 @@ export async function openDriver(): Promise<SqliteDriver> {
         prepare: <Row>(sql: string) => {
           const statement = db.prepare(sql) as unknown as SqliteStatement<Row>;
           if ("Deno" in globalThis) statement.iterate = statement.all;
+          if (bindsEmptyAsNull) fixEmptyBlobs(statement);
           return statement;
         },
         close: () => db.close(),
       };
     },
   };
+}
+
+const emptyBlob = new Uint8Array(new ArrayBuffer(1), 0, 0);
+
+/** On Node 22, an empty array may have a null pointer, which SQLite binds as NULL. Replaces such parameters. */
+function fixEmptyBlobs(statement: SqliteStatement<unknown>): void {
+  for (const name of ["get", "all", "iterate", "run"] as const) {
+    const method = statement[name].bind(statement);
+    statement[name] = (...parameters) =>
+      method(
+        ...parameters.map((each) => (each instanceof Uint8Array && each.length === 0 ? emptyBlob : each)),
+      ) as never;
+  }
 }
 
 /** Suppresses Node 22's warning that node:sqlite is experimental, which operators cannot act on. */
