@@ -80,7 +80,7 @@ export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logge
   const { file, confState, options, log } = await openSource(from, databasePath, logger);
   try {
     await checkClusterVersion({ file, options, confState, log });
-    const imported = await createBackendFromFile(to.store, file, options);
+    const imported = await createBackendFromFile(to.store, file, options, logger);
     if (imported.index === 0 && imported.versions > 0)
       throw new Error(`${file.path} has keys but no consistent index`);
     const entries = entriesAfter(imported, log, from.wal);

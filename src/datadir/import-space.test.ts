@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { HistoryBuilder } from "../backend/testing/history-builder.ts";
 import { DatabaseFile } from "../bbolt/database-file.ts";
+import { recordingLogger } from "../lib/testing/recording-logger.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { createBackendFromFile } from "./create-backend.ts";
 import { checkDiskSpaceForImport, storeBytes } from "./import-space.ts";
@@ -17,15 +18,16 @@ after(() => rmSync(root, { recursive: true, force: true }));
 const shapes = [
   { count: 8_000, key: 8, value: 8 },
   { count: 3_000, key: 250, value: 10 },
+  { count: 3_000, key: 100, value: 10, lease: 7n },
   { count: 1_500, key: 60, value: 1500 },
   { count: 500, key: 1000, value: 10 },
   { count: 500, key: 20, value: 2050 },
   { count: 40, key: 60, value: 100_000 },
 ];
 
-async function databaseOf({ count, key, value }: (typeof shapes)[number]): Promise<string> {
+async function databaseOf({ count, key, value, lease }: (typeof shapes)[number]): Promise<string> {
   const history = new HistoryBuilder();
-  for (let i = 0; i < count; i++) history.put(String(i).padStart(key, "k"), "v".repeat(value));
+  for (let i = 0; i < count; i++) history.put(String(i).padStart(key, "k"), "v".repeat(value), lease);
   const dir = await createEtcdDir(join(root, `${key}-${value}`), history);
   return join(dir, "member", "snap", "db");
 }
@@ -37,10 +39,12 @@ describe("the disk space estimate for an import", () => {
       const file = await DatabaseFile.open(nodeDisk, path);
       const expected = await storeBytes(file);
       const dir = join(root, "store");
-      await createBackendFromFile(dir, file, {});
+      const logger = recordingLogger();
+      await createBackendFromFile(dir, file, {}, logger);
       const taken = readdirSync(dir).reduce((sum, name) => sum + statSync(join(dir, name)).size, 0);
-      const sizes = JSON.stringify({ shape, expected, taken, database: file.bytes });
+      const sizes = JSON.stringify({ key: shape.key, expected, taken, database: file.bytes });
       assert.ok(taken <= expected && expected <= 1.4 * taken && taken <= 5 * file.bytes, sizes);
+      assert.equal(logger.lines.length, shape.key >= 100 ? 1 : 0, `warnings for ${sizes}`);
       await file.close();
       rmSync(dir, { recursive: true });
     }

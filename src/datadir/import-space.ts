@@ -7,6 +7,7 @@ import { DatabaseFile } from "../bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../bbolt/read-rows.ts";
 import { decodeKeyValue } from "../codec/key-value.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
+import { noLease } from "../lib/ids.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { diskSpace } from "../runtime/disk-space.ts";
 import { existingDir } from "../runtime/exists.ts";
@@ -73,7 +74,8 @@ export async function storeBytes(file: DatabaseFile): Promise<number> {
       let used = 0;
       for (const { key, value } of rows) {
         const kv = name === keyBucket ? decodeKeyValue(value) : undefined;
-        if (kv !== undefined) bytes += keyBytes(kv.key.length);
+        // A leased key has a row in a second index.
+        if (kv !== undefined) bytes += (kv.lease === noLease ? 1 : 2) * keyBytes(kv.key.length);
         if (kv !== undefined && kv.value.length >= largeValueBytesMin) {
           bytes += blocksOf(kv.value.length) * blockBytes + keyBytes(kv.key.length + referenceBytes);
         } else {

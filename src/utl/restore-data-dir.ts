@@ -63,12 +63,13 @@ export async function importSnapshot(
 ): Promise<Imported> {
   const file = await openSnapshot(source);
   const report = progressReporter({ clock: systemClock, logger });
-  const imported = await createBackendFromFile(dir, file, {
+  const options: ImportOptions = {
     ...newCluster,
     skipBuckets: memberBuckets,
     bumpRevision: source.bumpRevision,
     onProgress: (versions, bytes) => report("importing snapshot", { versions, bytes }),
-  }).finally(() => file.close());
+  };
+  const imported = await createBackendFromFile(dir, file, options, logger).finally(() => file.close());
   const { ignoredBuckets } = imported;
   if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
   return imported;
