@@ -55,6 +55,15 @@ export interface DigestedVersion extends Version {
   readonly digest?: ValueDigest;
 }
 
+export interface BackendSizes {
+  /** The size on disk: etcd's `dbSize`. */
+  readonly totalBytes: number;
+  /** The estimated size after a defragmentation: etcd's `dbSizeInUse`. */
+  readonly inUseBytes: number;
+  /** The part of the difference that is inside partly empty pages. New data cannot use it before a defragmentation. */
+  readonly slackBytes?: number;
+}
+
 /** What a scan of the history reads: `history`, `historyDigests` or `historySizes`. */
 export type HistoryContent = "values" | "digests" | "sizes";
 
@@ -291,11 +300,14 @@ export interface Backend {
     signal?: { readonly aborted: boolean },
     pace?: CompactionPace,
   ): Promise<CompactionProgress>;
-  /** Returns free pages to the file system without blocking reads or writes. */
-  defragment(signal?: { readonly aborted: boolean }): Promise<void>;
+  /**
+   * Returns the space of the versions that compaction has removed to the file system, and erases what remains of them
+   * in the files. Does not block reads or writes.
+   */
+  defragment(): Promise<void>;
 
-  /** Allocated size on disk (etcd's db size), and the part in use, in bytes. May be a few seconds old. */
-  sizes(): { totalBytes: number; inUseBytes: number };
+  /** May be a few seconds old. */
+  sizes(): BackendSizes;
   /** Waits for pending writes, then closes the backend. */
   close(): Promise<void>;
 }

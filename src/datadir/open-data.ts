@@ -149,6 +149,7 @@ function openStores(config: Config, dir: string, reserveBytes: number, logger: L
       writerCacheBytes,
       // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
       walBytesMax: reserveBytes / 2,
+      quotaBytes: config.quotaBackendBytes > 0 ? config.quotaBackendBytes : undefined,
       sync: !config.unsafeNoFsync,
       isBulkLoad,
       logger: logger.at("datadir"),

@@ -4,7 +4,7 @@
  */
 
 import { authBuckets } from "../auth/auth-state.ts";
-import type { Backend } from "../backend/backend.ts";
+import type { Backend, BackendSizes } from "../backend/backend.ts";
 import { type HeaderFields, headerPrefix } from "../codec/header.ts";
 import { create, toBinary } from "../codec/messages.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
@@ -173,7 +173,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.#quota = new SpaceQuota({
       quotaBytes: quotaBytes(settings),
       isDiskFull: () => this.isDiskFull,
-      usedBytes: () => machine.storage.backend.sizes().inUseBytes + machine.storage.store.overlayBytes,
+      sizes: () => this.backendSizes(),
+      bufferedBytes: () => machine.storage.store.overlayBytes,
       localId: cluster.localId,
       logger,
       propose: (request, done) => this.#proposer.propose(request, done),
@@ -596,7 +597,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     return this.#options.diskSpace.isFull;
   }
 
-  backendSizes(): { totalBytes: number; inUseBytes: number } {
+  backendSizes(): BackendSizes {
     return this.machine.storage.backend.sizes();
   }
 
@@ -662,10 +663,13 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     return {
       quotaBytes: this.quotaBackendBytes,
       usedBytes: () => this.#quota.usedBytes,
+      slackBytes: () => this.backendSizes().slackBytes ?? 0,
+      defragment: () => this.machine.defragment(false),
+      checkOverrun: () => this.#quota.checkOverrun(),
       spareBytes: () => {
-        const { totalBytes, inUseBytes } = this.machine.storage.backend.sizes();
+        const { totalBytes, inUseBytes, slackBytes = 0 } = this.backendSizes();
         const onDisk = this.#options.diskSpace.spaces.map(({ space }) => space.availableBytes);
-        return totalBytes - inUseBytes + Math.min(...onDisk);
+        return totalBytes - inUseBytes - slackBytes + Math.min(...onDisk);
       },
       isLeader: () => this.isLeader,
       revision: () => this.store.revision,

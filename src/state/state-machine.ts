@@ -335,15 +335,19 @@ export class StateMachine {
     this.#retiring.add(retired);
   }
 
-  /** Writes all applied entries to the backend, then returns its free pages to the file system. */
-  async defragment(): Promise<void> {
+  /**
+   * Defragments the backend. With `awaitsCompaction`, it first completes the compactions that have been applied, which
+   * preempts slow reads as a physical compaction does.
+   */
+  async defragment(awaitsCompaction = true): Promise<void> {
     const { clock, logger, metrics } = this.#options;
-    const { backend, writer } = this.#storage;
+    const { backend, writer, compaction, store } = this.#storage;
     const startMs = clock.monotonicMs();
     logger.info("starting defragment");
     metrics.defragsInFlight.inc();
     try {
       await writer.flush();
+      if (awaitsCompaction) await compaction.done(store.compactRevision);
       await backend.defragment();
     } catch (error) {
       // Ignore the error if a snapshot replaced and closed the store. The new store is not fragmented.

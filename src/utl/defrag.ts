@@ -1,4 +1,4 @@
-/** `etcdutl defrag`: returns the free pages of a stopped member's backend to the file system. */
+/** `etcdutl defrag`: returns the unused space of a stopped member's backend to the file system. */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { valueFileOf } from "../backend/sqlite/value-file.ts";
@@ -25,6 +25,8 @@ export async function defrag({ flags, output }: CommandCall): Promise<number> {
         "current-db-size-bytes": before,
         "current-db-size": humanBytes(before),
       });
+      // The member may have stopped during a compaction.
+      await backend.compact(backend.position.compactRevision);
       await backend.defragment();
       await backend.sync();
       await close();

@@ -96,7 +96,7 @@ export function requireDiskSpace(file: string): void {
 }
 
 /** Returns undefined if the file system does not report free space. */
-function availableBytes(file: string): number | undefined {
+export function availableBytes(file: string): number | undefined {
   try {
     const { bavail, bsize, blocks } = statfsSync(dirname(file));
     return blocks === 0 ? undefined : bavail * bsize;

@@ -15,7 +15,8 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
     } catch (error) {
       if (!isCorrupt(error) || request.kind === "close") throw error;
       writer.dropCache();
-      if (isLast) throw error;
+      // A failed defragmentation starts over, so its next slice would not reach the same row.
+      if (isLast || request.kind === "defragment") throw error;
     }
   }
 }
@@ -39,8 +40,8 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
       const prefetched = writer.prefetch(request.seq, request.content);
       return { ok: true, status: statusOf(writer), removed, scanned, done, prefetched };
     }
-    case "vacuum":
-      done = writer.vacuum(request.budgetMs);
+    case "defragment":
+      done = writer.defragment(request.budgetMs);
       break;
     case "checkpoint":
       writer.checkpoint();

@@ -1,11 +1,11 @@
 /** Messages between the main thread and the writer thread. Replies arrive in request order. */
 import type { SqliteDriverName } from "../../runtime/sqlite.ts";
-import type { HistoryContent } from "../backend.ts";
+import type { BackendSizes, HistoryContent } from "../backend.ts";
 import type { CompactRequest } from "./compactor.ts";
 import type { Failure } from "./failures.ts";
 import type { PrefetchResult } from "./read-ahead.ts";
 import type { State } from "./state.ts";
-import type { Sizes, WriterOptions } from "./writer.ts";
+import type { WriterOptions } from "./writer.ts";
 
 /** Given to the worker as its workerData. */
 export interface WorkerStart {
@@ -23,7 +23,7 @@ export type Request =
   | { readonly kind: "keys"; readonly memory: SharedArrayBuffer | undefined; readonly budgetMs: number }
   /** Prefetches the rows of `log` after `seq`. */
   | { readonly kind: "prefetch"; readonly seq: number; readonly content: HistoryContent }
-  | { readonly kind: "vacuum"; readonly budgetMs: number }
+  | { readonly kind: "defragment"; readonly budgetMs: number }
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }
   | { readonly kind: "close" };
@@ -39,7 +39,7 @@ export interface SharedWrite {
 export interface WriterStatus {
   readonly state: State;
   readonly durable: State;
-  readonly sizes: Sizes;
+  readonly sizes: BackendSizes;
 }
 
 /** Sent between replies when a reader starts or stops blocking checkpoints. */

@@ -14,6 +14,7 @@ import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type {
   Backend,
   BackendPosition,
+  BackendSizes,
   BinaryKey,
   CompactionPace,
   CompactionProgress,
@@ -67,6 +68,8 @@ export interface SqliteBackendOptions {
   readonly writerCacheBytes?: number;
   /** WAL size that triggers a checkpoint. Default 32 MiB. */
   readonly walBytesMax?: number;
+  /** Free space in one file is released before the other grows and both together exceed this size. Default: no limit. */
+  readonly quotaBytes?: number | undefined;
   /** False disables fsync (`--unsafe-no-fsync`). Default true. */
   readonly sync?: boolean;
   /** Maximum file size. A write that exceeds it fails as if the disk were full. Default: no limit. */
@@ -119,6 +122,7 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
         pageSize,
         cacheBytes: options.writerCacheBytes ?? 4 * 1024 * 1024,
         walBytesMax: options.walBytesMax ?? 32 * 1024 * 1024,
+        quotaBytes: options.quotaBytes,
         sync: options.sync ?? true,
         pagesMax: Math.floor((options.fileBytesMax ?? 0) / pageSize),
         isBulkLoad: options.isBulkLoad ?? false,
@@ -176,8 +180,10 @@ export class SqliteBackend implements Backend {
    */
   #isBulkLoad: boolean;
   #closed = false;
-  /** Serializes compaction and defragmentation. */
+  /** Serializes compactions and the scan for the Bloom filter. */
   #background: Promise<unknown> = Promise.resolve();
+  /** Serializes defragmentations. They can take minutes, so compactions do not wait for them. */
+  #defragmentation: Promise<void> = Promise.resolve();
 
   constructor(
     file: string,
@@ -368,18 +374,24 @@ export class SqliteBackend implements Backend {
     });
   }
 
-  defragment(signal?: { readonly aborted: boolean }): Promise<void> {
-    return this.#maintain(async () => {
-      while (!this.#closed && !signal?.aborted) {
-        if ((await this.#request({ kind: "vacuum", budgetMs: sliceMs })).done) break;
-      }
-      // The file only shrinks at a checkpoint.
-      if (!this.#closed) await this.#request({ kind: "checkpoint" });
+  defragment(): Promise<void> {
+    const attempt = async () => {
+      do {
+        if (this.#closed) throw new BackendClosedError();
+      } while (!(await this.#request({ kind: "defragment", budgetMs: sliceMs })).done);
       this.#catchUp();
-    });
+    };
+    // A single bad read is not reported.
+    const work = () =>
+      attempt().catch((error: unknown) => (isCorrupt(error) ? attempt() : Promise.reject(error)));
+    const run = () => {
+      this.#defragmentation = this.#defragmentation.then(work, work);
+      return this.#defragmentation;
+    };
+    return run().catch((error: unknown) => Promise.reject(this.#report(error, run)));
   }
 
-  sizes(): { totalBytes: number; inUseBytes: number } {
+  sizes(): BackendSizes {
     return this.#client.status.sizes;
   }
 

@@ -122,8 +122,10 @@ it("overwrites freed blocks only after a sync and after the running read", { tim
   await client.write(history.compactTo(3).generation());
   const epoch = new ReadEpoch(readEpoch);
   epoch.enter();
-  await client.request({ kind: "compact", revision: 3, budgetMs: timeout, rowsMax: 10 });
-  assert.equal(client.status.durable.compacted_revision, 0);
+  // One slice only: a compaction ends with a checkpoint.
+  await client.request({ kind: "compact", revision: 3, budgetMs: timeout, rowsMax: 1 });
+  const { state: freed, durable } = client.status;
+  assert.equal(durable.applied_index, 0);
   const written = client.write(history.put("b", largeValue("other")).generation());
   await Promise.race([written, setTimeout(100)]);
   const during = readFileSync(valuesIn(dir), "latin1");
@@ -132,7 +134,7 @@ it("overwrites freed blocks only after a sync and after the running read", { tim
   await client.close();
   assert.match(during, /^old is here/);
   assert.match(readFileSync(valuesIn(dir), "latin1"), /^other is here/);
-  assert.equal((await written).status.durable.compacted_revision, 3);
+  assert.deepEqual((await written).status.durable, freed);
 });
 
 it("detects a corrupt value, salvages the others, and frees it in a compaction", async () => {

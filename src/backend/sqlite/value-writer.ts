@@ -60,6 +60,8 @@ export interface ValueWriterOptions {
 }
 
 export class ValueWriter {
+  /** Whether the file may grow although it has short free extents. */
+  mayLeaveGaps = true;
   readonly #path: string;
   readonly #options: ValueWriterOptions;
   readonly #blocks: FreeBlocks;
@@ -81,8 +83,9 @@ export class ValueWriter {
   /** The file offset and length of the bytes in `#batch`. */
   #batchOffset = 0;
   #batchLength = 0;
-  /** Defragmentation has processed the rows of `log` up to this seq. */
+  /** The rows of `log` up to this seq have no block at or above `#defragmentedLimit`. */
   #defragmentedSeq = 0;
+  #defragmentedLimit = 0;
 
   /** @throws BackendCorruptError if the value file is missing or shorter than the database specifies. */
   constructor(db: SqliteDatabase, file: string, meta: MetaWriter, options: ValueWriterOptions) {
@@ -104,7 +107,7 @@ export class ValueWriter {
   }
 
   get inUseBytes(): number {
-    return this.#endBytes - this.#blocks.totals.free * blockBytes;
+    return this.#endBytes - this.gapBytes;
   }
 
   get #endBytes(): number {
@@ -112,7 +115,7 @@ export class ValueWriter {
   }
 
   /** Allocates the blocks for the following calls of `store`, which must use all of them. */
-  reserve(blocks: number, mayLeaveGaps = !this.#isDiskFull): void {
+  reserve(blocks: number, mayLeaveGaps = this.mayLeaveGaps && !this.#isDiskFull): void {
     if (blocks === 0) return;
     this.#allowReuse();
     this.#reserved = this.#blocks.take(blocks, mayLeaveGaps).reverse();
@@ -130,22 +133,24 @@ export class ValueWriter {
   /** Frees the blocks of a deleted row. They remain allocated if its reference is corrupt. */
   free(row: ReferenceRow): void {
     for (const extent of intactReference(row)?.extents ?? []) this.#freed.push(extent);
-    this.#defragmentedSeq = 0;
   }
 
-  /** Whether there are free blocks between the values. */
-  get isFragmented(): boolean {
-    return this.#blocks.totals.free > 0;
+  /** The size of the free blocks between the values. */
+  get gapBytes(): number {
+    return this.#blocks.totals.free * blockBytes;
   }
 
   /**
-   * Moves blocks from the end of the file into free blocks for about `budgetMs`. Returns true when all rows have
-   * been processed. A value that fails its checksum is not moved, because the disk may hold a better copy than it returned.
+   * Moves blocks from the end of the file into free blocks for about `budgetMs`, so that at most `keptBytes` of those
+   * remain. Returns true when all rows have been processed. A value that fails its checksum is not moved, because the
+   * disk may hold a better copy than it returned.
    */
-  defragment(budgetMs: number): boolean {
+  defragment(budgetMs: number, keptBytes: number): boolean {
     const startMs = performance.now();
-    // There are as many free blocks below this one as there are used blocks from it on.
-    const limit = this.inUseBytes / blockBytes;
+    // There are at least as many free blocks below this one as there are used blocks from it on.
+    const limit = Math.floor((this.inUseBytes + keptBytes) / blockBytes);
+    if (limit < this.#defragmentedLimit) this.#defragmentedSeq = 0;
+    this.#defragmentedLimit = limit;
     this.#blocks.rewind();
     let moved = 0;
     do {

@@ -2,11 +2,13 @@
 
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
-import type { HistoryContent } from "../backend.ts";
+import type { BackendSizes, HistoryContent } from "../backend.ts";
+import { BackendIoError } from "../errors.ts";
 import { GenerationWriter } from "./apply-generation.ts";
 import { BulkLoadSyncer } from "./bulk-load.ts";
 import { Compactor, type CompactRequest } from "./compactor.ts";
 import {
+  availableBytes,
   type ConnectionOptions,
   enableWal,
   hasSpaceForCheckpoint,
@@ -18,26 +20,25 @@ import { isCorrupt, isDiskFull, toBackendError } from "./failures.ts";
 import { GenerationReader } from "./generation-buffer.ts";
 import { KeyCollector } from "./known-keys.ts";
 import { MetaWriter } from "./meta-writer.ts";
+import { PageFile } from "./page-file.ts";
 import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
+import { repackWindows } from "./repack.ts";
 import { schemaVersion } from "./schema.ts";
 import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
 import { upgrade } from "./upgrade.ts";
-import { ReadEpoch } from "./value-file.ts";
+import { blockBytes, ReadEpoch } from "./value-file.ts";
 import { ValueWriter } from "./value-writer.ts";
 
 export interface WriterOptions extends ConnectionOptions {
   /** WAL size that triggers a checkpoint. */
   readonly walBytesMax: number;
+  /** @see SqliteBackendOptions.quotaBytes */
+  readonly quotaBytes?: number | undefined;
   /** Number of keys that an import buffers before flushing. */
   readonly importKeysMax?: number;
   /** The memory of the main thread's `ReadEpoch`. Not needed if reads run in the writer's thread. */
   readonly readEpoch?: SharedArrayBuffer;
-}
-
-export interface Sizes {
-  readonly totalBytes: number;
-  readonly inUseBytes: number;
 }
 
 /**
@@ -45,6 +46,12 @@ export interface Sizes {
  * and syncs two files, a cost that every occasional write would incur.
  */
 const idleWalBytesMin = 1024 * 1024;
+/** Defragmentation checkpoints a WAL of this size, which bounds both the disk space that it needs and each fsync. */
+const defragmentWalBytesMax = 1024 * 1024;
+/** Pages that one step of a defragmentation erases. */
+const erasePages = 1024;
+/** The duration of one step that moves large values. */
+const moveValuesMs = 10;
 
 export class SqliteWriter {
   readonly file: string;
@@ -63,6 +70,12 @@ export class SqliteWriter {
   readonly #pageCount: SqliteStatement<{ page_count: number }>;
   readonly #freeCount: SqliteStatement<{ freelist_count: number }>;
   readonly #pageSize: number;
+  readonly #pages: PageFile;
+  /** The estimate of what repacking would free. Only compaction leaves pages partly empty, so it is updated then. */
+  #slackBytes = 0;
+  /** The part of the used pages that the estimate still reported after the last defragmentation. */
+  #slackBias = 0;
+  #defragmentation: Generator<void> | undefined;
   #bulkLoad: BulkLoadSyncer | undefined;
   #state: State;
   #durable: State;
@@ -74,7 +87,7 @@ export class SqliteWriter {
   #failedWrite: { readonly appliedIndex: number; readonly error: unknown } | undefined;
   /** Set by a checkpoint that could not read a page. The next transaction repeats it, and so reports a lasting error. */
   #isCheckpointOwed = false;
-  #sizes: Sizes | undefined;
+  #sizes: BackendSizes | undefined;
   /** The fatal error that stopped all writes, if any. */
   #fatalError: Error | undefined;
 
@@ -109,6 +122,8 @@ export class SqliteWriter {
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
       if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options.sync, () => values.sync());
+      this.#pages = new PageFile(file, this.#pageSize);
+      this.#estimateSlack();
     } catch (error) {
       db?.close();
       throw toBackendError(error, file);
@@ -149,6 +164,11 @@ export class SqliteWriter {
       throw this.#failedWrite.error;
     this.#failedWrite = undefined;
     try {
+      // A key is stored in up to three tables.
+      this.#fitQuota(
+        3 * (generation.size - generation.largeValueBytes),
+        generation.largeValueBlocks * blockBytes,
+      );
       this.#transaction(() => {
         return this.#generations.apply(generation, this.#state, () => this.#bulkLoad?.syncAndPause());
       });
@@ -157,6 +177,7 @@ export class SqliteWriter {
       throw error;
     }
     this.#bytesWritten += generation.size - (this.#bulkLoad === undefined ? generation.largeValueBytes : 0);
+    this.#fitQuota(0, 0);
   }
 
   /**
@@ -164,13 +185,28 @@ export class SqliteWriter {
    */
   compact(request: CompactRequest): { removed: number; done: boolean } {
     let result = { removed: 0, done: true };
+    // Each scattered row adds up to a page to the WAL, which must leave space for its checkpoint.
+    const rowsThatFit = Math.ceil(
+      (availableBytes(this.file) ?? Number.POSITIVE_INFINITY) / (8 * this.#pageSize),
+    );
+    const rowsMax = Math.min(request.rowsMax, Math.max(1, rowsThatFit));
     this.#transaction(() => {
-      const { state, ...progress } = this.#compactor.slice(this.#state, request);
+      const { state, ...progress } = this.#compactor.slice(this.#state, { ...request, rowsMax });
       result = progress;
       this.#seal.removeRows(progress.removed);
       return state;
     });
+    if (result.done) {
+      this.#fitQuota(0, 0);
+      this.checkpoint();
+      this.#estimateSlack();
+    }
     return result;
+  }
+
+  #estimateSlack(): void {
+    const biasBytes = Math.ceil(this.#slackBias * this.#usedPages() * this.#pageSize);
+    this.#slackBytes = Math.max(0, this.#pages.estimateSlack() - biasBytes);
   }
 
   /** Starts building the Bloom filter of keys. */
@@ -192,38 +228,122 @@ export class SqliteWriter {
   }
 
   /**
-   * Moves blocks and pages from the ends of the files into free space for about `budgetMs`. Returns true when
-   * no free space remains.
-   * @throws BackendIoError if the disk has no space for the moved pages in the WAL. The database is then
-   *   unchanged.
+   * Starts or continues a defragmentation for about `budgetMs`. Returns true when it is complete.
+   * @throws BackendIoError if the disk has no space for a step; BackendCorruptError. The completed steps are kept,
+   *   and writes can continue.
    */
-  vacuum(budgetMs: number): boolean {
-    const start = performance.now();
-    if (!this.#defragmentValues(budgetMs)) return false;
-    let pages = 16;
-    while (performance.now() - start < budgetMs) {
-      if (this.#freePages() === 0) return true;
-      // Start the -wal file with a seal, which identifies the database file that it belongs to.
-      if (this.#walBytes() === 0) this.#transaction(() => this.#state);
-      const before = performance.now();
-      this.#movePages(pages);
-      if (performance.now() - before < budgetMs / 4) pages *= 2;
-    }
-    return this.#freePages() === 0;
+  defragment(budgetMs: number): boolean {
+    const startMs = performance.now();
+    const steps = this.#defragmentation ?? this.#limitingWal(this.#defragmentSteps());
+    this.#defragmentation = undefined;
+    do {
+      if (steps.next().done) return true;
+    } while (performance.now() - startMs < budgetMs);
+    this.#defragmentation = steps;
+    return false;
   }
 
-  #defragmentValues(budgetMs: number): boolean {
-    let done = true;
-    if (this.#values.isFragmented) {
-      this.#transaction(() => {
-        done = this.#values.defragment(budgetMs);
-        // A new object, because `sync` does nothing while the state is the durable one.
-        return { ...this.#state };
-      });
+  /** The data that one step moves. It may write three times as much to the WAL. */
+  get #stepBytes(): number {
+    return Math.min(defragmentWalBytesMax, this.#options.walBytesMax) / 4;
+  }
+
+  /** Runs `steps` with checkpoints in between. Fails instead of growing a WAL whose checkpoints are blocked. */
+  *#limitingWal(steps: Generator<void>): Generator<void> {
+    for (const _ of steps) {
+      if (this.#walBytes() >= 4 * this.#stepBytes) this.checkpoint();
+      if (this.#isCheckpointBlocked) this.#emptyWal();
+      yield;
     }
+  }
+
+  /** See "Defragmentation" in ../DESIGN.md. */
+  *#defragmentSteps(): Generator<void> {
+    this.#db.exec("PRAGMA secure_delete = ON");
+    try {
+      yield* this.#releaseSteps(0, 0);
+      const usedPages = () => this.#usedPages();
+      const options = { pageSize: this.#pageSize, windowBytes: this.#stepBytes, usedPages };
+      for (const repack of repackWindows(this.#db, this.file, options)) {
+        const pagesBefore = usedPages();
+        this.#transaction(() => (repack() ? this.#state : undefined));
+        this.#slackBytes = Math.max(0, this.#slackBytes - (pagesBefore - usedPages()) * this.#pageSize);
+        yield;
+      }
+      yield* this.#releaseSteps(0, 0);
+      // Backwards, because `#fitQuota` may move pages toward the start of the file in the meantime.
+      for (let last = this.#pageCount.get()!.page_count; last > 1; last -= erasePages) {
+        this.#emptyWal();
+        this.dropCache();
+        yield this.#pages.erase(Math.max(2, last - erasePages + 1), last, this.#options.sync);
+      }
+      this.#slackBias = this.#pages.estimateSlack() / (this.#usedPages() * this.#pageSize);
+      this.#slackBytes = 0;
+    } finally {
+      this.#db.exec("PRAGMA secure_delete = OFF");
+    }
+  }
+
+  /** @throws BackendIoError if the checkpoint is incomplete. */
+  #emptyWal(): void {
+    this.checkpoint();
     this.#throwIfFailed();
-    this.#guard(() => this.#values.truncate());
-    return done;
+    if (this.#walBytes() === 0) return;
+    const reason =
+      "cannot checkpoint: free some disk space, or close the other process that reads the database";
+    throw new BackendIoError(this.file, reason, !hasSpaceForCheckpoint(this.#db, this.file));
+  }
+
+  /** Moves blocks and pages from the ends of the files into free space, until each has at most the given free bytes. */
+  *#releaseSteps(keptPageBytes: number, keptValueBytes: number): Generator<void> {
+    for (let done = false; !done; yield) {
+      done = this.#values.gapBytes <= keptValueBytes;
+      if (!done) {
+        this.#transaction(() => {
+          done = this.#values.defragment(moveValuesMs, keptValueBytes);
+          // A new object, because `sync` does nothing while the state is the durable one.
+          return { ...this.#state };
+        });
+      }
+      this.#throwIfFailed();
+      this.#guard(() => this.#values.truncate());
+    }
+    while (this.#freePages() * this.#pageSize > keptPageBytes) {
+      // Start the -wal file with a seal, which identifies the database file that it belongs to.
+      if (this.#walBytes() === 0) this.#transaction(() => this.#state);
+      yield this.#movePages(Math.ceil(this.#stepBytes / this.#pageSize));
+    }
+    // The file only shrinks at a checkpoint.
+    this.checkpoint();
+  }
+
+  /**
+   * Keeps the two files together within the quota while they take the given bytes. Neither can use the other's free
+   * space, so that is returned to the file system first. A failure is ignored: the server then raises NOSPACE.
+   */
+  #fitQuota(addedPageBytes: number, addedValueBytes: number): void {
+    try {
+      const { quotaBytes = Number.POSITIVE_INFINITY } = this.#options;
+      const values = this.#values;
+      const fileBytes = Math.max(this.#pages.fileBytes, this.#pageCount.get()!.page_count * this.#pageSize);
+      values.mayLeaveGaps = fileBytes + values.fileBytes + addedPageBytes + addedValueBytes <= quotaBytes;
+      if (values.mayLeaveGaps) return;
+      const pageBytes = this.#usedPages() * this.#pageSize + addedPageBytes;
+      const valueBytes = values.inUseBytes + addedValueBytes;
+      const sparePageBytes = Math.max(0, fileBytes - pageBytes);
+      const spareValueBytes = Math.max(0, values.fileBytes - valueBytes);
+      const excessBytes = pageBytes + valueBytes + sparePageBytes + spareValueBytes - quotaBytes;
+      // Moving values scans all of `log`, so it is done in large portions and never for a few blocks.
+      if (excessBytes <= 0 || sparePageBytes + spareValueBytes < quotaBytes / 200) return;
+      const kept = (spareBytes: number) => Math.max(0, spareBytes - excessBytes - quotaBytes / 16);
+      const steps = this.#releaseSteps(
+        addedPageBytes + kept(sparePageBytes),
+        addedValueBytes + kept(spareValueBytes),
+      );
+      Array.from(this.#limitingWal(steps));
+    } catch {
+      // The next transaction reports a fatal error.
+    }
   }
 
   /** Whether the WAL exceeds `walBytesMax`. */
@@ -281,12 +401,14 @@ export class SqliteWriter {
   }
 
   /** Returns the previous sizes if they cannot be read: a committed transaction must not be reported as failed. */
-  sizes(): Sizes {
+  sizes(): BackendSizes {
     try {
-      const pages = this.#pageCount.get()!.page_count;
+      const usedBytes = this.#usedPages() * this.#pageSize;
+      const slackBytes = Math.min(this.#slackBytes, usedBytes);
       this.#sizes = {
-        totalBytes: pages * this.#pageSize + this.#values.fileBytes,
-        inUseBytes: (pages - this.#freePages()) * this.#pageSize + this.#values.inUseBytes,
+        totalBytes: this.#pageCount.get()!.page_count * this.#pageSize + this.#values.fileBytes,
+        inUseBytes: usedBytes - slackBytes + this.#values.inUseBytes,
+        slackBytes,
       };
     } catch (error) {
       if (this.#sizes === undefined || !isCorrupt(error)) throw error;
@@ -318,6 +440,7 @@ export class SqliteWriter {
       this.#values.close();
       this.#prefetcher.close();
       this.#db.close();
+      this.#pages.close();
     }
   }
 
@@ -369,17 +492,26 @@ export class SqliteWriter {
     return this.#freeCount.get()!.freelist_count;
   }
 
+  #usedPages(): number {
+    return this.#pageCount.get()!.page_count - this.#freePages();
+  }
+
   #walBytes(): number {
     return statSync(`${this.file}-wal`, { throwIfNoEntry: false })?.size ?? 0;
   }
 
-  #transaction(change: () => State): void {
+  /** Runs `change`, and commits with the state that it returns. Rolls back if it returns undefined. */
+  #transaction(change: () => State | undefined): void {
     this.#throwIfFailed();
     // Clear the seal's closed flag in the database file before a checkpoint changes any other page.
     if (this.#seal.isClosed || this.#isCheckpointOwed) this.#sealAndCheckpoint("checkpoint");
     try {
       this.#begin.run();
       const next = change();
+      if (next === undefined) {
+        this.#rollBack();
+        return;
+      }
       this.#values.prepare();
       if (this.#bulkLoad === undefined) this.#values.sync();
       this.#updateState.run(...values(next));

@@ -10,6 +10,7 @@ function storeWith(state: { liveBytes: number; revision: number; alarm?: boolean
   const logger = recordingLogger();
   const store = { alarm: false, compacted: 0, isLeader: true, diskBytes: Number.POSITIVE_INFINITY, ...state };
   const compactions: number[] = [];
+  const slack = { bytes: 0, attempts: 0, fails: false };
   const watch = watchQuota({
     clock,
     logger,
@@ -17,6 +18,14 @@ function storeWith(state: { liveBytes: number; revision: number; alarm?: boolean
     quotaBytes: 10_000,
     usedBytes: () => store.liveBytes + store.revision - store.compacted,
     spareBytes: () => store.diskBytes - (store.liveBytes + store.revision - store.compacted),
+    slackBytes: () => slack.bytes,
+    defragment: async () => {
+      slack.attempts++;
+      if (slack.fails) throw new Error("no space left on the disk");
+      store.liveBytes -= slack.bytes;
+      slack.bytes = 0;
+    },
+    checkOverrun: () => {},
     isLeader: () => store.isLeader,
     revision: () => store.revision,
     compactRevision: () => store.compacted,
@@ -30,10 +39,23 @@ function storeWith(state: { liveBytes: number; revision: number; alarm?: boolean
     },
   });
   const warnings = () => logger.lines.filter(({ level }) => level === "warn").length;
-  return { clock, store, compactions, warnings, watch };
+  return { clock, store, compactions, warnings, watch, slack };
 }
 
 describe("a store near its quota", () => {
+  it("defragments once that doubles the space left, and waits an hour after a failure", async () => {
+    const { clock, store, slack } = storeWith({ liveBytes: 8000, revision: 0 }, false);
+    Object.assign(slack, { bytes: 1500, fails: true });
+    await clock.advance(10_000);
+    assert.equal(slack.attempts, 0);
+    store.liveBytes = 8500;
+    await clock.advance(3_000_000);
+    assert.equal(slack.attempts, 1);
+    slack.fails = false;
+    await clock.advance(700_000);
+    assert.deepEqual([slack.attempts, store.liveBytes], [2, 7000]);
+  });
+
   it("compacts the older half of its history, and no more than necessary", async () => {
     const { clock, compactions } = storeWith({ liveBytes: 1000, revision: 8000 });
     await clock.advance(60_000);

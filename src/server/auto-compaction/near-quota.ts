@@ -1,5 +1,5 @@
 /**
- * Monitors the store as it approaches its quota, and always logs a warning. With
+ * Monitors the store as it approaches its quota. Every member logs a warning, and defragments if that helps. With
  * `--auto-compaction-near-quota` the leader also compacts the older half of the history, repeating until the
  * store is well below the quota or has no history left, and disarms the NOSPACE alarm once there is space. If
  * the disk would fill before the quota is reached, the disk is the limit.
@@ -21,6 +21,11 @@ export interface NearQuotaOptions {
   /** A negative value disables the quota. */
   readonly quotaBytes: number;
   readonly usedBytes: () => number;
+  /** Returns the part of `usedBytes` that a defragmentation would free. */
+  readonly slackBytes: () => number;
+  readonly defragment: () => Promise<void>;
+  /** Raises NOSPACE if the last writes took the store over the quota. */
+  readonly checkOverrun: () => void;
   /** Returns the number of bytes by which the store can grow before the disk is full; Infinity if unknown. */
   readonly spareBytes: () => number;
   readonly isLeader: () => boolean;
@@ -46,6 +51,10 @@ const disarmRatio = 0.9;
  * attempt.
  */
 const minGrowthRatio = 0.02;
+/** A defragmentation must free this fraction of the quota, and at least double the space that is left. */
+const minSlackRatio = 0.05;
+/** Delay before a failed defragmentation is repeated. */
+const defragmentRetryMs = 3_600_000;
 
 export function watchQuota(options: NearQuotaOptions): AutoCompactor | undefined {
   return options.quotaBytes < 0 ? undefined : new QuotaMonitor(options);
@@ -58,6 +67,8 @@ class QuotaMonitor implements AutoCompactor {
   #warnedMs: number | undefined;
   /** Bytes in use after the last compaction that removed all history. */
   #withoutHistoryBytes = 0;
+  /** No defragmentation starts before this time. Infinite while one is running. */
+  #defragmentFromMs = 0;
 
   constructor(options: NearQuotaOptions) {
     this.#options = options;
@@ -79,6 +90,8 @@ class QuotaMonitor implements AutoCompactor {
   async #check(): Promise<void> {
     const { compacts, quotaBytes, usedBytes, spareBytes, isLeader, logger } = this.#options;
     const used = usedBytes();
+    this.#options.checkOverrun();
+    void this.#defragmentIfWorthwhile(used);
     this.#warn(used >= nearQuotaRatio * quotaBytes, used);
     if (!compacts || !isLeader()) return;
     try {
@@ -90,6 +103,21 @@ class QuotaMonitor implements AutoCompactor {
       if (!this.#isStopped) {
         logger.warn("failed to free space below the quota", { error: EtcdError.from(error).message });
       }
+    }
+  }
+
+  async #defragmentIfWorthwhile(used: number): Promise<void> {
+    const { quotaBytes, slackBytes, defragment, clock, logger } = this.#options;
+    const isWorthwhile = slackBytes() >= Math.max(minSlackRatio * quotaBytes, quotaBytes - used);
+    if (!isWorthwhile || clock.monotonicMs() < this.#defragmentFromMs) return;
+    logger.info("defragmenting because the database is near its quota", { bytes: slackBytes() });
+    this.#defragmentFromMs = Number.POSITIVE_INFINITY;
+    try {
+      await defragment();
+      this.#defragmentFromMs = 0;
+    } catch (error) {
+      this.#defragmentFromMs = clock.monotonicMs() + defragmentRetryMs;
+      if (!this.#isStopped) logger.warn("failed to defragment", { error: (error as Error).message });
     }
   }
 
@@ -120,7 +148,9 @@ class QuotaMonitor implements AutoCompactor {
         "in-use-bytes": used,
         "in-use": humanBytes(used),
         "quota-size": humanBytes(quotaBytes),
-        ...(!compacts && { advice: "compact, or start with --auto-compaction-near-quota" }),
+        ...(!compacts && {
+          advice: "compact, raise --quota-backend-bytes, or use --auto-compaction-near-quota",
+        }),
       });
     }
   }

@@ -138,7 +138,8 @@ describe("an alarm that is being raised", () => {
     const proposed: (() => void)[] = [];
     const quota = new SpaceQuota({
       quotaBytes: 100,
-      usedBytes: () => 1000,
+      sizes: () => ({ totalBytes: 1000, inUseBytes: 1000 }),
+      bufferedBytes: () => 0,
       isDiskFull: () => false,
       localId: 1n as MemberId,
       logger: silentLogger,
@@ -153,4 +154,26 @@ describe("an alarm that is being raised", () => {
     quota.raiseAlarm(() => notified.push(3));
     assert.deepEqual([proposed.length, notified.length], [2, 2]);
   });
+});
+
+it("raises NOSPACE once if accepted data, but not a deletion, takes the store over the quota", () => {
+  const sizes = { totalBytes: 50, inUseBytes: 50 };
+  let alarms = 0;
+  const quota = new SpaceQuota({
+    quotaBytes: 100,
+    sizes: () => sizes,
+    bufferedBytes: () => 0,
+    isDiskFull: () => false,
+    localId: 1n as MemberId,
+    logger: silentLogger,
+    propose: (_request, done) => done(void alarms++),
+  });
+  const alarmsAfter = (addedBytes: number, totalBytes: number) => {
+    assert.ok(quota.accepts(addedBytes));
+    sizes.totalBytes = totalBytes;
+    quota.checkOverrun();
+    quota.checkOverrun();
+    return alarms;
+  };
+  assert.deepEqual([alarmsAfter(10, 90), alarmsAfter(0, 110), alarmsAfter(10, 110)], [0, 0, 1]);
 });

@@ -2,10 +2,11 @@
  * Enforces `--quota-backend-bytes`. A member rejects requests that would exceed the quota and raises the
  * NOSPACE alarm through the log. No member then accepts new data until the alarm is disarmed.
  *
- * Usage is the store's bytes in use plus the changes buffered in memory. Free pages do not count. They are
- * reused before the file grows, so the file still stays within the quota, and space freed by deletions and
- * compaction is available at once, without defragmentation. Request costs are estimated as in etcd.
+ * Usage is the size of the store without its free pages and blocks, plus the changes buffered in memory. The backend
+ * reuses or releases free space before its files exceed the quota, so that space is available without
+ * defragmentation. Request costs are estimated as in etcd.
  */
+import type { BackendSizes } from "../../backend/backend.ts";
 import { errors } from "../../errors/table.ts";
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
@@ -17,8 +18,9 @@ import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.
 export interface SpaceQuotaOptions {
   /** A negative value disables the quota. */
   readonly quotaBytes: number;
-  /** Returns the quota usage of the current store. */
-  readonly usedBytes: () => number;
+  /** Return the sizes of the current store, and of the changes that are not in it yet. */
+  readonly sizes: () => BackendSizes;
+  readonly bufferedBytes: () => number;
   /** Whether this member's disk is full. */
   readonly isDiskFull: () => boolean;
   readonly localId: MemberId;
@@ -30,13 +32,16 @@ export class SpaceQuota {
   readonly #options: SpaceQuotaOptions;
   /** Callbacks waiting for the alarm proposal in flight. */
   #waiting: (() => void)[] | undefined;
+  /** Whether data was accepted that `checkOverrun` has not seen in the store yet. */
+  #isUnchecked = false;
 
   constructor(options: SpaceQuotaOptions) {
     this.#options = options;
   }
 
   get usedBytes(): number {
-    return this.#options.usedBytes();
+    const { inUseBytes, slackBytes = 0 } = this.#options.sizes();
+    return inUseBytes + slackBytes + this.#options.bufferedBytes();
   }
 
   logQuota(): void {
@@ -62,8 +67,23 @@ export class SpaceQuota {
   }
 
   hasSpaceFor(addedBytes: number): boolean {
-    const { quotaBytes, usedBytes } = this.#options;
-    return addedBytes === 0 || quotaBytes < 0 || usedBytes() + addedBytes < quotaBytes;
+    const { quotaBytes } = this.#options;
+    if (addedBytes === 0 || quotaBytes < 0) return true;
+    const hasSpace = this.usedBytes + addedBytes < quotaBytes;
+    this.#isUnchecked = hasSpace;
+    return hasSpace;
+  }
+
+  /**
+   * Raises NOSPACE if accepted data took more space than estimated, and the store exceeds the quota. Call periodically.
+   * Deletions also add to the store until they are compacted, but do not cause the alarm.
+   */
+  checkOverrun(): void {
+    const { quotaBytes, sizes, bufferedBytes } = this.#options;
+    if (!this.#isUnchecked) return;
+    const isOver = sizes().totalBytes > quotaBytes;
+    this.#isUnchecked = !isOver && bufferedBytes() > 0;
+    if (isOver) this.raiseAlarm(() => {});
   }
 
   /** Raises NOSPACE for this member and calls `then` when the proposal has been applied or has failed. */

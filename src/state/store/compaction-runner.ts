@@ -73,6 +73,7 @@ export class CompactionRunner {
   done(revision: number): Promise<void> {
     const { backend } = this.#options;
     if (backend.durable.compactedRevision >= revision) return Promise.resolve();
+    if (this.#abort.aborted) return Promise.reject(errors.stopped());
     return new Promise((resolve, reject) => {
       this.#waiters.push({ revision, resolve, reject });
       this.poke();

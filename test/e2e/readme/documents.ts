@@ -103,7 +103,7 @@ export const documents: readonly Document[] = [
       "the quota is exceeded":
         /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
       "writes are accepted again":
-        /^compacted revision \d+\nmemberID:\d+ alarm:NOSPACE\nOK\nFinished defragmenting/m,
+        /^compacted revision \d+\nFinished defragmenting.*\nmemberID:\d+ alarm:NOSPACE\nOK$/m,
     },
   },
   {

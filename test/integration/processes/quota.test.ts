@@ -1,6 +1,6 @@
 /**
  * Tests a database at its quota: rejected writes, the NOSPACE alarm, and etcd's documented recovery procedure
- * without the defragmentation step.
+ * with and without the defragmentation step.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -87,6 +87,45 @@ it("a member with --auto-compaction-near-quota accepts unlimited writes to one k
     const { alarms } = await member.call<{ alarms?: unknown[] }>("maintenance/alarm", { action: "GET" });
     assert.deepEqual(alarms ?? [], []);
     assert.match(member.log(), /compacting because the database is near its quota/);
+  } finally {
+    await member.stop("SIGKILL");
+    rmSync(dir, { recursive: true, force: true });
+  }
+});
+
+it("frees scattered deletions with etcd's procedure: compact, defragment and disarm", slow, async () => {
+  const dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
+  // The sleeps keep the compaction running when the defragmentation is requested.
+  const pace = ["--compaction-batch-limit=200", "--compaction-sleep-interval=20ms"];
+  const flags = [`--quota-backend-bytes=${quota}`, ...pace];
+  const [member] = (await startCluster({ dir, size: 1, flags })) as [MemberProcess];
+  const forKeys = (from: number, step: number, operation: (key: string) => object) => {
+    const success = Array.from({ length: 100 / step }, (_, i) => operation(btoa(`key${from + i * step}`)));
+    return member.call("kv/txn", { success });
+  };
+  try {
+    let count = 0;
+    await assert.rejects(async () => {
+      for (; ; count += 100) await forKeys(count, 1, (key) => ({ request_put: { key, value: btoa("v") } }));
+    }, full);
+    const defragmentedSize = async () => {
+      await member.call("maintenance/defragment");
+      return Number((await member.call<Status>("maintenance/status")).dbSize);
+    };
+    const before = await defragmentedSize();
+    for (let from = 0; from < count; from += 100) {
+      await forKeys(from, 2, (key) => ({ request_delete_range: { key } }));
+    }
+    const { header } = await member.call<Status>("maintenance/status");
+    await member.call("kv/compaction", { revision: header.revision });
+    const size = await defragmentedSize();
+    assert.ok(size < 0.7 * before, `${size} of ${before} bytes are left`);
+    await member.call("maintenance/alarm", {
+      action: "DEACTIVATE",
+      memberID: header.member_id,
+      alarm: "NOSPACE",
+    });
+    await member.put("a", "b");
   } finally {
     await member.stop("SIGKILL");
     rmSync(dir, { recursive: true, force: true });
