@@ -71,7 +71,7 @@ export class CorruptionPolicy implements EntryRejections {
    * rejected.
    */
   readonly #causes = new Map<string, number>();
-  #nextLogMs = Number.NEGATIVE_INFINITY;
+  readonly #nextLogMs = new Map<string, number>();
 
   constructor(options: CorruptionPolicyOptions) {
     this.#options = options;
@@ -140,7 +140,7 @@ export class CorruptionPolicy implements EntryRejections {
     }
     const { state } = this.#findingOf(key)!;
     error.isUnconfirmed = error.mayBeIoError && state === "new";
-    if (state !== "new") this.#log(error);
+    this.#log(state === "new" ? "failed" : "corrupt", error);
   }
 
   #findingOf(key: string): Finding | undefined {
@@ -178,7 +178,7 @@ export class CorruptionPolicy implements EntryRejections {
     finding.state = state;
     finding.error.isUnconfirmed = false;
     if (!this.#isStored) this.#record({ event: "detected", error: finding.error.message });
-    this.#log(finding.error);
+    this.#log("corrupt", finding.error);
     if (this.#options.isCache) this.#options.halt(finding.error);
     else if (this.#waiting?.finding === finding && this.#waiting.mayFail) this.#retryEntry();
   }
@@ -186,9 +186,7 @@ export class CorruptionPolicy implements EntryRejections {
   #clear(key: string): void {
     const finding = this.#findings.get(key)!;
     this.#findings.delete(key);
-    this.#options.logger.warn("a read of the backend failed, but the error no longer occurs", {
-      error: finding.error.message,
-    });
+    this.#log("recovered", finding.error);
     if (this.#findings.size === 0 && this.#isStored) this.#record({ event: "disarmed" });
     if (this.#waiting?.finding === finding) this.#retryEntry();
   }
@@ -272,12 +270,14 @@ export class CorruptionPolicy implements EntryRejections {
       : "replace the member";
   }
 
-  #log(error: CorruptionError): void {
+  #log(event: "failed" | "recovered" | "corrupt", { message: error }: CorruptionError): void {
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (nowMs < this.#nextLogMs) return;
-    this.#nextLogMs = nowMs + logIntervalMs;
-    logger.error("detected corruption in the backend", { error: error.message, remedy: this.#remedy });
+    if (nowMs < (this.#nextLogMs.get(event) ?? nowMs)) return;
+    this.#nextLogMs.set(event, nowMs + logIntervalMs);
+    if (event === "failed") logger.warn("a read of the backend failed; retrying", { error });
+    else if (event === "recovered") logger.warn("the error in the backend no longer occurs", { error });
+    else logger.error("detected corruption in the backend", { error, remedy: this.#remedy });
   }
 
   #record(record: CorruptionRecord): void {

@@ -86,6 +86,12 @@ export class MembershipChurn implements Nemesis {
     // Reads all data, so that latent corruption is detected now and not after a second member has been
     // corrupted.
     await hashKv(member.url, 0).catch(() => {});
+    const isIntact = () =>
+      fetch(`${member.url}/readyz/data_corruption`).then(
+        ({ ok }) => ok,
+        () => false,
+      );
+    await eventually(`${member.name} reports no corruption`, isIntact, { timeoutMs: recoveryTimeoutMs });
     await this.#waitForVoters();
     if (/requests a copy from its peers/.test(member.server!.log())) this.#count("copies");
   }
