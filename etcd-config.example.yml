@@ -43,7 +43,7 @@ listen-client-http-urls: ''
 # Maximum number of snapshot files to retain (0: unlimited). [deprecated, no effect]
 max-snapshots: 5
 
-# Maximum number of WAL files to retain in addition to those still needed (0: unlimited).
+# Maximum number of WAL files to retain in addition to those still needed, as far as the disk allows (0: unlimited).
 max-wals: 5
 
 # Lock the process's memory to prevent swapping. [no effect: the database is not held in memory]

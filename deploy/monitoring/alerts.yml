@@ -44,9 +44,9 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "The data disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free space." }
       - alert: DiskFull
-        expr: etclite_disk_full == 1
+        expr: etclite_disk_full == 1 or etclite_snapshot_missing_disk_bytes > 0
         labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} rejects writes because its disk is full. See docs/full-disk.md." }
+        annotations: { summary: "Member {{ $labels.instance }} rejects writes or cannot catch up because its disk is full. See docs/full-disk.md." }
       - alert: CertificateExpiringSoon
         expr: etclite_certificate_days_left < 30
         labels: { severity: warning }

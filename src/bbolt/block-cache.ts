@@ -9,12 +9,12 @@ const blockBytes = 64 * 1024;
 const blocksMax = 64;
 
 export class BlockCache {
-  readonly #file: DiskFile;
+  readonly #file: Pick<DiskFile, "read">;
   readonly #sizeBytes: number;
   /** In insertion order, oldest first. */
   readonly #blocks = new Map<number, Uint8Array>();
 
-  constructor(file: DiskFile, sizeBytes: number) {
+  constructor(file: Pick<DiskFile, "read">, sizeBytes: number) {
     this.#file = file;
     this.#sizeBytes = sizeBytes;
   }

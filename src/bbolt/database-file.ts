@@ -2,6 +2,7 @@
  * Reads a bbolt database page by page from an untrusted file. Reads are bounded by the file size, and memory
  * by the largest node.
  */
+import { concatBytes } from "../lib/bytes.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import { BlockCache } from "./block-cache.ts";
 import {
@@ -26,17 +27,41 @@ const nodeBytesMax = 1024 * 1024 * 1024;
 /** The location of a bucket's rows: a root page, or an inline page stored in the bucket's own row. */
 export type BucketRoot = { readonly page: number } | { readonly inline: NodePage };
 
+/** The part of a streamed file that has not been read yet. */
+export interface FileTail {
+  /** Returns the next `bytes`, or fewer at the end of the stream. */
+  take(bytes: number): Promise<Uint8Array>;
+}
+
+type PageSource = Pick<DiskFile, "read" | "close">;
+
 export class DatabaseFile {
   readonly path: string;
   readonly meta: Meta;
-  readonly #file: DiskFile;
+  readonly #file: PageSource;
   readonly #blocks: BlockCache;
+  /** The pages from this one on can only be read in order, from `#tail`. */
+  readonly #tailPage: number;
+  #tail: FileTail | undefined;
 
-  private constructor(path: string, file: DiskFile, sizeBytes: number, meta: Meta) {
+  private constructor(path: string, file: PageSource, sizeBytes: number, meta: Meta) {
     this.path = path;
     this.meta = meta;
     this.#file = file;
     this.#blocks = new BlockCache(file, sizeBytes);
+    this.#tailPage = Math.min(meta.pageCount, Math.floor(sizeBytes / meta.pageBytes));
+  }
+
+  /** Opens a database of which only `head`, the pages up to the root page, has arrived. */
+  static streamed(meta: Meta, head: Uint8Array, tail: FileTail): DatabaseFile {
+    const read = async (into: Uint8Array, position: number) => {
+      const bytes = head.subarray(position, position + into.length);
+      into.set(bytes);
+      return bytes.length;
+    };
+    const file = new DatabaseFile("incoming snapshot", { read, close: async () => {} }, head.length, meta);
+    file.#tail = tail;
+    return file;
   }
 
   /**
@@ -72,6 +97,36 @@ export class DatabaseFile {
     return this.#parse(id, first);
   }
 
+  /** Whether the tree at `root` must be read with `tailNodes`. */
+  isInTail(root: number): boolean {
+    return this.#tail !== undefined && root >= this.#tailPage;
+  }
+
+  /** Yields the remaining nodes of a streamed file, which must form the tree at `root`: its leaves in order, and its root last. */
+  async *tailNodes(root: number): AsyncGenerator<NodePage, void, undefined> {
+    const { pageBytes, pageCount } = this.meta;
+    const take = async (id: number, length: number) => {
+      const bytes = await this.#tail!.take(length);
+      return bytes.length === length ? bytes : this.fail(id, "the file is truncated");
+    };
+    for (let id = this.#tailPage; id < pageCount; ) {
+      const first = await take(id, pageBytes);
+      const { overflow } = this.#header(id, first);
+      const node = this.#parse(
+        id,
+        overflow === 0 ? first : concatBytes([first, await take(id, overflow * pageBytes)]),
+      );
+      id += 1 + overflow;
+      if ((id === pageCount) !== (node.id === root)) this.fail(root, "is not the last node of the file");
+      yield node;
+    }
+  }
+
+  /** Reads a streamed file to its end, where its source verifies it. The rows read so far are valid only if this resolves. */
+  async finish(): Promise<void> {
+    while (this.#tail !== undefined && (await this.#tail.take(this.meta.pageBytes)).length > 0) {}
+  }
+
   /** Returns the header and all bytes of a page of any type. */
   async raw(id: number): Promise<{ header: PageHeader; bytes: Uint8Array }> {
     this.#checkId(id);
@@ -79,9 +134,7 @@ export class DatabaseFile {
     const first = await this.#read(id, pageBytes);
     const header = this.#header(id, first);
     if (header.overflow === 0) return { header, bytes: first };
-    const bytes = (header.overflow + 1) * pageBytes;
-    if (bytes > nodeBytesMax) this.fail(id, `has ${bytes} bytes, which exceeds the maximum node size`);
-    return { header, bytes: await this.#read(id, bytes) };
+    return { header, bytes: await this.#read(id, (header.overflow + 1) * pageBytes) };
   }
 
   /** Parses the value of a bucket's row. `page` is the page that contains the row. */
@@ -118,15 +171,17 @@ export class DatabaseFile {
     }
   }
 
-  #header(id: number, bytes: Uint8Array): PageHeader {
-    const header = readPageHeader(bytes);
+  #header(id: number, page: Uint8Array): PageHeader {
+    const header = readPageHeader(page);
     if (header.id !== id) this.fail(id, `header has page ID ${header.id}`);
     if (id + header.overflow >= this.meta.pageCount) this.fail(id, "overflow extends beyond the last page");
+    const bytes = (header.overflow + 1) * this.meta.pageBytes;
+    if (bytes > nodeBytesMax) this.fail(id, `has ${bytes} bytes, which exceeds the maximum node size`);
     return header;
   }
 
   #checkId(id: number): void {
-    if (id < 2 || id >= this.meta.pageCount) this.fail(id, "is referenced but out of range");
+    if (id < 2 || id >= this.#tailPage) this.fail(id, "is referenced but out of range");
   }
 
   async #read(id: number, length: number): Promise<Uint8Array> {

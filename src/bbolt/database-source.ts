@@ -20,6 +20,8 @@ export type Batches<T> = Generator<readonly T[] | Pause, void, undefined>;
 
 export interface BucketSource {
   readonly name: string;
+  /** At most one bucket may set this. It is written last, so that a reader can take it from a stream. */
+  readonly isLast?: boolean;
   sizes(): Batches<RowSize>;
   /**
    * Rows in bytewise key order. The writer retains a row until its page is full, so its bytes must not be

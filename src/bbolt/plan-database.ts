@@ -11,6 +11,8 @@ export const freelistPage = 2;
 
 export interface DatabasePlan {
   readonly rootPage: number;
+  /** The root page of the bucket with `isLast`, if there is one. */
+  readonly lastRootPage: number | undefined;
   readonly pageCount: number;
   /** File size. */
   readonly bytes: number;
@@ -19,17 +21,22 @@ export interface DatabasePlan {
 /** Computes the layout from the lengths of all rows. `buckets` must be sorted by name. */
 export function* planDatabase(buckets: readonly BucketSource[]): DiskSteps<DatabasePlan> {
   const pages = new PageCounter();
-  for (const bucket of buckets) {
-    const tree = new TreeSize(pages);
-    yield* forEachBatch(bucket.sizes(), (sizes) => {
-      for (const { keyBytes, valueBytes } of sizes) tree.add(keyBytes, valueBytes);
-    });
-    tree.finish();
-  }
+  for (const bucket of buckets) if (!bucket.isLast) yield* planBucket(bucket, pages);
   const names = new TreeSize(pages);
   for (const { name } of buckets) names.add(name.length, bucketHeaderBytes);
   const rootPage = names.finish();
-  return { rootPage, pageCount: pages.next, bytes: pages.next * pageBytes };
+  const last = buckets.find(({ isLast }) => isLast);
+  const lastRootPage = last && (yield* planBucket(last, pages));
+  return { rootPage, lastRootPage, pageCount: pages.next, bytes: pages.next * pageBytes };
+}
+
+/** Returns the bucket's root page ID. */
+function* planBucket(bucket: BucketSource, pages: PageCounter): DiskSteps<number> {
+  const tree = new TreeSize(pages);
+  yield* forEachBatch(bucket.sizes(), (sizes) => {
+    for (const { keyBytes, valueBytes } of sizes) tree.add(keyBytes, valueBytes);
+  });
+  return tree.finish();
 }
 
 class PageCounter {

@@ -35,25 +35,28 @@ export async function* readLeaves(
     yield { page: root.inline.id, rows: rowsOf(root.inline) };
     return;
   }
+  let lastKey: Uint8Array | undefined;
+  for await (const node of file.isInTail(root.page) ? file.tailNodes(root.page) : leavesOf(file, root.page)) {
+    if (!node.isLeaf || node.count === 0) continue;
+    const rows = rowsOf(node);
+    if (lastKey !== undefined && compareBytes(lastKey, rows[0]!.key) >= 0) {
+      file.fail(node.id, "first key is not greater than the last key of the previous leaf");
+    }
+    lastKey = rows.at(-1)!.key;
+    yield { page: node.id, rows };
+  }
+}
+
+async function* leavesOf(file: DatabaseFile, root: number): AsyncGenerator<NodePage, void, undefined> {
   const stack: { node: NodePage; next: number }[] = [];
   let budget = file.meta.pageCount;
-  let lastKey: Uint8Array | undefined;
-  let id = root.page;
-  for (;;) {
+  for (let id = root; ; ) {
     if (budget-- <= 0) file.fail(id, "is referenced more than once");
     if (stack.length >= depthMax) file.fail(id, `is more than ${depthMax} levels deep`);
     const found = file.node(id);
     const node = found instanceof Promise ? await found : found;
-    if (!node.isLeaf) stack.push({ node, next: 0 });
-    else {
-      const rows = rowsOf(node);
-      const first = rows[0]?.key;
-      if (lastKey !== undefined && first !== undefined && compareBytes(lastKey, first) >= 0) {
-        file.fail(id, "first key is not greater than the last key of the previous leaf");
-      }
-      lastKey = rows.at(-1)?.key ?? lastKey;
-      if (rows.length > 0) yield { page: id, rows };
-    }
+    if (node.isLeaf) yield node;
+    else stack.push({ node, next: 0 });
     while (stack.length > 0 && stack.at(-1)!.next === stack.at(-1)!.node.count) stack.pop();
     const top = stack.at(-1);
     if (top === undefined) return;

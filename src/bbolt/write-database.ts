@@ -1,7 +1,7 @@
 /**
  * The second pass: writes the file sequentially, without seeking. Leaves and branches are written when they
- * are full, a bucket's root when the bucket ends, and the tree of buckets last. Only the meta pages refer
- * forward, and their contents come from the plan.
+ * are full, a bucket's root when the bucket ends, then the tree of buckets, and then the bucket with `isLast`.
+ * The forward references to these two come from the plan.
  */
 import { assert, fail } from "../lib/assert.ts";
 import { compareBytes } from "../lib/bytes.ts";
@@ -25,7 +25,7 @@ import { BranchLevels, type Child, LeafFill, pagesFor } from "./tree-shape.ts";
  * The transaction ID in page 0. It is even, so that bbolt's next transaction overwrites page 1, the older
  * meta page.
  */
-const latestTxid = 2n;
+export const latestTxid = 2n;
 
 /**
  * Yields the file in 64 KiB chunks, interleaved with pauses.
@@ -39,27 +39,38 @@ export function* writeDatabase(
   writeFirstPages(file, plan);
   const roots: Row[] = [];
   for (const bucket of buckets) {
-    const tree = new TreeWriter(file, 0);
-    for (const batch of bucket.rows()) {
-      if (isPause(batch)) {
-        yield batch;
-        continue;
-      }
-      for (const row of batch) tree.add(row);
-      const full = file.chunks.takeFull();
-      if (full.length === 0) yield undefined;
-      else yield* full;
-    }
-    roots.push({ key: asciiBytes(bucket.name), value: bucketHeader(tree.finish()) });
+    const root = bucket.isLast ? plan.lastRootPage! : yield* writeBucket(file, bucket);
+    roots.push({ key: asciiBytes(bucket.name), value: bucketHeader(root) });
   }
   const names = new TreeWriter(file, bucketRowFlag);
   for (const root of roots) names.add(root);
   const rootPage = names.finish();
+  const last = buckets.find(({ isLast }) => isLast);
+  const lastRootPage = last && (yield* writeBucket(file, last));
   assert(
-    rootPage === plan.rootPage && file.next === plan.pageCount,
+    rootPage === plan.rootPage && lastRootPage === plan.lastRootPage && file.next === plan.pageCount,
     `bbolt: the rows changed between the passes: wrote ${file.next} pages, planned ${plan.pageCount}`,
   );
   yield* file.chunks.takeRest();
+}
+
+/** Returns the bucket's root page ID. */
+function* writeBucket(
+  file: PageWriter,
+  bucket: BucketSource,
+): Generator<Uint8Array | Pause, number, undefined> {
+  const tree = new TreeWriter(file, 0);
+  for (const batch of bucket.rows()) {
+    if (isPause(batch)) {
+      yield batch;
+      continue;
+    }
+    for (const row of batch) tree.add(row);
+    const full = file.chunks.takeFull();
+    if (full.length === 0) yield undefined;
+    else yield* full;
+  }
+  return tree.finish();
 }
 
 function writeFirstPages(file: PageWriter, plan: DatabasePlan): void {

@@ -16,9 +16,9 @@ type Name = (typeof names)[number];
 
 /**
  * Disk space that must remain free for the WAL and the store after a temporary file is written, in addition
- * to that file's size.
+ * to that file's size. On a small disk, it is an eighth of the disk.
  */
-const spareBytes = 128 * 1024 * 1024;
+const spareBytesMax = 128 * 1024 * 1024;
 
 interface Slot {
   readonly name: Name;
@@ -140,8 +140,8 @@ export class FileSlots implements StoreSlots {
 
   async createTemporaryFile(bytes: number): Promise<DiskFile> {
     this.#throwIfReleased();
-    const { bavail, bsize } = await statfs(this.#dir);
-    const neededBytes = 2 * bytes + spareBytes;
+    const { bavail, blocks, bsize } = await statfs(this.#dir);
+    const neededBytes = 2 * bytes + Math.min(spareBytesMax, Math.floor((blocks * bsize) / 8));
     if (bavail * bsize < neededBytes)
       throw new Error(`${neededBytes} bytes must be free, but only ${bavail * bsize} are`);
     const path = join(this.#dir, "spool.tmp");

@@ -84,6 +84,10 @@ function createCounts(metrics: Metrics) {
       "etcd_disk_defrag_inflight",
       "Whether or not defrag is active on the member. 1 means active, 0 means not.",
     ),
+    snapshotMissingBytes: gauge(
+      "etclite_snapshot_missing_disk_bytes",
+      "Disk space in bytes that must be freed before this member can install the leader's snapshot, otherwise 0.",
+    ),
     snapshotBeingApplied: gauge(
       "etcd_server_snapshot_apply_in_progress_total",
       "1 if the server is applying the incoming snapshot. 0 if none.",

@@ -19,9 +19,8 @@ export interface PeerLimits {
   readonly messageEntries: number;
   /** Maximum size of the MsgSnap that starts a snapshot upload: metadata and etcd's v2 membership. */
   readonly snapshotMessageBytes: number;
-  /** Maximum concurrent outgoing snapshots (to all peers together) and incoming snapshots. */
+  /** Maximum concurrent outgoing snapshots, to all peers together. */
   readonly snapshotsSending: number;
-  readonly snapshotsReceiving: number;
   /** Maximum number of members that are known only from their requests. */
   readonly remotes: number;
   /** A stream is closed if nothing is received for this long (`--raft-read-timeout`; etcd: 5 s). */
@@ -35,11 +34,10 @@ export interface PeerLimits {
   readonly redialMaxMs: number;
   readonly postTimeoutMs: number;
   /**
-   * Timeouts for a snapshot upload: while the peer accepts no data, and from the last byte until the peer has
-   * stored the snapshot.
+   * How long a snapshot upload may make no progress. The peer imports the data as it arrives, and on a slow disk it reads
+   * nothing for minutes while it writes the index.
    */
-  readonly snapshotStallTimeoutMs: number;
-  readonly snapshotResponseTimeoutMs: number;
+  readonly snapshotTimeoutMs: number;
   /** Interval between round-trip probes. Below `http.idleTimeoutMs`, or each probe would need a TLS handshake. */
   readonly probeIntervalMs: number;
   /** Delay before the first probe report, and interval between reports while probes fail. */
@@ -74,7 +72,6 @@ export const defaultPeerLimits: PeerLimits = {
   messageEntries: 256 * 1024,
   snapshotMessageBytes: 64 * mib,
   snapshotsSending: 16,
-  snapshotsReceiving: 4,
   remotes: 128,
   streamTimeoutMs: 5_000,
   streamStallTimeoutMs: 5_000,
@@ -82,8 +79,7 @@ export const defaultPeerLimits: PeerLimits = {
   redialMinMs: 100,
   redialMaxMs: 1_000,
   postTimeoutMs: 5_000,
-  snapshotStallTimeoutMs: 60_000,
-  snapshotResponseTimeoutMs: 300_000,
+  snapshotTimeoutMs: 300_000,
   probeIntervalMs: 3_500,
   probeReportMs: 5_000,
   leaseWaitMs: 1_000,

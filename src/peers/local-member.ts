@@ -11,6 +11,7 @@ import type { Cluster } from "../membership/cluster.ts";
 import type { Member } from "../membership/member.ts";
 import type { Joined, JoinOrigin, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
 import type { IncomingSnapshot } from "../replication/raft/receive-snapshot.ts";
+import type { SnapshotSpace } from "../replication/raft/snapshot-space.ts";
 import type { MemberReport } from "../server/members/member-report.ts";
 import type { LeaseTimes, MaintenanceTask, PeerHash } from "../server/peers.ts";
 
@@ -26,6 +27,8 @@ export interface LocalRaftLog {
    * sender.
    */
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<void>;
+  /** If undefined, every snapshot is assumed to fit on the disk. */
+  readonly snapshotSpace?: Pick<SnapshotSpace, "admit" | "failed" | "problem">;
   /** Called when a message to the member `id` was lost. */
   reportUnreachable(id: MemberId): void;
   isRemoved(id: MemberId): boolean;
@@ -51,8 +54,6 @@ export interface LocalMember {
   readonly cluster: Pick<Cluster, "members" | "downgrade">;
   readonly versions: MemberVersions;
   readonly log: LocalRaftLog;
-  /** While true, snapshots are rejected before their body is read. */
-  readonly isDiskFull?: boolean;
 
   /** This member's status report. */
   report(): MemberReport;

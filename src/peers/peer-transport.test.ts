@@ -435,6 +435,40 @@ describe("snapshots", () => {
     await stopAll(members);
   });
 
+  it("that do not fit are rejected before any data is sent", async () => {
+    const snapshotSpace = { admit: async (bytes: number) => bytes < 1_000, failed() {}, problem: "no space" };
+    const members = await startMembers(2, { member: { snapshotSpace } });
+    const [a, b] = members as [TestMember, TestMember];
+    await untilConnected(members);
+    const chunks = (function* () {
+      yield filled(1, 10);
+    })();
+    const snapshot = { message: snapshotMessage(a, b, 42), totalBytes: 10, storeBytes: 1_000, chunks };
+    assert.equal(await new Promise((resolve) => a.transport.sendSnapshot(snapshot, resolve)), false);
+    assert.ok(a.logged(/failed to send database snapshot.*507.*no space/));
+    assert.equal(chunks.next().done, false);
+    await stopAll(members);
+  });
+
+  it("abort an earlier one that has stalled", async () => {
+    const members = await startMembers(3);
+    const [a, b, c] = members as [TestMember, TestMember, TestMember];
+    await untilConnected(members);
+    const resumed = Promise.withResolvers<void>();
+    const chunks = (function* () {
+      yield filled(1, 10);
+      yield resumed.promise;
+    })();
+    const snapshot = { message: snapshotMessage(a, b, 42), totalBytes: 10, chunks };
+    const stalled = new Promise((resolve) => a.transport.sendSnapshot(snapshot, resolve));
+    await until("the first one has started", () => b.logged(/receiving database snapshot/) !== undefined);
+    assert.equal(await c.sendSnapshot(snapshotMessage(c, b, 43), [filled(2, 10)]), true);
+    resumed.resolve();
+    assert.equal(await stalled, false);
+    assert.deepEqual([...b.snapshots.keys()], [43]);
+    await stopAll(members);
+  });
+
   it("are rejected by a member that cannot store them", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];

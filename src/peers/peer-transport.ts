@@ -22,7 +22,7 @@ import type { LocalIdentity } from "./cluster-headers.ts";
 import { HttpClient } from "./http1/client.ts";
 import type { Redirect, TlsSource } from "./http1/dial.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
-import type { LocalMember } from "./local-member.ts";
+import type { LocalMember, LocalRaftLog } from "./local-member.ts";
 import { LostMessages } from "./lost-messages.ts";
 import { requestMaintenance } from "./maintenance.ts";
 import { Peer, type PeerEnvironment } from "./peer.ts";
@@ -304,8 +304,8 @@ export class PeerTransport implements Peers {
     return this.#member?.log.isRemoved(id) ?? false;
   }
 
-  get isDiskFull(): boolean {
-    return this.#member?.isDiskFull ?? false;
+  get snapshotSpace(): LocalRaftLog["snapshotSpace"] {
+    return this.#member?.log.snapshotSpace;
   }
 
   /** Resolves when Raft has accepted the snapshot; rejects otherwise. */

@@ -26,6 +26,8 @@ export interface ReplicatedLog {
   readonly sizeBytes: number;
   /** Undefined if members cannot be added or removed. */
   readonly reconfiguration: Reconfiguration | undefined;
+  /** `problem` is set while this member cannot catch up, because the leader's snapshot does not fit on its disk. */
+  readonly snapshotSpace?: { readonly problem: string | undefined };
   /** Set only if the log is kept in an external store. */
   readonly storeHealth?: StoreHealth;
 

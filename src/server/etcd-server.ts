@@ -528,7 +528,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       ? `${writes} are stalled`
       : isCorrupt
         ? "its data is corrupt or unreadable"
-        : "";
+        : (this.log.snapshotSpace?.problem ?? "");
     return { status: statusFields(this), problem, ...this.#options.reportDetails?.() };
   }
 

@@ -102,9 +102,11 @@ export interface EntrySource {
   membershipChanged?(): void;
   /** While `isOn`, the backend cannot keep up, and the source should stop delivering entries. */
   setBackpressure?(isOn: boolean): void;
+  /** Whether proposals must wait until the source has trimmed its log. */
+  isLogFull?(): boolean;
   /** Whether the entries being applied may have been committed more than a second ago. */
   isBehind?(): boolean;
-  /** Called while the disk is full. Resolves to whether the source has freed any space. */
+  /** Called when disk space is short. Resolves to whether the source has freed any space. */
   reclaimDiskSpace?(): Promise<boolean>;
 }
 
@@ -226,10 +228,11 @@ export class StateMachine {
   }
 
   /**
-   * Backpressure: returns how many leading entries may be proposed now. The rest must wait for the backend or
-   * for watch delivery, and be offered again shortly.
+   * Backpressure: returns how many leading entries may be proposed now. The rest must wait for the log, the backend
+   * or watch delivery, and be offered again shortly.
    */
   admit(entries: readonly Entry[]): number {
+    if (this.#source?.isLogFull?.()) return 0;
     const count = this.#watches.admit(entries.length);
     return this.#storage.writer.admit(count < entries.length ? entries.slice(0, count) : entries);
   }

@@ -71,8 +71,8 @@ export class GroupCommit implements Wal {
   }
 
   get sizeBytes(): number {
-    let total = 0;
-    for (const segment of this.#writer.segments) total += segment.sizeBytes;
+    let total = this.#writer.sizeBytes + (this.#writing?.buffer.size ?? 0);
+    for (const { buffer } of this.#queued) total += buffer.size;
     return total;
   }
 
@@ -106,6 +106,14 @@ export class GroupCommit implements Wal {
     this.#writer.removeOldest(
       Math.min(removable, ...holds.map((hold) => removableWithHold(segments, removable, hold))),
     );
+  }
+
+  released(): Promise<void> {
+    return this.#writer.background;
+  }
+
+  limitSegments(bytes: number): void {
+    this.#writer.limitSegments(bytes);
   }
 
   openCursor(): SegmentCursor {

@@ -13,6 +13,8 @@ const defaultBytesMax = 32 * 1024 * 1024;
 const defaultChunkBytes = 1024 * 1024;
 /** `onBacklog` is called whenever the number of buffered chunks reaches a multiple of this. */
 const backlogChunks = 4;
+/** It is also called whenever this much was not buffered, because a small disk keeps the files only briefly. */
+const skippedBytesMax = 256 * 1024;
 
 export interface RecentOptions {
   /** Called when a backlog builds up, so that a polling reader can read early. */
@@ -38,6 +40,7 @@ export class RecentEntries {
   /** Buffers of consumed chunks, pooled for reuse. */
   #spare: Uint8Array[] = [];
   #isActive = false;
+  #skippedBytes = 0;
   /** The index that the next `add` must start at to be contiguous. */
   #next = 0;
 
@@ -52,6 +55,7 @@ export class RecentEntries {
    * discarded.
    */
   add({ records, firstIndex, lastIndex }: EntryRun): void {
+    if (!this.#isActive) this.#skip(records.length);
     if (!this.#isActive || records.length === 0) return;
     if (firstIndex !== this.#next) this.#chunks = [];
     this.#next = lastIndex + 1;
@@ -75,6 +79,13 @@ export class RecentEntries {
     chunk.payload.set(records, chunk.end);
     chunk.end += records.length;
     chunk.last = lastIndex;
+  }
+
+  #skip(bytes: number): void {
+    this.#skippedBytes += bytes;
+    if (this.#skippedBytes < skippedBytesMax) return;
+    this.#skippedBytes = 0;
+    this.#onBacklog?.();
   }
 
   /** Frees all buffers and stops buffering until the next `read`. */

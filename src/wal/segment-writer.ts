@@ -35,6 +35,8 @@ export interface SegmentFile {
   sizeBytes: number;
 }
 
+const totalBytes = (files: readonly SegmentFile[]) => files.reduce((sum, file) => sum + file.sizeBytes, 0);
+
 export interface SegmentWriterOptions {
   readonly disk: Disk;
   readonly clock: Clock;
@@ -55,9 +57,11 @@ export class SegmentWriter {
   #open: OpenSegment;
   #position: number;
   #chain: number;
+  #segmentBytes: number;
+  /** Total size of all segments but the last. */
+  #olderBytes: number;
   /** The bytes of the current sector before `#position`, or undefined if they must be read from disk. */
   #sectorPrefix: Uint8Array | undefined;
-  /** Closing and removal of old segments. Only `close` waits for it. Never rejects. */
   #background: Promise<void> = Promise.resolve();
 
   constructor(options: SegmentWriterOptions, older: readonly SegmentFile[], latest: OpenSegment) {
@@ -66,6 +70,21 @@ export class SegmentWriter {
     this.#open = latest;
     this.#position = latest.position;
     this.#chain = latest.chain;
+    this.#segmentBytes = options.segmentBytes;
+    this.#olderBytes = totalBytes(older);
+  }
+
+  get sizeBytes(): number {
+    return this.#olderBytes + this.segments.at(-1)!.sizeBytes;
+  }
+
+  /** Resolves when old segments have been closed and removed. Never rejects. */
+  get background(): Promise<void> {
+    return this.#background;
+  }
+
+  limitSegments(bytes: number): void {
+    this.#segmentBytes = Math.min(bytes, this.#options.segmentBytes);
   }
 
   /** The options that a reader needs to locate the segments. */
@@ -78,7 +97,7 @@ export class SegmentWriter {
    * Resolves once the frame is durable. After a rejection, the writer must not be used again.
    */
   async append(frame: FrameBuffer, before: LogState): Promise<void> {
-    const full = this.#position + frame.size > this.#options.segmentBytes;
+    const full = this.#position + frame.size > this.#segmentBytes;
     // Never rotate an empty segment: an oversized frame gets a segment to itself.
     while (full && !this.#isEmpty()) await this.#rotate(before).catch((error) => this.#waitIfDiskFull(error));
     const { sync } = this.#options;
@@ -139,6 +158,7 @@ export class SegmentWriter {
   removeOldest(count: number): void {
     const removed = this.segments.splice(0, count);
     if (removed.length === 0) return;
+    this.#olderBytes -= totalBytes(removed);
     const { disk, dir } = this.#options;
     this.#runInBackground("remove old WAL segments", async () => {
       for (const { name } of removed) await disk.remove(this.#path(name.name));
@@ -161,14 +181,13 @@ export class SegmentWriter {
   }
 
   #zerosAfter(frameEnd: number): number {
-    const { sync, segmentBytes } = this.#options;
-    if (!sync) return 0;
+    if (!this.#options.sync) return 0;
     const flushBytes = frameEnd - this.#position;
     const sizeBytes = this.segments.at(-1)!.sizeBytes;
     const sectorPadding = -frameEnd & (sectorBytes - 1);
     if (frameEnd <= sizeBytes || flushBytes > zeroFillFlushBytesMax) return sectorPadding;
     const ahead = Math.min(Math.max(flushBytes * zeroFillFlushes, zeroFillBytesMin), zeroFillBytesMax);
-    const end = Math.ceil(Math.min(frameEnd + ahead, segmentBytes) / pageBytes) * pageBytes;
+    const end = Math.ceil(Math.min(frameEnd + ahead, this.#segmentBytes) / pageBytes) * pageBytes;
     return Math.max(end - frameEnd, sectorPadding);
   }
 
@@ -197,6 +216,7 @@ export class SegmentWriter {
     });
     const oldEntry = this.segments.at(-1)!;
     oldEntry.sizeBytes = end;
+    this.#olderBytes += end;
     this.segments.push({ name: this.#open.name, sizeBytes: this.#open.sizeBytes });
     this.#position = this.#open.position;
     this.#chain = this.#open.chain;

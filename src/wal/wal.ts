@@ -114,6 +114,10 @@ export interface Wal {
    * latest `maxWals` segments (`--max-wals`; 0 retains all) and those needed by `holds`.
    */
   release(index: RaftIndex, maxWals: number, ...holds: LogHold[]): void;
+  /** Resolves when the files of all released segments are gone. Never rejects. */
+  released?(): Promise<void>;
+  /** Rotates segments at `bytes` from now on, if that is less than `WalOptions.segmentBytes`. */
+  limitSegments?(bytes: number): void;
   /** Opens a reader of committed entries. Undefined for a log that stores nothing. */
   openCursor?(): EntryCursor;
   /**
@@ -122,7 +126,7 @@ export interface Wal {
    * @throws EntriesGoneError if the WAL no longer has the entries.
    */
   openReader?(after: RaftIndex, recent?: RecentEntries): Promise<WalReader>;
-  /** Bytes on disk, for metrics. */
+  /** Bytes on disk, including batches that are not written yet. */
   readonly sizeBytes: number;
   /** Waits for pending writes, then closes the files. */
   close(): Promise<void>;

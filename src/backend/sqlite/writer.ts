@@ -52,6 +52,9 @@ const defragmentWalBytesMax = 1024 * 1024;
 const erasePages = 1024;
 /** The duration of one step that moves large values. */
 const moveValuesMs = 10;
+/** On a disk with little free space, the WAL is checkpointed at this fraction of it, but not below `smallWalBytes`. */
+const walFraction = 1 / 8;
+const smallWalBytes = 256 * 1024;
 
 export class SqliteWriter {
   readonly file: string;
@@ -346,9 +349,13 @@ export class SqliteWriter {
     }
   }
 
-  /** Whether the WAL exceeds `walBytesMax`. */
+  /** Whether the WAL exceeds `walBytesMax` or its share of the free disk space. */
   get needsCheckpoint(): boolean {
-    return this.#walBytes() > this.#options.walBytesMax;
+    const bytes = this.#walBytes();
+    if (bytes > this.#options.walBytesMax) return true;
+    return (
+      bytes > smallWalBytes && bytes > (availableBytes(this.file) ?? Number.POSITIVE_INFINITY) * walFraction
+    );
   }
 
   /** Copies the WAL into the database, syncs both, and truncates the WAL. */

@@ -68,7 +68,7 @@ export const memberOptions = {
   }),
   maxWals: integer("max-wals", "uint", {
     default: 5,
-    help: "Maximum number of WAL files to retain in addition to those still needed (0: unlimited).",
+    help: "Maximum number of WAL files to retain in addition to those still needed, as far as the disk allows (0: unlimited).",
   }),
   memoryMlock: bool("memory-mlock", {
     default: false,

@@ -1,5 +1,6 @@
-/** POST /raft/snapshot: a MsgSnap followed by the database file, which is streamed to disk. */
+/** POST /raft/snapshot: a MsgSnap followed by the database file, which is imported as it arrives. */
 
+import { receiveDatabase } from "../../bbolt/receive-database.ts";
 import { MessageType } from "../../codec/raftpb/message.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
@@ -10,17 +11,22 @@ import { FrameError } from "../frames/frame.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { SnapshotBody } from "../snapshot/snapshot-body.ts";
-import type { SnapshotFile } from "../snapshot/snapshot-dir.ts";
+import { storeBytesHeader } from "../snapshot/snapshot-uploader.ts";
 import { checkParties, rememberSender, senderOf } from "./sender.ts";
 
 class MessageTypeError extends FrameError {}
 
-/** Receives snapshots, with limited concurrency. */
+/** etcd sends the next snapshot as soon as one is rejected, so its rejection is delayed. */
+const etcdBackoffMs = 5_000;
+
+class NoSpaceError extends Error {}
+
+/** Receives one snapshot at a time. A new one aborts its predecessor, whose sender is gone or no longer the leader. */
 export class SnapshotHandler {
   readonly #transport: PeerTransport;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #receiving = 0;
+  #latest: { readonly exchange: Exchange; readonly done: Promise<void> } | undefined;
 
   constructor(transport: PeerTransport, clock: Clock, logger: Logger) {
     this.#transport = transport;
@@ -29,33 +35,46 @@ export class SnapshotHandler {
   }
 
   async handle(exchange: Exchange): Promise<void> {
-    const { local, limits } = this.#transport;
+    const { local } = this.#transport;
     const { failures } = this.#transport.seriesOf(senderOf(exchange)).snapshotReceive;
     if (!exchange.allows("POST") || !checkCompatible(exchange, local, this.#logger)) {
       failures.inc();
       return;
     }
-    // On a full disk, a partial file would only use up space that the WAL needs.
-    if (this.#transport.isDiskFull) {
-      failures.inc();
-      exchange.sendError(503, "no space left on device");
-      return;
-    }
-    if (this.#receiving >= limits.snapshotsReceiving) {
-      failures.inc();
-      exchange.sendError(503, "too many snapshots at once");
-      return;
-    }
     rememberSender(this.#transport, exchange);
-    this.#receiving++;
+    const previous = this.#latest;
+    previous?.exchange.destroy();
+    const latest = {
+      exchange,
+      done: Promise.allSettled([previous?.done]).then(() => this.#admit(exchange)),
+    };
+    this.#latest = latest;
     try {
-      await this.#receive(exchange);
+      await latest.done;
+    } catch (error) {
+      if (!(error instanceof NoSpaceError)) throw error;
+      failures.inc();
+      if (exchange.header(storeBytesHeader.toLowerCase()) === "")
+        await new Promise<void>((resolve) => this.#clock.after(etcdBackoffMs, resolve));
+      exchange.sendError(507, error.message);
     } finally {
-      this.#receiving--;
+      if (this.#latest === latest) this.#latest = undefined;
     }
   }
 
-  async #receive(exchange: Exchange): Promise<void> {
+  async #requireSpace(bytes: number): Promise<void> {
+    const space = this.#transport.snapshotSpace;
+    if (space !== undefined && !(await space.admit(bytes))) throw new NoSpaceError(space.problem);
+  }
+
+  /** etclite's sender waits with the body until it is read, so a rejection at this point costs no transfer. */
+  async #admit(exchange: Exchange): Promise<void> {
+    const storeBytes = Number(/^\d{1,15}$/.exec(exchange.header(storeBytesHeader.toLowerCase()))?.[0] ?? 0);
+    if (storeBytes > 0) await this.#requireSpace(storeBytes);
+    await this.#receive(exchange, storeBytes);
+  }
+
+  async #receive(exchange: Exchange, storeBytes: number): Promise<void> {
     const transport = this.#transport;
     const { local, limits } = transport;
     const startedMs = this.#clock.monotonicMs();
@@ -91,29 +110,32 @@ export class SnapshotHandler {
     fields["incoming-snapshot-index"] = message.snapshot!.metadata.index;
     this.#logger.info("receiving database snapshot", fields);
     series.snapshotReceive.inflight.inc();
-    let file: SnapshotFile;
-    try {
-      file = await transport.snapshots.create(message.snapshot!.metadata.index);
-      const bytes = await body.saveTo(file);
+    let isReceived = false;
+    const chunks = body.chunks((bytes) => {
+      isReceived = true;
       series.receivedBytes.inc(bytes);
       fields["incoming-snapshot-size-bytes"] = bytes;
       fields["incoming-snapshot-size"] = humanBytes(bytes);
+      this.#logger.info("received and saved database snapshot", fields);
+    });
+    const createFile = async (fileBytes: number) => {
+      await this.#requireSpace(fileBytes + storeBytes);
+      return transport.snapshots.create(message.snapshot!.metadata.index);
+    };
+    try {
+      await receiveDatabase(chunks, { clock: this.#clock, createFile }, (open) =>
+        transport.deliverSnapshot({ message, open }),
+      );
     } catch (error) {
-      const responseText = `failed to save KV snapshot (${(error as Error).message})`;
-      fail(500, "failed to save incoming database snapshot", responseText, error as Error);
+      if (error instanceof NoSpaceError) throw error;
+      transport.snapshotSpace?.failed(error);
+      const [text, prefix] = isReceived
+        ? ["failed to process Raft message", "failed to process raft message"]
+        : ["failed to save incoming database snapshot", "failed to save KV snapshot"];
+      fail(500, text, `${prefix} (${(error as Error).message})`, error as Error);
       return;
     } finally {
       series.snapshotReceive.inflight.inc(-1);
-    }
-    this.#logger.info("received and saved database snapshot", fields);
-    try {
-      await transport.deliverSnapshot({ message, open: () => file.openDatabase() });
-    } catch (error) {
-      const responseText = `failed to process raft message (${(error as Error).message})`;
-      fail(500, "failed to process Raft message", responseText, error as Error);
-      return;
-    } finally {
-      await file.remove();
     }
     // Respond only now: the sender takes 204 to mean that Raft has accepted the snapshot.
     exchange.respond(204, headers);

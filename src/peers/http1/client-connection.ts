@@ -8,6 +8,8 @@ import { plain } from "./messages.ts";
 
 /** Receives a response. Exactly one of `end` and `fail` is called, and nothing after it. */
 export interface ResponseReceiver {
+  /** Called for each 1xx response. */
+  interim?(): void;
   head(head: ResponseHead): void;
   body(bytes: Uint8Array): void;
   end(): void;
@@ -124,6 +126,7 @@ export class ClientConnection {
     if (head.status === 101) throw new HttpError("unexpected 101 response");
     this.#head = head;
     if (head.status >= 200) this.#receiver?.head(head);
+    else this.#receiver?.interim?.();
   }
 
   #onEnd(): void {

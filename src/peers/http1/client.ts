@@ -84,7 +84,12 @@ export class HttpClient {
   async upload(url: EtcdUrl, request: HttpRequest, body: UploadBody): Promise<HttpResponse> {
     const connection = await this.#connect(url, body.signal);
     try {
-      const headers = { ...request.headers, "Transfer-Encoding": "chunked", Connection: "close" };
+      const headers = {
+        ...request.headers,
+        "Transfer-Encoding": "chunked",
+        Connection: "close",
+        ...(body.continueTimeoutMs !== undefined && { Expect: "100-continue" }),
+      };
       const head = this.#bytesOf(url, { ...request, headers });
       return await upload(connection, head, body, this.#options.clock);
     } finally {

@@ -42,6 +42,8 @@ export class ServerConnection implements ExchangeConnection {
   #timer: Timer | undefined;
   /** Idle timeout, active while a body is being read. */
   readonly #idleTimer: IdleTimer;
+  /** Whether the client waits with the body. `100 Continue` is sent only when a handler reads the body. */
+  #owesContinue = false;
   #lingers = false;
   #closing = false;
 
@@ -97,6 +99,8 @@ export class ServerConnection implements ExchangeConnection {
 
   resumeBody(): void {
     if (this.#bodyEnded || this.#lingers || this.#socket.destroyed) return;
+    if (this.#owesContinue) this.#socket.write("HTTP/1.1 100 Continue\r\n\r\n");
+    this.#owesContinue = false;
     this.#awaitBody();
     this.#release();
   }
@@ -179,9 +183,7 @@ export class ServerConnection implements ExchangeConnection {
     if (head.body === 0) return;
     // The body stays paused until a handler consumes it.
     this.#hold();
-    if (head.headers.get("expect")?.toLowerCase() === "100-continue") {
-      this.#socket.write("HTTP/1.1 100 Continue\r\n\r\n");
-    }
+    this.#owesContinue = head.headers.get("expect")?.toLowerCase() === "100-continue";
     this.#options.onRequest(this.#exchange);
   }
 

@@ -12,6 +12,8 @@ export interface UploadBody {
   readonly chunks: AsyncIterable<Uint8Array>;
   /** Called after the last chunk is sent. The names must be declared in a `Trailer` header. */
   readonly trailers?: () => Readonly<Record<string, string>>;
+  /** If set, the body is sent only after the server's `100 Continue`, or after this time. */
+  readonly continueTimeoutMs?: number;
   /** The upload fails if the server accepts no data for this long. */
   readonly stallTimeoutMs: number;
   /** Timeout from the last byte sent to the response. */
@@ -29,7 +31,8 @@ export async function upload(
 ): Promise<HttpResponse> {
   const { signal } = body;
   let hasResponded = false;
-  const response = receive(connection, head, body.maxResponseBytes);
+  const mayContinue = Promise.withResolvers<void>();
+  const response = receive(connection, head, body.maxResponseBytes, mayContinue.resolve);
   const settled = response.then(
     () => {
       hasResponded = true;
@@ -44,6 +47,11 @@ export async function upload(
   let timer: Timer | undefined;
   const expire = (): void => connection.destroy(new Error("i/o timeout"));
   try {
+    if (body.continueTimeoutMs !== undefined) {
+      timer = clock.after(body.continueTimeoutMs, mayContinue.resolve);
+      await Promise.race([mayContinue.promise, settled]);
+      timer.cancel();
+    }
     for await (const chunk of body.chunks) {
       if (hasResponded) break;
       if (chunk.length === 0) continue;
@@ -67,13 +75,19 @@ export async function upload(
   }
 }
 
-function receive(connection: ClientConnection, head: Uint8Array, maxBytes: number): Promise<HttpResponse> {
+function receive(
+  connection: ClientConnection,
+  head: Uint8Array,
+  maxBytes: number,
+  interim: () => void,
+): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     let status = 0;
     let headers: HttpHeaders = new Map();
     const parts: Uint8Array[] = [];
     let bytes = 0;
     connection.begin(head, {
+      interim,
       head: (received) => {
         ({ status, headers } = received);
       },

@@ -9,7 +9,6 @@ import type { HttpHeaders } from "../../transport/http.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { PeerLimits } from "../limits.ts";
-import type { SnapshotFile } from "./snapshot-dir.ts";
 import { snapshotDigestTrailer } from "./snapshot-uploader.ts";
 
 /** Chunks are buffered up to this size, because few large writes are faster. */
@@ -50,29 +49,22 @@ export class SnapshotBody {
     }
   }
 
-  /**
-   * Writes the rest of the body to `file`, commits it and returns the bytes written. On failure, removes the
-   * file and rejects.
-   */
-  async saveTo(file: SnapshotFile): Promise<number> {
+  /** Yields the rest of the body, and then reports its size. Throws if it is incomplete or its digest does not match. */
+  async *chunks(onVerified: (bytes: number) => void): AsyncGenerator<Uint8Array> {
     let total = 0;
-    try {
-      for (;;) {
-        if (this.#bytes >= writeBytes || (this.#end !== undefined && this.#bytes > 0)) {
-          const chunk = this.#take();
-          this.#hash.update(chunk);
-          await file.write(chunk);
-          total += chunk.length;
-        } else if (this.#end !== undefined) break;
-        else await this.#more();
+    for (;;) {
+      if (this.#end !== undefined && "error" in this.#end) throw this.#end.error;
+      if (this.#bytes >= writeBytes || (this.#end !== undefined && this.#bytes > 0)) {
+        const chunk = this.#take();
+        this.#hash.update(chunk);
+        total += chunk.length;
+        yield chunk;
+      } else if (this.#end === undefined) {
+        await this.#more();
+      } else {
+        this.#checkDigest(this.#end.trailers);
+        return onVerified(total);
       }
-      if ("error" in this.#end) throw this.#end.error;
-      this.#checkDigest(this.#end.trailers);
-      await file.commit();
-      return total;
-    } catch (error) {
-      await file.remove();
-      throw error;
     }
   }
 

@@ -1,5 +1,5 @@
 /**
- * Stores incoming snapshots as `<index>.snap.db`, etcd's file name. A file is named `<index>.<n>.part` until
+ * Stores the incoming snapshots that cannot be imported from a stream as `<index>.snap.db`, etcd's file name. A file is named `<index>.<n>.part` until
  * it is complete and verified.
  *
  * Nothing is fsynced. A file exists only for the seconds it takes to load a store from it, and after a crash

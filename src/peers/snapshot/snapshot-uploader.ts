@@ -23,6 +23,10 @@ import type { UrlPicker } from "../url-picker.ts";
 export const snapshotPath = "/raft/snapshot";
 /** The trailer with the SHA-256 of all bytes after the message, in hexadecimal. */
 export const snapshotDigestTrailer = "X-Etclite-Snapshot-Sha256";
+/** The header with the disk space in bytes that the imported snapshot needs. etcd ignores it. */
+export const storeBytesHeader = "X-Etclite-Store-Bytes";
+/** Time for the peer to reject the snapshot. The data is then sent even without `100 Continue`, which a proxy may drop. */
+const continueTimeoutMs = 10_000;
 
 export interface SnapshotUploaderOptions {
   readonly local: LocalIdentity;
@@ -90,12 +94,13 @@ export class SnapshotUploader {
     }
   }
 
-  async #post({ message, chunks }: OutgoingSnapshot, url: EtcdUrl): Promise<void> {
+  async #post({ message, chunks, storeBytes = 0 }: OutgoingSnapshot, url: EtcdUrl): Promise<void> {
     const { local, peerId, client, limits, series, clock } = this.#options;
     const hash = createHash("sha256");
     const headers = {
       ...identityHeaders(local),
       "Content-Type": "application/octet-stream",
+      [storeBytesHeader]: String(storeBytes),
       Trailer: snapshotDigestTrailer,
     };
     async function* body(): AsyncGenerator<Uint8Array> {
@@ -115,8 +120,9 @@ export class SnapshotUploader {
       {
         chunks: body(),
         trailers: () => ({ [snapshotDigestTrailer]: hash.digest("hex") }),
-        stallTimeoutMs: limits.snapshotStallTimeoutMs,
-        responseTimeoutMs: limits.snapshotResponseTimeoutMs,
+        continueTimeoutMs,
+        stallTimeoutMs: limits.snapshotTimeoutMs,
+        responseTimeoutMs: limits.snapshotTimeoutMs,
         maxResponseBytes: limits.smallBodyBytes,
         signal: this.#stopping.signal,
       },

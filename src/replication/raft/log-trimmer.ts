@@ -1,6 +1,9 @@
 /**
  * Trims the log. Once enough entries have been applied, it syncs the backend, writes a snapshot record to the
- * WAL, and releases older in-memory entries and WAL segments. Clients never wait for this SQLite sync.
+ * WAL, and releases older in-memory entries and WAL segments.
+ *
+ * The WAL has a budget, derived from the free disk space. It overrides every reason to retain a segment. Writes wait for a
+ * trim only if they would exceed it.
  */
 
 import type { Backend } from "../../backend/backend.ts";
@@ -8,14 +11,25 @@ import type { ConfState } from "../../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
+import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { RaftSettings } from "./options.ts";
 
 export interface LogTrimmerOptions {
   readonly backend: Backend;
+  readonly compaction: { readonly growthBytes: number };
   readonly wal: Wal;
   readonly logger: Logger;
-  readonly node: Pick<RawNode, "confState" | "isLogOverLimit" | "oldestNeededIndex" | "createSnapshot">;
+  readonly node: Pick<
+    RawNode,
+    "commitIndex" | "confState" | "isLogOverLimit" | "oldestNeededIndex" | "createSnapshot"
+  >;
+  readonly diskSpace: Pick<DiskSpaceMonitor, "freeBytes" | "isFull" | "measure">;
+  readonly appliedIndex: () => RaftIndex;
+  /** Writes all applied entries to the backend. Rejects if the backend accepts no more writes. */
+  readonly flush: () => Promise<void>;
+  /** Called when `isOverBudget` may have become false. */
+  readonly onTrimmed: () => void;
   readonly settings: RaftSettings;
   /** The argument of the latest `ReplicatedLog.retain`. */
   readonly retainedAfter: () => RaftIndex;
@@ -32,10 +46,22 @@ const worthwhileBytes = 1024 * 1024;
 /** WAL size up to which segments are kept for lagging followers. */
 const catchUpBytesMax = 1024 ** 3;
 
+/** The WAL's budget, as a fraction of the space that it could take: its own size plus the free space. */
+const budgetFraction = 1 / 4;
+const budgetBytesMin = 256 * 1024;
+/**
+ * Fractions of the budget: the size of a segment, the growth after which a trim is due, and what a trim retains. The rest takes
+ * the entries that arrive during a trim.
+ */
+const [segmentFraction, growthFraction, retainedFraction] = [1 / 8, 1 / 4, 1 / 2];
+
 export class LogTrimmer {
   readonly #options: LogTrimmerOptions;
   #lastIndex: RaftIndex;
   #lastBytes: number;
+  #budgetBytes = Number.POSITIVE_INFINITY;
+  /** The state of the flush that the next trim waits for. */
+  #flush: "none" | "requested" | "failed" = "none";
   #running: Promise<void> | undefined;
   #stopped = false;
   #holds = 0;
@@ -46,11 +72,59 @@ export class LogTrimmer {
     this.#options = options;
     this.#lastIndex = options.backend.durable.appliedIndex;
     this.#lastBytes = options.wal.sizeBytes;
+    this.#updateBudget();
+  }
+
+  /**
+   * Whether new entries must wait, because they outrun the trims or a compaction. They wait only for work that completes
+   * without them, and never on a full disk, which has to accept deletions.
+   */
+  get isOverBudget(): boolean {
+    const { wal, node, diskSpace, compaction } = this.#options;
+    if (this.#stopped || this.#flush === "failed" || diskSpace.isFull) return false;
+    if (compaction.growthBytes > this.#budgetBytes * growthFraction) return true;
+    return wal.sizeBytes > this.#budgetBytes && node.commitIndex > this.#lastIndex;
+  }
+
+  /** Call after the free space has been measured. */
+  measured(): void {
+    this.#updateBudget();
+    if (!this.#options.diskSpace.isFull) this.#trimIfDue();
+  }
+
+  #updateBudget(): void {
+    const { wal, diskSpace, settings } = this.#options;
+    if (settings.maxWals === 0) return;
+    this.#budgetBytes = Math.max((diskSpace.freeBytes.wal + wal.sizeBytes) * budgetFraction, budgetBytesMin);
+    wal.limitSegments?.(this.#budgetBytes * segmentFraction);
+  }
+
+  /** Call after entries are applied. The backend's own schedule ignores the WAL, which also holds entries that change nothing. */
+  applied(): void {
+    if (this.#flush !== "none" || this.#running || this.#stopped || !this.#isLarge) return;
+    this.#flush = "requested";
+    this.#options.flush().then(
+      () => {
+        this.#flush = "none";
+        this.#trimIfDue();
+      },
+      () => {
+        this.#flush = "failed";
+      },
+    );
+  }
+
+  get #isLarge(): boolean {
+    const { wal, settings } = this.#options;
+    const { sizeBytes } = wal;
+    const growthBytesMax = Math.min(settings.logBytesMax, this.#budgetBytes * growthFraction);
+    return sizeBytes > this.#budgetBytes || sizeBytes - this.#lastBytes >= growthBytesMax;
   }
 
   /** Call when all entries up to `index` are in the backend. Trims the log if that is due. */
   written(index: RaftIndex): void {
     const { node } = this.#options;
+    if (this.#flush === "failed") this.#flush = "none";
     // In a single-member cluster no peer needs entries, so Raft can discard them at once. Otherwise it
     // keeps them until the next snapshot record, or until they take too much memory.
     if (isSingleMember(node.confState) || node.isLogOverLimit) node.createSnapshot(index, node.confState);
@@ -58,18 +132,14 @@ export class LogTrimmer {
   }
 
   #trimIfDue(): void {
-    const { backend, wal, settings } = this.#options;
-    const { snapshotCount, logBytesMax } = settings;
+    const { backend, settings } = this.#options;
     if (this.#running || this.#stopped || this.#holds > 0) return;
-    const due =
-      backend.position.appliedIndex - this.#lastIndex >= snapshotCount ||
-      wal.sizeBytes - this.#lastBytes >= logBytesMax;
+    const due = backend.position.appliedIndex - this.#lastIndex >= settings.snapshotCount || this.#isLarge;
     if (due) this.#running = this.#trim({ isDiskFull: false });
   }
 
   /**
-   * On a full disk, removes every segment that is not needed, unless `maxWals` is 0. Resolves to whether the
-   * WAL shrank.
+   * Removes every segment that is not needed, unless `maxWals` is 0. Resolves to whether the WAL shrank.
    */
   async trimNow(): Promise<boolean> {
     const { backend, wal, settings } = this.#options;
@@ -104,7 +174,7 @@ export class LogTrimmer {
   }
 
   async #trim({ isDiskFull }: { readonly isDiskFull: boolean }): Promise<void> {
-    const { backend, wal, node, settings, onFatal, logger, retainedAfter } = this.#options;
+    const { backend, wal, node, settings, onFatal, logger, retainedAfter, diskSpace } = this.#options;
     const { maxWals, retainedBytesMax = 0 } = settings;
     try {
       const { appliedIndex, appliedTerm } = backend.position;
@@ -117,12 +187,19 @@ export class LogTrimmer {
         wal.save({ entries: [], snapshot, mustSync: true }, (error) => (error ? reject(error) : resolve()));
       });
       node.createSnapshot(appliedIndex, confState);
-      const holds = [{ after: retainedAfter(), bytesMax: retainedBytesMax }];
+      await diskSpace.measure();
+      const holds = [];
+      // Index 0 means that this member is not uploading the backup, and only might later.
+      if (!isDiskFull || retainedAfter() > 0)
+        holds.push({ after: retainedAfter(), bytesMax: retainedBytesMax });
       const needed = isDiskFull ? undefined : node.oldestNeededIndex;
       if (needed !== undefined) holds.push({ after: (needed - 1) as RaftIndex, bytesMax: catchUpBytesMax });
       wal.release(appliedIndex, isDiskFull ? 1 : maxWals, ...holds);
-      this.#lastIndex = appliedIndex;
+      const bytesMax = this.#budgetBytes * retainedFraction;
+      if (wal.sizeBytes > bytesMax) wal.release(appliedIndex, 1, { after: 0 as RaftIndex, bytesMax });
       this.#lastBytes = wal.sizeBytes;
+      await wal.released?.();
+      this.#lastIndex = appliedIndex;
       logger.debug("saved snapshot", { "snapshot-index": appliedIndex });
     } catch (error) {
       this.#stopped = true;
@@ -130,6 +207,9 @@ export class LogTrimmer {
     } finally {
       this.#running = undefined;
     }
+    // Entries that were applied during the trim may be the last ones until the next trim.
+    if (this.#options.appliedIndex() > this.#lastIndex) this.applied();
+    this.#options.onTrimmed();
   }
 }
 

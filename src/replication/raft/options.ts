@@ -53,6 +53,8 @@ export interface OutgoingSnapshot {
   readonly message: Message;
   /** Size of the database file. */
   readonly totalBytes: number;
+  /** Disk space that the store built from the file will take, if that is known. */
+  readonly storeBytes?: number;
   /** Yields the file in chunks, interleaved with pauses. */
   readonly chunks: Generator<Uint8Array | Pause, void, undefined>;
 }

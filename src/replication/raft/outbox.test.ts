@@ -141,6 +141,7 @@ class Member {
       onSoftState: ignore,
       onTick: ignore,
       pauseAppends: ignore,
+      isLogFull: () => false,
       onSnapshot: ignore,
       install: async () => {},
       onRejected: () => assert.fail("rejected"),

@@ -46,6 +46,7 @@ function startFollower() {
     onSoftState: ignore,
     onTick: ignore,
     pauseAppends: (isPaused) => pauses.push(isPaused),
+    isLogFull: () => false,
     onSnapshot: ignore,
     install: async () => {},
     onRejected: () => assert.fail("rejected"),

@@ -34,6 +34,7 @@ import type { RaftEnvironment, RaftPeers } from "./options.ts";
 import { RaftLoop } from "./raft-loop.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "./receive-snapshot.ts";
 import { SnapshotSender } from "./send-snapshot.ts";
+import { SnapshotSpace } from "./snapshot-space.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 
 export interface RaftLogOptions extends RaftEnvironment {
@@ -48,6 +49,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   readonly reconfiguration: MemberChanges;
   /** Admits joining members. Undefined unless this member runs with `--initial-cluster-state auto`. */
   readonly admission: Admission | undefined;
+  readonly snapshotSpace: SnapshotSpace;
   readonly #options: RaftLogOptions;
   readonly #machine: StateMachine;
   readonly #listener: LogListener;
@@ -87,9 +89,11 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     this.#sender = new SnapshotSender({
       ...shared,
       open: (reader) => machine.snapshot(reader),
+      storeBytes: () => machine.storage.backend.sizes().inUseBytes,
       report: (to, ok) => loop.withNode(() => node.reportSnapshot(to, ok)),
     });
     this.#receiver = new SnapshotReceiver({ ...shared, loop, holdTrimmer: () => this.#trimmer.hold() });
+    this.snapshotSpace = new SnapshotSpace(options);
     this.#transfer = new LeaderTransfer({ ...shared, loop });
     this.#departure = new Departure({
       ...shared,
@@ -118,7 +122,10 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     };
     this.admission = auto && new Admission({ ...auto, leaderCalls });
     this.#reconciler = auto && new MembershipReconciler(auto);
-    options.diskSpace.subscribe({ onFull: () => void this.#transfer.onDiskFull(timeoutMs) });
+    options.diskSpace.subscribe({
+      onFull: () => void this.#transfer.onDiskFull(timeoutMs),
+      onMeasured: () => this.#trimmer.measured(),
+    });
     machine.attach(this);
   }
 
@@ -138,6 +145,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       onTick: () => this.#tick(),
       send: (messages) => this.#send(messages),
       pauseAppends: (isPaused) => (isPaused ? peers.pauseAppends() : peers.resumeAppends()),
+      isLogFull: () => this.isLogFull(),
       onSnapshot: ({ metadata }) => this.#receiver.accept(metadata),
       install: () => this.#install(),
       onFatal: (error) => this.#listener.failed(error),
@@ -146,12 +154,18 @@ export class RaftLog implements ReplicatedLog, EntrySource {
 
   #createTrimmer(): LogTrimmer {
     const { node, wal, logger, settings, diskSpace } = this.#options;
+    const { backend, compaction, writer } = this.#machine.storage;
     return new LogTrimmer({
       node,
       wal,
       settings,
-      backend: this.#machine.storage.backend,
+      backend,
+      compaction,
       logger,
+      diskSpace,
+      appliedIndex: () => this.#machine.appliedIndex,
+      flush: () => writer.flush(),
+      onTrimmed: () => this.#loop.throttleAppends(),
       retainedAfter: () => this.#retainedAfter,
       onFatal: (error) => {
         // Shutdown aborts the writes that wait for disk space.
@@ -219,9 +233,9 @@ export class RaftLog implements ReplicatedLog, EntrySource {
 
   readIndex(ready: () => void, failed: (error: EtcdError) => void): void {
     const { diskSpace, settings } = this.#options;
-    // A follower with a full WAL disk cannot catch up. Fail at once, so that the client retries elsewhere.
+    // A follower without disk space cannot catch up. Fail at once, so that the client retries elsewhere.
     const isStuck = diskSpace.isFull && !this.isLeader && this.stalledMs > electionTimeoutMs(settings);
-    if (isStuck) failed(errors.unhealthy());
+    if (isStuck || this.snapshotSpace.problem !== undefined) failed(errors.unhealthy());
     else if (this.#isStopped || this.#isRemoved) failed(errors.stopped());
     else this.#reads.add(ready, failed);
   }
@@ -342,7 +356,12 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   }
 
   entriesApplied(index: RaftIndex): void {
+    this.#trimmer.applied();
     this.#loop.applied(index);
+  }
+
+  isLogFull(): boolean {
+    return this.#trimmer.isOverBudget;
   }
 
   entriesWritten(index: RaftIndex): void {
@@ -412,6 +431,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     if (lostBefore !== undefined) this.#listener.proposalsLost(lostBefore);
     this.reconfiguration.retry();
     this.#reconciler?.tick();
+    this.snapshotSpace.tick();
     this.#walStall.tick(nowMs);
   }
 
@@ -421,6 +441,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     return this.#machine.commitRestore(() => {
       this.#trimmer = this.#createTrimmer();
       this.#receiver.installed();
+      this.snapshotSpace.installed();
     });
   }
 }

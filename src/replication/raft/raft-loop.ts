@@ -37,6 +37,8 @@ export interface RaftLoopOptions {
   readonly send: (messages: readonly Message[]) => void;
   /** While `isPaused`, the state machine cannot keep up, and the leader's appends should not be read. */
   readonly pauseAppends: (isPaused: boolean) => void;
+  /** Whether the WAL must be trimmed before it takes more entries. */
+  readonly isLogFull: () => boolean;
   /** Called before the snapshot record of a leader's snapshot is written to the WAL. */
   readonly onSnapshot: (snapshot: Snapshot) => void;
   /**
@@ -45,6 +47,9 @@ export interface RaftLoopOptions {
   readonly install: (snapshot: Snapshot) => Promise<void>;
   readonly onFatal: (error: Error) => void;
 }
+
+/** Received entries of this size are processed at once. */
+const receivedBytesMax = 512 * 1024;
 
 export class RaftLoop {
   readonly staleness: Staleness;
@@ -65,6 +70,7 @@ export class RaftLoop {
    */
   #installing = false;
   #durableToken = 0;
+  #receivedBytes = 0;
   #isStoreFull = false;
   #areAppendsPaused = false;
 
@@ -123,6 +129,9 @@ export class RaftLoop {
       node.step(message);
       this.#outbox.received(message);
     });
+    // One iteration can read many megabytes from a socket before `throttleAppends` would see any of them.
+    for (const { data } of message.entries) this.#receivedBytes += data.length;
+    if (this.#receivedBytes >= receivedBytesMax) this.process();
   }
 
   /** Reports that messages to member `id` were lost. */
@@ -185,12 +194,13 @@ export class RaftLoop {
       return;
     }
     this.#processing = true;
+    this.#receivedBytes = 0;
     try {
       do {
         this.#needsRerun = false;
         while (!this.#stopped && this.#options.node.hasReady()) this.#handleReady();
       } while (this.#needsRerun);
-      this.#throttleAppends();
+      this.throttleAppends();
     } catch (error) {
       this.#fail(error);
     } finally {
@@ -201,17 +211,17 @@ export class RaftLoop {
   /** Reports whether the state machine waits for its backend. */
   setStoreFull(isFull: boolean): void {
     this.#isStoreFull = isFull;
-    this.#throttleAppends();
+    this.throttleAppends();
   }
 
   /**
    * Makes the leader wait for this member's state machine. Only committed entries count, because committing or
    * replacing uncommitted ones may take further appends.
    */
-  #throttleAppends(): void {
-    const { node, pauseAppends, proposalBytesMax = windowBytesMax } = this.#options;
+  throttleAppends(): void {
+    const { node, pauseAppends, isLogFull, proposalBytesMax = windowBytesMax } = this.#options;
     const backlogBytesMax = this.#areAppendsPaused ? proposalBytesMax / 2 : proposalBytesMax;
-    const shouldPause = this.#isStoreFull || node.backlogBytes > backlogBytesMax;
+    const shouldPause = this.#isStoreFull || node.backlogBytes > backlogBytesMax || isLogFull();
     if (shouldPause === this.#areAppendsPaused) return;
     this.#areAppendsPaused = shouldPause;
     pauseAppends(shouldPause);

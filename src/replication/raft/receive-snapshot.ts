@@ -17,7 +17,7 @@ import type { RaftLoop } from "./raft-loop.ts";
 export interface IncomingSnapshot {
   /** Raft's MsgSnap. */
   readonly message: Message;
-  /** Opens the database file. It is complete, and its checksum, if any, has been verified. */
+  /** Opens the database file, which may still be arriving (see `DatabaseFile.finish`). */
   open(): Promise<DatabaseFile>;
 }
 

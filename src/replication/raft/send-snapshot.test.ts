@@ -14,6 +14,7 @@ it("backs off exponentially when snapshots to a member keep failing", async () =
     clock,
     logger: silentLogger,
     open: () => Promise.reject(new Error("no space left")),
+    storeBytes: () => 0,
     peers: { sendSnapshot: () => {} },
     // Raft requests the next attempt as soon as a failure is reported.
     report: () => {

@@ -14,6 +14,8 @@ import type { RaftPeers } from "./options.ts";
 
 export interface SnapshotSenderOptions {
   readonly open: (reader: SnapshotReader) => Promise<DatabaseSnapshot>;
+  /** The disk space in use by the current store. */
+  readonly storeBytes: () => number;
   readonly peers: Pick<RaftPeers, "sendSnapshot">;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -26,6 +28,8 @@ export interface SnapshotSenderOptions {
  */
 const reportDelayMs = 1_000;
 const reportDelayMaxMs = 30_000;
+/** Preparing a snapshot scans the store. The delay is at least this many times as long as that took. */
+const idleFactor = 10;
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -45,7 +49,7 @@ export class SnapshotSender {
   }
 
   async #send(message: Message): Promise<void> {
-    const { open, peers, logger, clock } = this.#options;
+    const { open, storeBytes, peers, logger, clock } = this.#options;
     const startMs = clock.monotonicMs();
     const reader = { isCancelled: () => false, onAborted: () => {}, keepsLeaseTimes: true };
     let snapshot: DatabaseSnapshot;
@@ -63,23 +67,24 @@ export class SnapshotSender {
     const metadata = { index: position.appliedIndex, term: position.appliedTerm, confState };
     const fields = { to: formatId(message.to), bytes: totalBytes, "snapshot-index": metadata.index };
     logger.info("sending merged snapshot", fields);
+    const prepareMs = clock.monotonicMs() - startMs;
     const merged = { ...message, snapshot: { metadata, data: raftData } };
     // An aborted snapshot throws on its next chunk, which ends the transfer.
-    peers.sendSnapshot({ message: merged, totalBytes, chunks }, (ok) => {
+    peers.sendSnapshot({ message: merged, totalBytes, storeBytes: storeBytes(), chunks }, (ok) => {
       close();
       const took = formatGoDuration(clock.monotonicMs() - startMs);
       if (ok) logger.info("sent merged snapshot", { ...fields, took });
       else logger.warn("failed to send snapshot", { ...fields, took });
-      this.#report(message.to, ok);
+      this.#report(message.to, ok, prepareMs);
     });
   }
 
-  #report(to: MemberId, ok: boolean): void {
+  #report(to: MemberId, ok: boolean, prepareMs = 0): void {
     const { clock, report } = this.#options;
     const failures = ok ? 0 : (this.#failures.get(to) ?? 0) + 1;
     this.#failures.set(to, failures);
+    const delayMs = Math.min(reportDelayMs * 2 ** (failures - 2), reportDelayMaxMs);
     if (failures < 2) report(to, ok);
-    else
-      clock.after(Math.min(reportDelayMs * 2 ** (failures - 2), reportDelayMaxMs), () => report(to, false));
+    else clock.after(Math.max(delayMs, idleFactor * prepareMs), () => report(to, false));
   }
 }

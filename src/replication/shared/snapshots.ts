@@ -1,6 +1,6 @@
 /** The snapshots of a shared log. The leader uploads them and trims the log, and a member without data starts from the newest. */
 
-import type { DatabaseFile } from "../../bbolt/database-file.ts";
+import { receiveDatabase, type TemporaryDatabase } from "../../bbolt/receive-database.ts";
 import { noBytes } from "../../codec/raftpb/message.ts";
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -122,17 +122,9 @@ export class SnapshotUploader {
   }
 }
 
-/** A temporary file that receives a snapshot. */
-export interface DownloadFile {
-  write(bytes: Uint8Array): Promise<void>;
-  /** Call after the last write. */
-  commit(): Promise<void>;
-  openDatabase(): Promise<DatabaseFile>;
-  remove(): Promise<void>;
-}
-
 export interface DownloadOptions extends NextStoreOptions {
-  readonly createFile: (index: RaftIndex) => Promise<DownloadFile>;
+  readonly createFile: (index: RaftIndex) => Promise<TemporaryDatabase>;
+  readonly clock: Clock;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -141,16 +133,15 @@ export interface DownloadOptions extends NextStoreOptions {
  * @throws LogStoreError, an error of the disk, or the signal's abort reason.
  */
 export async function downloadSnapshot(snapshot: StoredSnapshot, options: DownloadOptions): Promise<void> {
-  const { createFile, logger, signal } = options;
+  const { createFile, clock, logger, signal } = options;
   const { position } = snapshot;
   const fields = { "snapshot-index": position.index, "total-bytes": snapshot.bytes };
   const report = progressReporter(options);
   logger.info("loading snapshot from the shared log", fields);
-  const file = await createFile(position.index);
-  try {
+  async function* chunks(): AsyncGenerator<Uint8Array> {
     let bytes = 0;
     for await (const part of snapshot.parts()) {
-      await file.write(verifyChecksum(part, `snapshot ${position.index}`));
+      yield verifyChecksum(part, `snapshot ${position.index}`);
       bytes += part.length;
       report("downloading snapshot", {
         ...fields,
@@ -158,17 +149,16 @@ export async function downloadSnapshot(snapshot: StoredSnapshot, options: Downlo
         percent: Math.floor((100 * bytes) / snapshot.bytes),
       });
     }
-    await file.commit();
-    await fillNextStore(options, {
+  }
+  await receiveDatabase(chunks(), { clock, createFile: () => createFile(position.index) }, (open) =>
+    fillNextStore(options, {
       metadata: position,
       data: noBytes,
-      open: () => file.openDatabase(),
+      open,
       onProgress: (versions, bytes) => report("importing snapshot", { ...fields, versions, bytes }),
-    });
-    signal?.throwIfAborted();
-  } finally {
-    await file.remove();
-  }
+    }),
+  );
+  signal?.throwIfAborted();
 }
 
 /** Returns a function that logs at most one message per second, and throws the signal's reason once it is aborted. */

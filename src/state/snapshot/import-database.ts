@@ -70,6 +70,7 @@ export async function importDatabase(
   for (const row of options.rows ?? []) await writer.addRow(row);
   const keys = buckets.get(keyBucket);
   if (keys !== undefined) await importVersions(file, keys, writer);
+  await file.finish();
   const { bumpRevision = 0 } = options;
   if (bumpRevision > 0) {
     // After a revision jump, the compact revision is far above the latest row.

@@ -19,7 +19,7 @@ export interface SnapshotFile extends Pick<ImportOptions, "onProgress"> {
   readonly metadata: LogPosition & { readonly confState?: ConfState };
   /** The data of Raft's snapshot. May be empty. */
   readonly data: Uint8Array;
-  /** Opens the database file. It is complete, and its checksum, if any, has been verified. */
+  /** Opens the database file, which may still be arriving (see `DatabaseFile.finish`). */
   open(): Promise<DatabaseFile>;
 }
 

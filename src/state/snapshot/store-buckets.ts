@@ -162,6 +162,7 @@ function packedBucket(name: string, packed: PackedRows): BucketSource {
 function historyBucket(backend: SnapshotBackend, revision: Revision): BucketSource {
   return {
     name: keyBucket,
+    isLast: true,
     sizes: () => {
       const ahead = backend.prefetchHistory?.("sizes");
       return historyPages(revision, ahead, (after) => backend.historySizes(after, sizesRows), sizeOf);

@@ -27,7 +27,7 @@ function setUp() {
     return { removed: 1 };
   };
   const runner = new CompactionRunner({
-    backend: { position, compact } as unknown as Backend,
+    backend: { position, compact, sizes: () => ({ totalBytes: 0 }) } as unknown as Backend,
     store: store as unknown as KeyValueStore,
     clock,
     logger: silentLogger,

@@ -57,6 +57,7 @@ export class CompactionRunner {
   /** Interrupts the sleep between two batches. */
   #wakeUp: (() => void) | undefined;
   #running: Promise<void> | undefined;
+  #startBytes = 0;
   #waiting = false;
   /** The compaction that corruption has stopped. The next compaction tries again. */
   #failed: { readonly revision: Revision; readonly error: Error } | undefined;
@@ -67,6 +68,11 @@ export class CompactionRunner {
 
   constructor(options: CompactionRunnerOptions) {
     this.#options = options;
+  }
+
+  /** By how much the database has grown since the running compaction started; 0 if none is running. */
+  get growthBytes(): number {
+    return this.#running ? this.#options.backend.sizes().totalBytes - this.#startBytes : 0;
   }
 
   /** Resolves when the versions superseded at or before `revision` have been durably removed. */
@@ -168,6 +174,7 @@ export class CompactionRunner {
   async #run(revision: Revision): Promise<void> {
     const { backend, clock, logger, onFinished, onFatal, isOffline } = this.#options;
     const startMs = clock.monotonicMs();
+    this.#startBytes = backend.sizes().totalBytes;
     try {
       await this.#options.before?.(revision, this.#abort);
       const { removed } = await backend.compact(revision, this.#abort, this.#pace());

@@ -128,6 +128,18 @@ describe("DiskSpaceMonitor", () => {
     assert.equal(monitor.isFull, false);
   });
 
+  it("lets it start and resume with a few megabytes, however large the disk is", async () => {
+    const { clock, disk, monitor } = await startMonitor((before) => {
+      before.othersBytes = 1019 * MiB;
+    });
+    assert.equal(monitor.isFull, false);
+    disk.othersBytes = 1024 * MiB;
+    await monitor.whenFull(full);
+    disk.othersBytes = 1019 * MiB;
+    await clock.advance(2_000);
+    assert.equal(monitor.isFull, false);
+  });
+
   it("makes the store leave space for the WAL", async () => {
     const { clock, disk, monitor } = await startMonitor();
     assert.equal(monitor.waitForWalHeadroom(500 * MiB), undefined);

@@ -33,7 +33,9 @@ export interface DataDisk {
   shrinkReserve(toBytes: number): Promise<void>;
 }
 
-export interface DiskFullListener {
+export interface DiskSpaceListener {
+  /** Called after each measurement of the free space. */
+  onMeasured?(): void;
   /** Called when a disk becomes full. */
   onFull?(): void;
   /** Frees disk space, and resolves to whether any was freed. Called repeatedly while a disk is full. */
@@ -45,6 +47,8 @@ const firstPollDelayMs = 5_000;
 const pollIntervalMs = 10_000;
 /** Free space needed to start: SQLite creates one or two files when it opens a store. */
 const startBytes = 1024 * 1024;
+/** Free space from which a member without a reserve accepts writes again. */
+const resumeBytes = 4 * 1024 * 1024;
 const fullPollIntervalMs = 2_000;
 /** Poll interval while space is being reclaimed, so that writes resume as soon as possible. */
 const reclaimPollIntervalMs = 50;
@@ -69,13 +73,14 @@ export class DiskSpaceMonitor {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #disks: readonly MonitoredDisk[];
-  readonly #listeners: DiskFullListener[] = [];
+  readonly #listeners: DiskSpaceListener[] = [];
   #isFull = false;
   #timer: Timer | undefined;
   /** Callbacks that wake the writers waiting to retry. */
   readonly #waits = new Set<() => void>();
   readonly #signal = { aborted: false };
 
+  /** The first of `disks` holds the store, and the last holds the WAL. */
   constructor(clock: Clock, logger: Logger, disks: readonly DataDisk[]) {
     this.#clock = clock;
     this.#logger = logger;
@@ -88,7 +93,7 @@ export class DiskSpaceMonitor {
   }
 
   /** Adds a listener. The monitor is created before its listeners, because opening the store needs it. */
-  subscribe(listener: DiskFullListener): void {
+  subscribe(listener: DiskSpaceListener): void {
     this.#listeners.push(listener);
   }
 
@@ -102,13 +107,19 @@ export class DiskSpaceMonitor {
     return this.#disks.flatMap(({ disk: { dir }, space }) => (space ? [{ dir, space }] : []));
   }
 
+  /** The free space for the store and for the WAL at the last measurement; Infinity if it is unknown. */
+  get freeBytes(): { readonly store: number; readonly wal: number } {
+    const on = (index: number) => this.#disks.at(index)?.space?.availableBytes ?? Number.POSITIVE_INFINITY;
+    return { store: on(0), wal: on(-1) };
+  }
+
   /**
    * Checks the disks and releases their reserves if the store might otherwise fail to open. Then polls until
    * `stop` is called.
    */
   async start(): Promise<void> {
     if (this.#disks.length === 0) return;
-    await this.#measure();
+    await this.measure();
     for (const { disk, space } of this.#disks) {
       if (space === undefined) continue;
       if (space.availableBytes >= (await neededToStart(disk))) continue;
@@ -220,13 +231,18 @@ export class DiskSpaceMonitor {
   async #poll(): Promise<boolean> {
     // The disk may become full during the awaits below.
     const wasFull = this.#isFull;
-    await this.#measure();
+    await this.measure();
     const hasSpace = await this.#createReserves();
     if (!wasFull) return false;
-    if (!hasSpace) return (await Promise.all(this.#listeners.map((each) => each.reclaim?.()))).includes(true);
+    if (!hasSpace) return this.reclaim();
     this.#isFull = false;
     this.#logger.info("disk space recovered; accepting writes", { dirs: this.#dirs });
     return false;
+  }
+
+  /** Frees what the member does not need. Resolves to whether any space was freed. */
+  async reclaim(): Promise<boolean> {
+    return (await Promise.all(this.#listeners.map((each) => each.reclaim?.()))).includes(true);
   }
 
   /**
@@ -242,7 +258,8 @@ export class DiskSpaceMonitor {
         if (isReserveIntact(disk, reserved)) continue;
         if (space !== undefined && space.availableBytes < 2 * disk.reserveBytes) {
           // On a disk that never had space for a reserve, the member continues without one.
-          if (reserved === undefined && space.availableBytes >= disk.reserveBytes / 2) continue;
+          if (reserved === undefined && space.availableBytes >= Math.min(disk.reserveBytes / 2, resumeBytes))
+            continue;
           return false;
         }
         if (!(await disk.createReserve(this.#signal))) return false;
@@ -255,7 +272,8 @@ export class DiskSpaceMonitor {
     return true;
   }
 
-  async #measure(): Promise<void> {
+  /** Measures the free space now. Never rejects. */
+  async measure(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     for (const monitored of this.#disks) {
       const { disk } = monitored;
@@ -273,6 +291,7 @@ export class DiskSpaceMonitor {
         });
       }
     }
+    for (const listener of this.#listeners) listener.onMeasured?.();
   }
 
   #warn(message: string, { dir }: DataDisk, error: Error): void {
@@ -289,7 +308,7 @@ const isLow = ({ availableBytes, totalBytes }: DiskSpace): boolean =>
 async function neededToStart(disk: DataDisk): Promise<number> {
   const reserved = await disk.reservedBytes();
   // A new member on a shared disk accepts writes for as long as possible.
-  if (reserved === undefined) return disk.reserveBytes / 8;
+  if (reserved === undefined) return Math.min(disk.reserveBytes / 8, startBytes);
   // A released reserve means that the disk was full before, so the remaining space may be all that is left
   // for deletions and compactions.
   return isReserveIntact(disk, reserved) ? disk.reserveBytes / 4 : 2 * disk.reserveBytes;

@@ -46,7 +46,7 @@ export class MemberProcess {
     mkdirSync(dir, { recursive: true });
   }
 
-  start(flags: readonly string[]): void {
+  start(flags: readonly string[], env: Readonly<Record<string, string>> = {}): void {
     const log = openSync(this.#logFile, "a");
     const own = [
       `--name=${this.name}`,
@@ -59,7 +59,7 @@ export class MemberProcess {
     const command = this.#binary === undefined ? [process.execPath, ...deno, defaultMain] : [this.#binary];
     const child = spawn(command[0] as string, [...command.slice(1), ...own, ...flags], {
       stdio: ["ignore", log, log],
-      env: cleanEnvironment(),
+      env: { ...cleanEnvironment(), ...env },
     });
     closeSync(log);
     killOnExit(child);

@@ -5,6 +5,7 @@ import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { corruptionTrials } from "./corruption-trials.ts";
+import { diskBudgetTrials } from "./disk-budget-trials.ts";
 import { fullDiskTrials } from "./full-disk-trials.ts";
 import { killTrials } from "./kill-trials.ts";
 import { readOnlyTrials } from "./read-only-trials.ts";
@@ -15,6 +16,7 @@ const { options, binary, dir } = setUpSuite(
   "crash",
   {
     only: { type: "string", default: "kill,damage,sweep" },
+    match: { type: "string", default: "" },
     kills: { type: "string", default: "100" },
     "sweep-step": { type: "string", default: "64" },
     damages: { type: "string", default: "60" },
@@ -23,8 +25,9 @@ const { options, binary, dir } = setUpSuite(
     "lease-restart": { type: "string", default: "bounded" },
     flag: { type: "string", multiple: true, default: [] },
   },
-  `  --only LIST     any of kill,damage,sweep,stall,full,read-only (default: the first three; stall needs Linux and strace, full and
-                  read-only need root on Linux, to mount disks)
+  `  --only LIST     any of kill,damage,sweep,stall,full,budget,read-only (default: the first three; stall needs Linux and strace, and
+                  the last three need root on Linux, to mount disks)
+  --match REGEXP  only the checks with a matching name
   --kills N       number of kills (default 100)
   --damages N     trials per kind of corruption (default 60)
   --sweep-step N  corrupt every Nth byte of a standalone store, one at a time (default 64)
@@ -47,7 +50,7 @@ const common = {
 } as const;
 console.log(`seed ${seed}`);
 
-const report = new Report();
+const report = new Report({ filter: new RegExp(options.match) });
 if (parts.includes("kill")) {
   const kills = Number(options.kills);
   await report.check(
@@ -75,6 +78,7 @@ if (parts.includes("damage")) {
 }
 if (parts.includes("stall")) await stallTrials({ ...common, random: random.fork(), report });
 if (parts.includes("full")) await fullDiskTrials(report, common);
+if (parts.includes("budget")) await diskBudgetTrials(report, common);
 if (parts.includes("read-only")) await readOnlyTrials(report, common);
 if (parts.includes("sweep")) {
   const step = Number(options["sweep-step"]);

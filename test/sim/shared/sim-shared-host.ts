@@ -1,5 +1,6 @@
 /** The steps of embed/shared-host.ts, on a simulated data directory. */
 import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
+import type { TemporaryDatabase } from "../../../src/bbolt/receive-database.ts";
 import type { ClusterId, Term } from "../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
@@ -9,7 +10,6 @@ import {
   type LostState,
   type RestartError,
 } from "../../../src/replication/shared/restart-error.ts";
-import type { DownloadFile } from "../../../src/replication/shared/snapshots.ts";
 import type { RaftServerOptions } from "../../../src/server/raft-server.ts";
 import { createSharedServer, type SharedServer } from "../../../src/server/shared-server.ts";
 import type { SimMember } from "../world/sim-member.ts";
@@ -108,7 +108,7 @@ export class SimSharedHost {
   }
 }
 
-async function createFile(): Promise<DownloadFile> {
+async function createFile(): Promise<TemporaryDatabase> {
   const disk = new FaultDisk();
   const parts: Uint8Array[] = [];
   return {

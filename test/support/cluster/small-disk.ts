@@ -1,7 +1,7 @@
-/** A size-limited tmpfs for disk-full tests. Mounting it requires root on Linux. */
+/** A small tmpfs, or ext4 on a loop device, for disk-full tests. Mounting it requires root on Linux. */
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, renameSync, rmSync } from "node:fs";
-import { open, rm, truncate } from "node:fs/promises";
+import { open, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { mustExec } from "../exec.ts";
 
@@ -20,9 +20,16 @@ export class SmallDisk {
   }
 
   /** Rejects with the output of `mount` if mounting is not permitted. */
-  static async mount(dir: string, sizeBytes: number): Promise<SmallDisk> {
+  static async mount(dir: string, sizeBytes: number, type: "tmpfs" | "ext4" = "tmpfs"): Promise<SmallDisk> {
     mkdirSync(dir, { recursive: true });
-    await mustExec("mount", ["-t", "tmpfs", "-o", `size=${sizeBytes},mode=0700`, "tmpfs", dir]);
+    if (type === "tmpfs") {
+      await mustExec("mount", ["-t", "tmpfs", "-o", `size=${sizeBytes},mode=0700`, "tmpfs", dir]);
+    } else {
+      const image = `${dir}.img`;
+      // Without blocks reserved for root, which would hide a full disk from a server that runs as root.
+      await mustExec("mkfs.ext4", ["-q", "-m", "0", image, `${sizeBytes / 1024}k`]);
+      await mustExec("mount", ["-o", "loop", image, dir]).finally(() => rm(image));
+    }
     return new SmallDisk(dir);
   }
 
@@ -42,11 +49,20 @@ export class SmallDisk {
     } finally {
       await file.close();
     }
-    await truncate(ballast, Math.max(0, writtenBytes - leftBytes));
+    await truncate(ballast, Math.max(0, Math.floor(writtenBytes - leftBytes)));
   }
 
-  async free(): Promise<void> {
-    await rm(join(this.#dir, ballastName), { force: true });
+  /** Frees `bytes` of what `fill` has taken, or all of it. */
+  async free(bytes?: number): Promise<void> {
+    const ballast = join(this.#dir, ballastName);
+    if (bytes === undefined) await rm(ballast, { force: true });
+    else await truncate(ballast, Math.ceil((await stat(ballast)).size - bytes));
+  }
+
+  /** Unmounts the disk, which must no longer be in use, and drops its contents. */
+  async discard(): Promise<void> {
+    await mustExec("umount", [this.#dir]);
+    process.removeListener("exit", this.#onExit);
   }
 
   /** Unmounts the disk and leaves its contents in the directory. The disk must no longer be in use. */
@@ -54,8 +70,7 @@ export class SmallDisk {
     await this.free();
     const copy = `${this.#dir}.copy`;
     cpSync(this.#dir, copy, { recursive: true });
-    await mustExec("umount", [this.#dir]);
-    process.removeListener("exit", this.#onExit);
+    await this.discard();
     rmSync(this.#dir, { recursive: true });
     renameSync(copy, this.#dir);
   }

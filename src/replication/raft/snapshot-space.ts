@@ -1,0 +1,95 @@
+/** Decides whether a leader's snapshot fits on the disk beside the current store, before it is transferred. */
+import { isStoreFull } from "../../backend/errors.ts";
+import { humanBytes } from "../../lib/human-bytes.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import type { RaftEnvironment } from "./options.ts";
+
+/** Space that a snapshot leaves for the WAL and SQLite's own files. */
+const spareBytes = 1024 * 1024;
+const logIntervalMs = 10 * 60_000;
+/** How long a failed attempt overrides the estimate. The time doubles with each failure, because each costs a transfer. */
+const distrustMsMin = 60_000;
+const distrustMsMax = 6 * 3_600_000;
+
+export interface SnapshotSpaceOptions
+  extends Pick<RaftEnvironment, "clock" | "logger" | "metrics" | "diskSpace"> {
+  readonly node: Pick<RawNode, "commitIndex">;
+}
+
+export class SnapshotSpace {
+  readonly #options: SnapshotSpaceOptions;
+  #shortage: { readonly message: string; readonly commitIndex: number } | undefined;
+  #logAtMs = 0;
+  /** The snapshot that was admitted last. */
+  #attempt = { bytes: 1, freeBytes: 0 };
+  /** Set after a snapshot has filled the disk: the factor by which its estimate was at least too low. */
+  #distrust: { readonly factor: number; readonly untilMs: number; readonly forMs: number } | undefined;
+
+  constructor(options: SnapshotSpaceOptions) {
+    this.#options = options;
+  }
+
+  /** Set while this member cannot catch up for lack of disk space. */
+  get problem(): string | undefined {
+    return this.#shortage?.message;
+  }
+
+  /** Resolves to whether a snapshot that needs about `bytes` fits, if necessary after freeing unneeded space. Never rejects. */
+  async admit(bytes: number): Promise<boolean> {
+    const { diskSpace, clock } = this.#options;
+    const distrust = this.#distrust;
+    const factor = distrust !== undefined && clock.monotonicMs() < distrust.untilMs ? distrust.factor : 1;
+    const neededBytes = Math.ceil(bytes * factor) + spareBytes;
+    await diskSpace.measure();
+    if (diskSpace.freeBytes.store < neededBytes && (await diskSpace.reclaim())) await diskSpace.measure();
+    const freeBytes = diskSpace.freeBytes.store;
+    if (freeBytes < neededBytes) {
+      this.#report(neededBytes, freeBytes);
+      return false;
+    }
+    this.#attempt = { bytes: Math.max(bytes, 1), freeBytes };
+    this.#clear();
+    return true;
+  }
+
+  /** Call when an admitted snapshot could not be installed. */
+  failed(error: unknown): void {
+    const { code } = error as { code?: unknown };
+    const { bytes, freeBytes } = this.#attempt;
+    if (!(isStoreFull(error) || code === "ENOSPC" || code === "EDQUOT") || !Number.isFinite(freeBytes))
+      return;
+    const forMs = Math.min(2 * (this.#distrust?.forMs ?? distrustMsMin / 2), distrustMsMax);
+    const factor = (1.1 * freeBytes) / bytes;
+    this.#distrust = { factor, forMs, untilMs: this.#options.clock.monotonicMs() + forMs };
+    this.#report(Math.ceil(bytes * factor) + spareBytes, freeBytes);
+  }
+
+  /** Call when a snapshot has been installed. */
+  installed(): void {
+    this.#distrust = undefined;
+    this.#logAtMs = 0;
+  }
+
+  /** Call on every tick. Another leader may still have the entries that this member lacks. */
+  tick(): void {
+    if (this.#shortage && this.#options.node.commitIndex > this.#shortage.commitIndex) this.#clear();
+  }
+
+  #clear(): void {
+    this.#shortage = undefined;
+    this.#options.metrics.snapshotMissingBytes.set(0);
+  }
+
+  #report(neededBytes: number, freeBytes: number): void {
+    const { clock, logger, metrics, node } = this.#options;
+    const message =
+      `not enough disk space for the leader's snapshot: ${humanBytes(neededBytes)} are needed and ` +
+      `${humanBytes(freeBytes)} are free; free disk space, or compact and defragment the leader`;
+    this.#shortage = { message, commitIndex: node.commitIndex };
+    metrics.snapshotMissingBytes.set(neededBytes - freeBytes);
+    if (clock.monotonicMs() < this.#logAtMs) return;
+    this.#logAtMs = clock.monotonicMs() + logIntervalMs;
+    const fields = { error: message, "needed-bytes": neededBytes, "available-bytes": freeBytes };
+    logger.error("cannot catch up with the leader", fields);
+  }
+}
