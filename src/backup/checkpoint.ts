@@ -6,6 +6,15 @@ import { linkFromJson, linkToJson, type TimelineLink } from "./timeline-file.ts"
 
 export const checkpointFileName = "backup-checkpoint";
 
+/** How far a chain has been read back, so that a restart or a new leader does not download it again. */
+export interface VerifiedFiles {
+  /** The names of the snapshot and of the last verified file, which may be the snapshot. */
+  readonly snapshot: string;
+  readonly last: string;
+  /** The total size of these files and those between them. */
+  readonly bytes: number;
+}
+
 export interface Checkpoint {
   /** The latest known timeline, and the highest index that its writer may have uploaded to it by then. */
   readonly written?: TimelineLink | undefined;
@@ -15,20 +24,28 @@ export interface Checkpoint {
   readonly isFromPeer?: boolean | undefined;
   /** Set by `utl restore`: the end of the restored history. */
   readonly restoredFrom?: TimelineLink | undefined;
+  readonly verified?: VerifiedFiles | undefined;
 }
 
-export const encodeCheckpoint = ({ written, parent, isFromPeer, restoredFrom }: Checkpoint): string =>
-  `${JSON.stringify({ written: linkToJson(written), parent: linkToJson(parent), isFromPeer, restoredFrom: linkToJson(restoredFrom) })}\n`;
+export const encodeCheckpoint = ({
+  written,
+  parent,
+  isFromPeer,
+  restoredFrom,
+  verified,
+}: Checkpoint): string =>
+  `${JSON.stringify({ written: linkToJson(written), parent: linkToJson(parent), isFromPeer, restoredFrom: linkToJson(restoredFrom), verified })}\n`;
 
 /** Returns an empty checkpoint if `text` is invalid. */
 export function decodeCheckpoint(text: string): Checkpoint {
   try {
-    const { written, parent, isFromPeer, restoredFrom } = JSON.parse(text);
+    const { written, parent, isFromPeer, restoredFrom, verified } = JSON.parse(text);
     return {
       written: linkFromJson(written),
       parent: linkFromJson(parent),
       isFromPeer: isFromPeer === true,
       restoredFrom: linkFromJson(restoredFrom),
+      verified: typeof verified?.last === "string" ? verified : undefined,
     };
   } catch {
     return {};

@@ -6,7 +6,7 @@ import { readEntriesFile } from "../entries-file.ts";
 import { sourcesAfter } from "../histories.ts";
 import { planRestore } from "../plan-restore.ts";
 import { logFiles, verifyFile } from "../read-files.ts";
-import { type BackupContent, BackupTargetError } from "../target.ts";
+import { type BackupContent, BackupTargetError, type ListOptions } from "../target.ts";
 import { MemoryTarget } from "../testing/memory-target.ts";
 import { TestMember } from "./testing/test-member.ts";
 
@@ -35,8 +35,25 @@ class FaultyTarget extends MemoryTarget {
   }
 
   readonly unreadable = new Set<string>();
+  /** The snapshots and entries files that were read, the number of requests other than uploads, and of listed files. */
+  traffic = { read: [] as string[], requests: 0, listed: 0 };
+
+  override async *scan(prefix: string, { startAfter = "" }: ListOptions = {}) {
+    this.traffic.requests++;
+    for await (const page of super.scan(prefix)) {
+      this.traffic.listed += page.filter(({ name }) => name > startAfter).length;
+      yield page;
+    }
+  }
+
+  override has(name: string): Promise<boolean> {
+    this.traffic.requests++;
+    return super.has(name);
+  }
 
   override async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
+    this.traffic.requests++;
+    if (!name.endsWith(".json")) this.traffic.read.push(name);
     if (this.unreadable.has(name)) throw new BackupTargetError(`${name}: permission denied`);
     yield* super.read(name);
   }
@@ -260,7 +277,7 @@ describe("BackupWriter", () => {
     await member.writer.stop();
     const fresh = await TestMember.start(target, { salt: "b", clock: member.clock });
     await fresh.startWriter();
-    await fresh.advance(1000);
+    await fresh.advance(2000);
     const warnings = [member, fresh].map(({ logger }) =>
       logger.lines.filter(({ level }) => level === "warn"),
     );
@@ -447,11 +464,10 @@ describe("BackupWriter", () => {
     });
   }
 
-  it("replaces a truncated snapshot long before its next scheduled read", async () => {
+  it("replaces a snapshot that is truncated after it was verified", async () => {
     const target = new FaultyTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ delayMs: 1000 });
-    // With this much data, the chain is read only every 10 seconds.
     for (let written = 0; written < 5; written++) {
       await member.advance(500);
       await member.write(1, 500_000);
@@ -526,16 +542,18 @@ describe("BackupWriter", () => {
         for (const restarts of [false, true]) {
           const target = new FaultyTarget();
           const member = await TestMember.start(target);
+          // A listing does not show this fault, and a verified file is not read again. The next snapshot replaces it.
+          const settings = { delayMs: 1000, ...(fault === "unreadable" && { snapshotIntervalMs: 10_000 }) };
           for (let run = 0; run < 3; run++) {
             if (run > 0) await member.writer.stop();
             await member.write(2);
-            await member.startWriter({ delayMs: 1000 });
+            await member.startWriter(settings);
             await member.advance(2000);
           }
           if (restarts) await member.writer.stop();
           const name = [...target.files.keys()].filter((file) => file.includes(kind)).at(at)!;
           inject(target, name);
-          if (restarts) await member.startWriter({ delayMs: 1000 });
+          if (restarts) await member.startWriter(settings);
           await member.advance(5000);
           await member.write(1);
           await member.advance(2000);
@@ -550,6 +568,64 @@ describe("BackupWriter", () => {
       });
     }
   }
+
+  it("reads each file back once, across restarts and leader changes", async () => {
+    const target = new FaultyTarget();
+    const first = await TestMember.start(target);
+    const second = await TestMember.start(target, { clock: first.clock });
+    Object.assign(second, { memberId: "2", isLeaderReady: false, peers: [first] });
+    await second.startWriter({ delayMs: 1000 });
+    /** A new leader reads the last entries file again, to recognize its history. */
+    const fingerprints: string[] = [];
+    const names = () => [...target.files.keys()].filter((name) => !name.endsWith(".json"));
+    for (const leader of [first, first, second]) {
+      fingerprints.push(...names().slice(-1));
+      if (leader === first) await first.startWriter({ delayMs: 1000 });
+      else second.isLeaderReady = true;
+      for (let written = 0; written < 3; written++) {
+        for (const member of [first, second]) await member.write(1);
+        await leader.advance(2000);
+      }
+      await leader.advance(6000);
+      await leader.writer.stop();
+    }
+    assert.equal(names().length, 10);
+    // The first entries file precedes the snapshot.
+    assert.deepEqual(target.traffic.read.sort(), [...names().sort().slice(1), ...fingerprints].sort());
+  });
+
+  it("replaces an entries file that is corrupt when it is read back", async () => {
+    const target = new FaultyTarget();
+    const member = await TestMember.start(target);
+    await member.startWriter({ delayMs: 1000 });
+    await member.advance(2000);
+    const set = target.files.set.bind(target.files);
+    target.files.set = (name, bytes) => set(name, name.includes("/entries-") ? bytes.fill(0, 20, 30) : bytes);
+    await member.write(1);
+    await member.advance(5000);
+    assert.equal(member.metric("etclite_backup_snapshots_total"), 2);
+  });
+
+  it("makes few requests while idle, and stays confirmed", async () => {
+    const target = new FaultyTarget();
+    const member = await TestMember.start(target);
+    await member.startWriter({ snapshotIntervalMs: 86_400_000 });
+    await member.advance(2000);
+    for (let written = 0; written < 40; written++) {
+      await member.write(1);
+      await member.clock.advance(10_000);
+      await member.advance(500);
+    }
+    await member.clock.advance(3_000_000);
+    target.traffic = { read: [], requests: 0, listed: 0 };
+    for (let minute = 0; minute < 60; minute++) {
+      await member.clock.advance(60_000);
+      assert.equal(member.ageSeconds, 0);
+    }
+    const { read, requests, listed } = target.traffic;
+    assert.deepEqual(read, []);
+    assert.ok(requests <= 30 && listed <= 200, JSON.stringify(target.traffic));
+  });
 
   it("lets the age grow while an idle cluster's snapshot is gone or its target is unreachable", async () => {
     for (const isReachable of [true, false]) {

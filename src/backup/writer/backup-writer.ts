@@ -5,7 +5,7 @@
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { BackupProgress } from "../../server/server-options.ts";
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from "../checkpoint.ts";
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type VerifiedFiles } from "../checkpoint.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
 import { type FoundParent, findParent } from "./find-parent.ts";
@@ -133,11 +133,15 @@ export class BackupWriter {
   #poll(): void {
     if (this.#isStopping) return;
     this.#recordApplied();
-    const chain = this.#timeline?.chain;
-    if (chain !== undefined) this.#timeline?.monitor.poll(chain);
+    this.#pollMonitor();
     this.#round ??= this.#runRound().finally(() => {
       this.#round = undefined;
     });
+  }
+
+  #pollMonitor(): void {
+    const chain = this.#timeline?.chain;
+    if (chain !== undefined) this.#timeline?.monitor.poll(chain);
   }
 
   #recordApplied(): void {
@@ -164,8 +168,10 @@ export class BackupWriter {
     } catch (error) {
       if (!this.#isStopping) this.#failures.failed(error);
     }
-    // Also after a failure: the target may be full.
-    if (!this.#isStopping) this.#housekeeper.poll(this.#timeline);
+    if (this.#isStopping) return;
+    this.#pollMonitor();
+    // Also after a failure: the target may be full. Not during a check, whose result may call for another run.
+    if (!this.#timeline?.monitor.isChecking) this.#housekeeper.poll(this.#timeline);
   }
 
   /** Keeps the checkpoint current, because the leader may be gone when this member needs it. Never rejects. */
@@ -185,9 +191,11 @@ export class BackupWriter {
     const own = this.#checkpoint;
     const latest = peers.reduce((best, peer) => (indexOf(peer) > indexOf(best) ? peer : best), own);
     const isLater = latest.written?.timeline !== own.written?.timeline;
-    if (!isLater || this.#isStopping || this.#timeline !== undefined) return false;
-    await this.#saveCheckpoint({ ...latest, isFromPeer: true });
-    return true;
+    if (this.#isStopping || this.#timeline !== undefined) return false;
+    const { verified } = peers.find(({ written }) => written?.timeline === own.written?.timeline) ?? own;
+    if (isLater) await this.#saveCheckpoint({ ...latest, isFromPeer: true });
+    else if (verified?.last !== own.verified?.last) await this.#saveCheckpoint({ ...own, verified });
+    return isLater;
   }
 
   async #backUp(): Promise<void> {
@@ -225,7 +233,10 @@ export class BackupWriter {
       deps,
       points: this.#points,
       restoredFrom: found?.restoredFrom ?? this.#checkpoint.restoredFrom,
-      saveCheckpoint: (checkpoint: Checkpoint) => this.#saveCheckpoint(checkpoint),
+      saveCheckpoint: (checkpoint: Checkpoint) =>
+        this.#saveCheckpoint({ ...checkpoint, verified: this.#checkpoint.verified }),
+      verifiedFiles: () => this.#checkpoint.verified,
+      saveVerified: (verified: VerifiedFiles) => this.#saveCheckpoint({ ...this.#checkpoint, verified }),
       onStall: (error: Error) => this.#failures.failed(error),
       onBacklog: () => deps.clock.nextTurn(() => this.#poll()),
     };

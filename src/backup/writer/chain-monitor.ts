@@ -1,7 +1,9 @@
 /** Checks in the background that the target still holds everything that the latest recovery point depends on. */
-import type { RecoveryPoint } from "../names.ts";
+import type { VerifiedFiles } from "../checkpoint.ts";
+import { parseName, type RecoveryPoint } from "../names.ts";
 import {
   BadFileError,
+  type LogFile,
   type LogSource,
   logFiles,
   type SnapshotFile,
@@ -25,158 +27,203 @@ export interface BrokenChain {
   readonly restorable: RecoveryPoint | undefined;
 }
 
-/** Cost budgets per `--backup-delay`: a larger chain is checked less often. */
-const listedFilesPerPeriod = 200;
-const readFilesPerPeriod = 4;
-const readBytesPerPeriod = 256 * 1024;
+export interface MonitorContext {
+  readonly deps: BackupDependencies;
+  /** What this member or an earlier leader has read back. It may describe another chain. */
+  readonly verifiedFiles: () => VerifiedFiles | undefined;
+  /** Never rejects. */
+  readonly saveVerified: (verified: VerifiedFiles) => Promise<void>;
+}
+
+/** The period of the checks is `--backup-delay`. While the chain does not change, it grows to this fraction of that time. */
+const idleFraction = 0.1;
+const idlePeriodMaxMs = 300_000;
+/** A listing costs about 350 bytes per file, so a longer chain is listed less often. */
+const listedFilesPerPeriod = 10;
 const periodsMin = 3;
 
 /**
- * Three checks of increasing cost: the snapshot exists (every period), all files are listed, and all checksums match. The last one
- * also runs at once for every new or inherited snapshot, and when a listing shows that a file has changed its size.
+ * Three checks: the snapshot exists (every period), each new file is read back once, and a listing shows that the files that
+ * were read still exist with the same total size. They are read again only if it does not. Other damage to them lasts until
+ * the next snapshot replaces the chain.
  */
 export class ChainMonitor {
-  readonly #deps: BackupDependencies;
+  readonly #context: MonitorContext;
   readonly #signal: AbortSignal;
   readonly #onBroken: (broken: BrokenChain) => void;
-  readonly #periodMs: number;
+  readonly #delayMs: number;
   /** Monotonic milliseconds. */
   #confirmedMs: number;
-  #probeAtMs = 0;
-  #listAtMs = 0;
-  #readAtMs = 0;
+  #overdueAtMs: number;
+  #changedMs = 0;
+  #probedMs = Number.NEGATIVE_INFINITY;
+  #walkedMs = Number.NEGATIVE_INFINITY;
+  #listedMs = Number.NEGATIVE_INFINITY;
+  #listedFiles = 0;
   #isProbing = false;
   #isWalking = false;
-  #snapshot: SnapshotFile | undefined;
-  #verified: SnapshotFile | undefined;
-  /** The result of the last complete walk. */
-  #previous: Walked | undefined;
+  #chain: Chain | undefined;
+  /** The chain of the last walk that found nothing wrong. */
+  #intact: Chain | undefined;
 
-  constructor(deps: BackupDependencies, signal: AbortSignal, onBroken: (broken: BrokenChain) => void) {
-    this.#deps = deps;
+  constructor(context: MonitorContext, signal: AbortSignal, onBroken: (broken: BrokenChain) => void) {
+    this.#context = context;
     this.#signal = signal;
     this.#onBroken = onBroken;
-    this.#periodMs = Math.max(deps.settings.delayMs, 1000);
-    this.#confirmedMs = deps.clock.monotonicMs();
+    this.#delayMs = Math.max(context.deps.settings.delayMs, 1000);
+    this.#confirmedMs = context.deps.clock.monotonicMs();
+    this.#overdueAtMs = this.#confirmedMs + periodsMin * this.#delayMs;
   }
 
   /** The latest snapshot whose chain was read completely and has not been found broken since. */
   get verified(): SnapshotFile | undefined {
-    return this.#verified;
+    return this.#intact?.snapshot;
+  }
+
+  get isChecking(): boolean {
+    return this.#isWalking;
   }
 
   /** Milliseconds since the target last confirmed the chain; 0 while the confirmations arrive on time. */
   get unconfirmedMs(): number {
-    const ms = this.#deps.clock.monotonicMs() - this.#confirmedMs;
-    return ms > periodsMin * this.#periodMs ? ms : 0;
+    const nowMs = this.#context.deps.clock.monotonicMs();
+    return nowMs > this.#overdueAtMs ? nowMs - this.#confirmedMs : 0;
   }
 
   /** Starts the checks that are due, and does not wait for them. */
   poll(chain: Chain): void {
-    const nowMs = this.#deps.clock.monotonicMs();
-    if (chain.snapshot !== this.#snapshot) {
-      this.#snapshot = chain.snapshot;
-      this.#confirmedMs = nowMs;
-      this.#readAtMs = this.#listAtMs = 0;
+    const nowMs = this.#context.deps.clock.monotonicMs();
+    const isNew = chain.snapshot !== this.#chain?.snapshot;
+    if (isNew || chain.to.index !== this.#chain?.to.index) this.#changedMs = nowMs;
+    this.#chain = chain;
+    if (isNew) {
+      this.#confirm();
+      this.#walkedMs = this.#listedMs = Number.NEGATIVE_INFINITY;
     }
-    if (!this.#isProbing && nowMs >= this.#probeAtMs) void this.#probe(chain.snapshot);
-    if (!this.#isWalking && nowMs >= this.#listAtMs) void this.#walk(chain, nowMs >= this.#readAtMs);
+    const periodMs = this.#periodMs;
+    if (!this.#isProbing && nowMs >= this.#probedMs + periodMs) void this.#probe(chain.snapshot);
+    if (this.#isWalking || nowMs < this.#walkedMs + periodsMin * this.#delayMs) return;
+    const listsAll =
+      nowMs >= this.#listedMs + Math.max(periodsMin, this.#listedFiles / listedFilesPerPeriod) * periodMs;
+    if (listsAll || chain.to.index !== this.#intact?.to.index) void this.#walk(chain, listsAll);
+  }
+
+  get #periodMs(): number {
+    const idleMs = this.#context.deps.clock.monotonicMs() - this.#changedMs;
+    return Math.max(this.#delayMs, Math.min(idleFraction * idleMs, idlePeriodMaxMs));
+  }
+
+  #confirm(): void {
+    this.#confirmedMs = this.#context.deps.clock.monotonicMs();
+    // The period may grow until the next probe.
+    this.#overdueAtMs = this.#confirmedMs + this.#periodMs / (1 - idleFraction) + 2 * this.#delayMs;
   }
 
   async #probe(snapshot: SnapshotFile): Promise<void> {
-    const { target, clock } = this.#deps;
+    const { target, clock } = this.#context.deps;
     this.#isProbing = true;
     // While the target is unreachable, `unconfirmedMs` grows.
     const exists = await target.has(snapshot.name).catch(() => undefined);
     this.#isProbing = false;
-    this.#probeAtMs = clock.monotonicMs() + this.#periodMs;
-    if (exists) this.#confirmedMs = clock.monotonicMs();
+    this.#probedMs = clock.monotonicMs();
+    if (exists) this.#confirm();
     if (exists === false)
       this.#report({ snapshot, reason: `${snapshot.name} is missing`, restorable: undefined });
   }
 
-  async #walk(chain: Chain, readsContent: boolean): Promise<void> {
+  async #walk(chain: Chain, listsAll: boolean): Promise<void> {
+    const { deps, verifiedFiles, saveVerified } = this.#context;
     const { snapshot } = chain;
-    const walked: Walked = { snapshot, files: 0, bytes: 0, restorable: undefined, isResized: false };
+    const known = verifiedFiles();
+    const walked: Walked = {
+      verified: known?.snapshot === snapshot.name ? known : undefined,
+      restorable: undefined,
+    };
+    const walk = async () => {
+      if (listsAll) await this.#checkListing(chain, walked);
+      await this.#readNewFiles(chain, walked);
+    };
     this.#isWalking = true;
     try {
-      let bad = await this.#findBadFile(chain, readsContent, walked);
-      if (bad === undefined && walked.isResized && !readsContent)
-        bad = await this.#findBadFile(chain, true, walked);
-      if (bad === undefined) this.#previous = walked;
-      if (bad !== undefined) this.#report({ snapshot, reason: bad.message, restorable: walked.restorable });
-      else if (readsContent) {
-        this.#verified = snapshot;
-        const periods = walked.files / readFilesPerPeriod + walked.bytes / readBytesPerPeriod;
-        if (snapshot === this.#snapshot) this.#readAtMs = this.#after(periods);
-      }
+      const bad = await tryRead(deps.target, walk, this.#signal);
+      if (bad === undefined) this.#intact = chain;
+      else this.#report({ snapshot, reason: bad.message, restorable: walked.restorable });
+      if (listsAll && snapshot === this.#chain?.snapshot) this.#listedMs = deps.clock.monotonicMs();
     } catch {
-      // The target is unreachable or the writer has stopped. The walk is repeated.
+      // The target is unreachable or the writer has stopped. The next walk continues from here.
     }
-    if (snapshot === this.#snapshot) this.#listAtMs = this.#after(walked.files / listedFilesPerPeriod);
+    if (walked.verified !== undefined && walked.verified !== known) void saveVerified(walked.verified);
+    if (snapshot === this.#chain?.snapshot) this.#walkedMs = deps.clock.monotonicMs();
     this.#isWalking = false;
   }
 
-  #after(periods: number): number {
-    return this.#deps.clock.monotonicMs() + Math.max(periodsMin, periods) * this.#periodMs;
+  /** Discards `walked.verified` if the size of those files has changed. @throws BadFileError if a file is missing. */
+  async #checkListing({ snapshot, sources, to }: Chain, walked: Walked): Promise<void> {
+    const { target } = this.#context.deps;
+    const { verified } = walked;
+    const timelines = new Set([snapshot.timeline]);
+    let bytes = await this.#sizeOf(snapshot);
+    let verifiedBytes = verified?.last === snapshot.name ? bytes : undefined;
+    walked.restorable = verified && snapshot;
+    this.#listedFiles = 0;
+    for await (const file of logFiles(target, sources, snapshot.index, to.index)) {
+      this.#signal.throwIfAborted();
+      timelines.add(file.timeline);
+      bytes += file.bytes;
+      this.#listedFiles++;
+      if (verified !== undefined && verifiedBytes === undefined) walked.restorable = file;
+      if (file.name === verified?.last) verifiedBytes = bytes;
+    }
+    if (verifiedBytes !== verified?.bytes) walked.verified = walked.restorable = undefined;
+    // Without its metadata, a timeline is cut off from its history.
+    for (const timeline of timelines) await this.#check(() => readTimelineFile(target, timeline));
   }
 
-  async #findBadFile(
-    { snapshot, sources, to }: Chain,
-    readsContent: boolean,
-    walked: Walked,
-  ): Promise<BadFileError | undefined> {
-    const { target } = this.#deps;
-    const signal = this.#signal;
-    const check = async (read: () => Promise<unknown>) => {
-      signal.throwIfAborted();
-      const result = await tryRead(target, read, signal);
-      if (result instanceof BadFileError) throw result;
+  /** Reads the files after `walked.verified`, and advances it. @throws BadFileError */
+  async #readNewFiles({ snapshot, sources, to }: Chain, walked: Walked): Promise<void> {
+    const { target } = this.#context.deps;
+    const verify = async (file: SnapshotFile | LogFile, bytes: number) => {
+      await this.#check(() => verifyFile(target, file, this.#signal));
+      walked.verified = {
+        snapshot: snapshot.name,
+        last: file.name,
+        bytes: (walked.verified?.bytes ?? 0) + bytes,
+      };
+      walked.restorable = file;
     };
-    const previous = this.#previous?.snapshot === snapshot ? this.#previous : undefined;
-    const compareSizes = () => {
-      if (walked.files === previous?.files && walked.bytes !== previous.bytes) walked.isResized = true;
-    };
-    const walk = async () => {
-      // Opening the snapshot detects that it was archived or made unreadable.
-      if (readsContent) await check(() => verifyFile(target, snapshot, signal));
-      else await check(() => readFirstChunk(target.read(snapshot.name), snapshot.name));
-      Object.assign(walked, { files: 0, bytes: 0, restorable: snapshot });
-      for await (const page of target.scan(snapshot.name)) walked.bytes += page[0]?.bytes ?? 0;
-      compareSizes();
-      const timelines = new Set([snapshot.timeline]);
-      for await (const file of logFiles(target, sources, snapshot.index, to.index)) {
-        signal.throwIfAborted();
-        timelines.add(file.timeline);
-        if (readsContent || file.bytes === 0) await check(() => verifyFile(target, file));
-        walked.files++;
-        walked.bytes += file.bytes;
-        walked.restorable = file;
-        compareSizes();
-      }
-      // Without its metadata, a timeline is cut off from its history.
-      for (const timeline of timelines) await check(() => readTimelineFile(target, timeline));
-      return undefined;
-    };
-    return tryRead(target, walk, signal);
+    if (walked.verified === undefined) await verify(snapshot, await this.#sizeOf(snapshot));
+    const name = parseName(walked.verified!.last);
+    const last = name?.kind === "entries" ? name : snapshot;
+    walked.restorable = last;
+    const unread = sources
+      .filter(({ through }) => through > last.index)
+      .map((source) =>
+        last !== snapshot && source.timeline === last.timeline
+          ? { ...source, startIndex: last.index + 1 }
+          : source,
+      );
+    for await (const file of logFiles(target, unread, last.index, to.index)) await verify(file, file.bytes);
+  }
+
+  async #sizeOf({ name }: SnapshotFile): Promise<number> {
+    for await (const [file] of this.#context.deps.target.scan(name))
+      if (file !== undefined) return file.bytes;
+    return 0;
+  }
+
+  async #check(read: () => Promise<unknown>): Promise<void> {
+    this.#signal.throwIfAborted();
+    const result = await tryRead(this.#context.deps.target, read, this.#signal);
+    if (result instanceof BadFileError) throw result;
   }
 
   #report(broken: BrokenChain): void {
-    if (broken.snapshot === this.#verified) this.#verified = undefined;
+    if (broken.snapshot === this.verified) this.#intact = undefined;
     if (!this.#signal.aborted) this.#onBroken(broken);
   }
 }
 
 interface Walked {
-  readonly snapshot: SnapshotFile;
-  /** The files that the previous walk listed have a different total size now. */
-  isResized: boolean;
-  files: number;
-  bytes: number;
+  verified: VerifiedFiles | undefined;
   restorable: RecoveryPoint | undefined;
-}
-
-async function readFirstChunk(chunks: AsyncIterable<Uint8Array>, name: string): Promise<void> {
-  for await (const chunk of chunks) if (chunk.length > 0) return;
-  throw new Error(`${name} is empty`);
 }

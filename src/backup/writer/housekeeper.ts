@@ -8,6 +8,8 @@ import { expiredFiles } from "./retention.ts";
 import type { TimelineWriter } from "./timeline-writer.ts";
 
 const intervalMs = 3_600_000;
+/** A run lists the complete target. A larger one is listed less often, but at least once per snapshot interval. */
+const listedFilesPerInterval = 500;
 /** An incomplete upload of this age has been abandoned. */
 const unfinishedMs = 24 * 3_600_000;
 /** The pause after a run, as a multiple of that run's duration. It is capped at `intervalMs`. */
@@ -26,6 +28,8 @@ export class Housekeeper {
   #running: AbortController | undefined;
   #dueMs = 0;
   #pauseUntilMs = 0;
+  /** The number of entries files in the latest listing. */
+  #listedFiles = 0;
   #lastVerified: string | undefined;
   /** By the ID of each history's tip, as of the previous run. */
   #observed = new Map<string, Observation>();
@@ -34,7 +38,7 @@ export class Housekeeper {
     this.#deps = deps;
   }
 
-  /** Starts a run hourly and after each verified snapshot. `writer` is undefined if no timeline could be started. */
+  /** Starts a run after each verified snapshot, and hourly for a small backup. `writer` is undefined if no timeline could be started. */
   poll(writer: TimelineWriter | undefined): void {
     const nowMs = this.#deps.clock.monotonicMs();
     const verified = writer?.monitor.verified?.name;
@@ -52,7 +56,7 @@ export class Housekeeper {
 
   /** Never rejects: a target may allow uploads and forbid deletions. */
   async #run(writer: TimelineWriter | undefined, signal: AbortSignal): Promise<void> {
-    const { target, clock, logger } = this.#deps;
+    const { target, clock, logger, settings } = this.#deps;
     const startMs = clock.monotonicMs();
     const warn = (error: Error) => {
       if (!signal.aborted)
@@ -61,7 +65,10 @@ export class Housekeeper {
     await this.#applyRetention(writer, signal).catch(warn);
     if (!signal.aborted) await target.removeUnfinished(unfinishedMs).catch(warn);
     const endMs = clock.monotonicMs();
-    this.#dueMs = signal.aborted ? 0 : endMs + intervalMs;
+    const budgetMs = (this.#listedFiles / listedFilesPerInterval) * intervalMs;
+    this.#dueMs = signal.aborted
+      ? 0
+      : endMs + Math.max(intervalMs, Math.min(budgetMs, settings.snapshotIntervalMs));
     this.#pauseUntilMs = endMs + Math.min(pauseFactor * (endMs - startMs), intervalMs);
     this.#running = undefined;
   }
@@ -71,6 +78,8 @@ export class Housekeeper {
     const { target, settings, clock } = this.#deps;
     const tipIds = [writer?.tipId];
     const catalog = await readCatalog(target, { skipSizes: true, signal });
+    const segments = [...catalog.timelines.values()].flatMap((timeline) => timeline.segments);
+    this.#listedFiles = segments.reduce((sum, { files }) => sum + files, 0);
     // The writer may have started a child timeline during the listing.
     tipIds.push(writer?.tipId);
     const history = tipIds.map((id) => ownHistory(catalog, id)).findLast(Boolean);

@@ -6,8 +6,7 @@ import { formatName, type RecoveryPoint, timelineId } from "../names.ts";
 import type { LogSource, SnapshotFile } from "../read-files.ts";
 import type { BackupContent } from "../target.ts";
 import { encodeTimelineFile, type TimelineInfo, type TimelineLink } from "../timeline-file.ts";
-import { type BrokenChain, type Chain, ChainMonitor } from "./chain-monitor.ts";
-import type { BackupDependencies } from "./dependencies.ts";
+import { type BrokenChain, type Chain, ChainMonitor, type MonitorContext } from "./chain-monitor.ts";
 import type { FoundParent } from "./find-parent.ts";
 import { EntriesGatherer } from "./gather-entries.ts";
 import type { RecoveryPointIndex } from "./recovery-points.ts";
@@ -23,8 +22,7 @@ const fingerprintEntries = 16;
 /** The delay before the second replacement snapshot in a row. It doubles, because a target may make every file unreadable. */
 const replacementDelayMs = 5000;
 
-export interface WriterContext {
-  readonly deps: BackupDependencies;
+export interface WriterContext extends MonitorContext {
   readonly points: RecoveryPointIndex;
   readonly restoredFrom: TimelineLink | undefined;
   /** Never rejects. */
@@ -70,7 +68,7 @@ export class TimelineWriter {
 
   private constructor(context: WriterContext, found: FoundParent | undefined) {
     this.#context = context;
-    this.monitor = new ChainMonitor(context.deps, this.#stop.signal, (broken) => this.#onBroken(broken));
+    this.monitor = new ChainMonitor(context, this.#stop.signal, (broken) => this.#onBroken(broken));
     this.#timeline = this.#newTimeline(found?.parent, found?.grandparent, typeof found?.resume === "string");
   }
 

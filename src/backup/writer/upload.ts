@@ -4,9 +4,9 @@ import { type BackupContent, type BackupTarget, BackupTargetError, NameTakenErro
 
 /** Base timeout for an upload that makes no progress. */
 const baseTimeoutMs = 60_000;
-/** The timeout is extended by the time needed to drain this many buffered bytes at the slowest rate. */
+/** The timeout is extended by the time needed to drain this many buffered bytes at the slowest rate: a share of 256 kbit/s. */
 const bufferedBytesMax = 64 * 1024 * 1024;
-const slowestBytesPerSecond = 64 * 1024;
+const slowestBytesPerSecond = 8 * 1024;
 
 /** An uploaded file no longer exists, so the entries after it cannot be restored. */
 export class FileGoneError extends Error {
