@@ -12,6 +12,7 @@ import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.t
 import { acknowledgeSelf } from "./commit.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
 import { hup } from "./election.ts";
+import { receivingFromLeader } from "./follower/follower.ts";
 import { finishLogRead } from "./leader/catch-up.ts";
 import { reportSnapshot, reportUnreachable } from "./leader/leader.ts";
 import { appendProposals, checkConfChange, type ProposalRejection } from "./leader/propose.ts";
@@ -83,6 +84,18 @@ export class RawNode {
   /** Index of the last entry known to be locally durable. */
   get stableIndex(): RaftIndex {
     return this.raft.log.stable;
+  }
+  /**
+   * On a leader, the last entry that is durable on enough followers to form a quorum without it. The local stable index stands
+   * in for a follower that is not being streamed to, and for the result if there is no such quorum.
+   */
+  get followersIndex(): RaftIndex {
+    const { id, log, tracker } = this.raft;
+    const index = tracker.quorumOf((member) => {
+      const { state, match } = tracker.progress.get(member)!;
+      return member === id ? 0 : state === "replicate" ? match : log.stable;
+    });
+    return (index || log.stable) as RaftIndex;
   }
   /** The current configuration. */
   get confState(): ConfState {
@@ -247,6 +260,14 @@ export class RawNode {
    */
   transferLeader(target: MemberId): void {
     step(this.raft, createMessage({ type: MessageType.transferLeader, from: target }));
+  }
+
+  /** Reports that part of a large message or of a snapshot has arrived from member `id`, which is therefore alive. */
+  reportReceiving(id: MemberId): void {
+    const { raft } = this;
+    const progress = raft.tracker.progress.get(id);
+    if (raft.role === "leader" && progress !== undefined) progress.recentActive = true;
+    else if (raft.role === "follower" && raft.leader === id) receivingFromLeader(raft);
   }
 
   /** Reports that a message to member `id` could not be delivered. */

@@ -74,7 +74,7 @@ const bugScenarios: Record<string, { scenario: BugScenario; property: RegExp }> 
   },
   "commits of earlier terms by counting replicas": {
     scenario: {
-      from: 102,
+      from: 179,
       size: 5,
       faultMs: 200,
       nodeClass: bugs.CommitsOldTerms,

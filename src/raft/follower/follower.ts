@@ -49,6 +49,16 @@ export function recordLeaderContact(raft: Raft, message: Message): void {
   raft.leader = message.from;
 }
 
+/**
+ * Treats the leader's partly received message or snapshot as a heartbeat if the heartbeats are late. On a slow link, they wait
+ * behind that data for longer than an election timeout.
+ */
+export function receivingFromLeader(raft: Raft): void {
+  if (raft.electionElapsed < raft.config.electionTicks / 4) return;
+  raft.electionElapsed = 0;
+  raft.send({ type: MessageType.heartbeatResp, to: raft.leader });
+}
+
 function forwardToLeader(raft: Raft, message: Message): void {
   if (raft.leader !== noMember) raft.forward(message);
 }

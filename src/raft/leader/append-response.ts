@@ -38,7 +38,8 @@ function handleSuccess(raft: Raft, message: Message, progress: Progress): void {
   // A duplicate acknowledgment still ends a probe: the follower is responsive, so streaming can resume.
   if (!progress.acknowledge(index) && !(progress.match === index && progress.state === "probe")) return;
   if (progress.state === "probe") {
-    progress.becomeReplicate();
+    // Otherwise the entries up to the probe may still be on their way.
+    if (progress.next === index + 1) progress.becomeReplicate();
   } else if (progress.state === "replicate") {
     progress.inflights.freeTo(index);
   } else if (progress.match + 1 >= log.first) {
@@ -47,6 +48,7 @@ function handleSuccess(raft: Raft, message: Message, progress: Progress): void {
     progress.becomeProbe();
     progress.becomeReplicate();
   }
+  if (index >= log.committed) progress.inflights.rampBytes = Number.POSITIVE_INFINITY;
   maybeCommit(raft);
   raft.appendsPending = true;
   finishTransfer(raft, message.from, progress);

@@ -27,13 +27,12 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
   const after = (progress.next - 1) as RaftIndex;
   if (!config.readsDurableLog || after === progress.unreadableAfter) return false;
   if (progress.state !== "replicate" && after < catchUpFloor(raft)) return false;
-  if (isWindowFull(raft, progress)) {
-    if (!progress.appendPending) return true;
-    // If the whole window was lost, only the response to an empty append frees it. That append needs the term at `after`.
-    if (progress.lastRead?.index === after) {
-      send(raft, to, progress, progress.lastRead.term, noEntries);
-      return true;
-    }
+  const isFull = isWindowFull(raft, progress);
+  if (isFull && !progress.appendPending) return true;
+  // A probe is empty, and so is the append whose response frees a window that was lost. Both need the term at `after`.
+  if ((isFull || progress.state === "probe") && progress.lastRead?.index === after) {
+    send(raft, to, progress, progress.lastRead.term, noEntries);
+    return true;
   }
   if (!progress.isReading && progress.recentActive) {
     progress.isReading = true;
@@ -42,7 +41,7 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
       to,
       after,
       last: { index, term: log.term(index)! },
-      bytesMax: config.maxMessageBytes,
+      bytesMax: progress.appendBytes(config.maxMessageBytes),
     });
   }
   return true;
@@ -59,9 +58,10 @@ export function finishLogRead(raft: Raft, { to, after }: LogRead, result: LogRea
   if (raft.role !== "leader" || progress === undefined) return;
   progress.isReading = false;
   raft.appendsPending = true;
+  const canStream = progress.state === "replicate" && !progress.paused && !isWindowFull(raft, progress);
   if (result === undefined) {
     progress.unreadableAfter = after;
-  } else if (progress.next !== after + 1 || progress.isPaused || isWindowFull(raft, progress)) {
+  } else if (progress.next !== after + 1 || !canStream) {
     progress.lastRead = { index: after, term: result.prevTerm };
   } else {
     progress.lastRead = { index: after + result.entries.length, term: result.entries.at(-1)!.term };

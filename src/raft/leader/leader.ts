@@ -49,10 +49,13 @@ function handleHeartbeatResponse(raft: Raft, message: Message, progress: Progres
   if (latestRead !== undefined) confirmReads(raft, message.from, latestRead);
 }
 
-/** Switches the member to probing, because the entries streamed to it were probably lost. */
+/**
+ * Stops streaming to the member and probes for the last entry sent. The lost message may have been on another connection than
+ * the entries, so they are resent only if the member rejects the probe.
+ */
 export function reportUnreachable(raft: Raft, id: MemberId): void {
   const progress = raft.tracker.progress.get(id);
-  if (raft.role === "leader" && progress?.state === "replicate") progress.becomeProbe();
+  if (raft.role === "leader" && progress?.state === "replicate") progress.becomeProbe(progress.next - 1);
 }
 
 /** Records whether a snapshot was delivered. In either case, appends are paused until the member responds. */

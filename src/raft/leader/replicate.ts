@@ -13,6 +13,10 @@ import type { Progress } from "../tracker/progress.ts";
 import { catchUp } from "./catch-up.ts";
 import { heartbeatContext } from "./read-index.ts";
 
+/** A probe is repeated on every heartbeat response and may be rejected, so it is sent empty if its entries are larger than this. */
+const probeBytesMax = 256;
+const emptySlice = { entries: noEntries, bytes: 0 };
+
 /** Generates all pending messages. */
 export function replicate(raft: Raft): void {
   if (raft.readRoundPending) broadcastHeartbeat(raft);
@@ -59,9 +63,11 @@ function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
     if (!catchUp(raft, to, progress)) sendSnapshot(raft, to, progress);
     return false;
   }
-  const slice = noEntriesToSend
-    ? { entries: noEntries, bytes: 0 }
-    : log.entriesFrom(progress.next, config.maxMessageBytes)!;
+  let slice = noEntriesToSend
+    ? emptySlice
+    : log.entriesFrom(progress.next, progress.appendBytes(config.maxMessageBytes))!;
+  // A probe is not merely shortened: with only the first bootstrap entry, a member could take itself for the sole voter.
+  if (progress.state === "probe" && slice.bytes > probeBytesMax) slice = emptySlice;
   raft.send({
     type: MessageType.app,
     to,

@@ -11,7 +11,14 @@ export interface InflightLimits {
   readonly maxBytes: number;
 }
 
+/** The window with which a follower starts to catch up: two seconds at 256 kbit/s. */
+const rampStartBytes = 64 * 1024;
+/** The window then grows by this fraction of the acknowledged bytes. A failure makes the leader resend at most the window. */
+const rampFraction = 1 / 8;
+
 export class Inflights {
+  /** A further limit on the bytes in flight, which adapts a catch-up to the link. Infinity once the follower has caught up. */
+  rampBytes = rampStartBytes;
   readonly #limits: InflightLimits;
   /** Parallel ring buffers with each message's last index and size. They grow on demand. */
   #indexes: number[] = [];
@@ -33,7 +40,8 @@ export class Inflights {
   }
 
   get full(): boolean {
-    return this.#count >= this.#limits.maxMessages || this.#bytes >= this.#limits.maxBytes;
+    const { maxMessages, maxBytes } = this.#limits;
+    return this.#count >= maxMessages || this.#bytes >= Math.min(maxBytes, this.rampBytes);
   }
 
   /**
@@ -52,13 +60,16 @@ export class Inflights {
   /** Frees the messages acknowledged up to `index`. */
   freeTo(index: number): void {
     while (this.#count > 0 && this.#indexes[this.#start]! <= index) {
-      this.#bytes -= this.#sizes[this.#start]!;
+      const bytes = this.#sizes[this.#start]!;
+      this.#bytes -= bytes;
+      this.rampBytes += bytes * rampFraction;
       this.#start = (this.#start + 1) % this.#indexes.length;
       this.#count--;
     }
   }
 
   reset(): void {
+    this.rampBytes = rampStartBytes;
     this.#start = 0;
     this.#count = 0;
     this.#bytes = 0;

@@ -2,7 +2,7 @@
  * The leader's view of one member's log (nextIndex and matchIndex in figure 2 of the Raft paper) and its
  * replication state:
  *
- *   probe      the match point is unknown; one append is sent per response
+ *   probe      the match point is unknown; one small append is sent per response
  *   replicate  entries are streamed without waiting for acknowledgments, within the in-flight window
  *   snapshot   the required entries are unavailable; no appends are sent until the snapshot succeeds or fails
  */
@@ -50,9 +50,8 @@ export class Progress {
     this.inflights = new Inflights(options.limits);
   }
 
-  /** Enters the probe state. If a snapshot was delivered, probing starts after it. */
-  becomeProbe(): void {
-    const delivered = this.state === "snapshot" ? this.pendingSnapshot : 0;
+  /** Enters the probe state. Probing starts after `delivered`, the last entry or snapshot that the member may have received. */
+  becomeProbe(delivered = this.pendingSnapshot): void {
     this.#enter("probe");
     this.next = Math.max(this.match, delivered) + 1;
     this.sentCommit = Math.min(this.sentCommit, this.next - 1);
@@ -85,6 +84,11 @@ export class Progress {
     } else {
       fail("raft: append sent to a member in the snapshot state");
     }
+  }
+
+  /** The size at which the next append is cut off. Two appends fit into the window, so that the link does not idle. */
+  appendBytes(maxMessageBytes: number): number {
+    return Math.min(maxMessageBytes, this.inflights.rampBytes / 2);
   }
 
   /** Whether sending `commit` could advance the member's commit index. */
