@@ -86,7 +86,8 @@ enable-grpc-gateway: true
 # Close a peer connection that receives no data for this long. At least 5s. (etclite only)
 raft-read-timeout: '5s'
 
-# Close a peer connection on which writes are blocked for this long. At least 5s. (etclite only)
+# Close a peer connection on which writes are blocked, if the peer is silent for this long. At least 5s. (etclite
+# only)
 raft-write-timeout: '5s'
 
 # Serve the web console at /console on the client HTTP listeners. (etclite only)

@@ -91,6 +91,7 @@ export class PeerPort {
         messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),
         streamBytes: 4 * Math.max(memoryBudgetOf(config).proposalBytes, config.maxRequestBytes),
         streamTimeoutMs: config.raftReadTimeoutMs,
+        linkHeartbeatMs: config.raftReadTimeoutMs / 3,
         streamStallTimeoutMs: config.raftWriteTimeoutMs,
       },
     });

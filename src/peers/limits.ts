@@ -5,7 +5,7 @@ export interface PeerLimits {
   /** Maximum messages and bytes queued per stream. Further messages are dropped and reported to Raft. */
   readonly streamMessages: number;
   readonly streamBytes: number;
-  /** Maximum messages (other than proposals) queued in a peer's pipeline, and maximum concurrent POSTs. */
+  /** Maximum messages (other than proposals and appends) queued in a peer's pipeline, and maximum concurrent POSTs. */
   readonly pipelineMessages: number;
   readonly pipelinePosts: number;
   /** Target size of a batch of messages encoded together; a larger message is not split. */
@@ -25,9 +25,9 @@ export interface PeerLimits {
   readonly remotes: number;
   /** A stream is closed if nothing is received for this long (`--raft-read-timeout`; etcd: 5 s). */
   readonly streamTimeoutMs: number;
-  /** A stream is closed if writes are blocked for this long (`--raft-write-timeout`; etcd: 5 s). */
+  /** A stream is closed if writes are blocked and the peer is silent for this long (`--raft-write-timeout`; etcd: 5 s). */
   readonly streamStallTimeoutMs: number;
-  /** Interval between link heartbeats on a stream. */
+  /** A link heartbeat is sent on a stream that was idle for this long: a third of the read timeout, as in etcd. */
   readonly linkHeartbeatMs: number;
   /** Initial and maximum backoff before a stream is redialed. The delay doubles on each attempt. */
   readonly redialMinMs: number;
@@ -40,6 +40,8 @@ export interface PeerLimits {
   readonly snapshotTimeoutMs: number;
   /** Interval between round-trip probes. Below `http.idleTimeoutMs`, or each probe would need a TLS handshake. */
   readonly probeIntervalMs: number;
+  /** The same for a peer that keeps the connection alive. Below `http.keepAliveTimeoutMs`. */
+  readonly keepAliveProbeIntervalMs: number;
   /** Delay before the first probe report, and interval between reports while probes fail. */
   readonly probeReportMs: number;
   /** How long a forwarded lease request waits for this member to catch up (etcd: 1 s). */
@@ -81,6 +83,7 @@ export const defaultPeerLimits: PeerLimits = {
   postTimeoutMs: 5_000,
   snapshotTimeoutMs: 300_000,
   probeIntervalMs: 3_500,
+  keepAliveProbeIntervalMs: 20_000,
   probeReportMs: 5_000,
   leaseWaitMs: 1_000,
   leaseRequests: 512,

@@ -29,6 +29,8 @@ export interface LocalRaftLog {
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<void>;
   /** If undefined, every snapshot is assumed to fit on the disk. */
   readonly snapshotSpace?: Pick<SnapshotSpace, "admit" | "failed" | "problem">;
+  /** Called when part of a large message or of a snapshot has arrived from the member `id`. */
+  reportReceiving?(id: MemberId): void;
   /** Called when a message to the member `id` was lost. */
   reportUnreachable(id: MemberId): void;
   isRemoved(id: MemberId): boolean;

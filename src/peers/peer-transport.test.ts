@@ -142,6 +142,35 @@ describe("members", () => {
     await stopAll([a, b]);
   });
 
+  it("keep appends in order in POST requests", async () => {
+    const a = await TestMember.start({ id: 1 });
+    const b = await TestMember.start({ id: 2 });
+    a.transport.add(peerOf(b));
+    a.transport.send([append(a, b, 1, 1, 2_000_000), append(a, b, 2, 1, 10), append(a, b, 3, 0, 0)]);
+    await until("all messages arrive", () => b.received.length === 3);
+    await stopAll([a, b]);
+    assert.deepEqual(
+      b.received.map(({ index }) => index),
+      [1, 2, 3],
+    );
+  });
+
+  it("report a peer from which a large message or a snapshot is arriving", async () => {
+    const senders: MemberId[] = [];
+    const members = await startMembers(2, { member: { reportReceiving: (id) => void senders.push(id) } });
+    const [a, b] = members as [TestMember, TestMember];
+    await untilConnected(members);
+    a.transport.send([heartbeat(a, b)]);
+    await until("the heartbeat arrives", () => b.received.length === 1);
+    const afterHeartbeat = new Set(senders.splice(0));
+    a.transport.send([append(a, b, 1, 1, 4_000_000)]);
+    await until("the append arrives", () => b.received.length === 2);
+    const afterAppend = new Set(senders.splice(0));
+    await a.sendSnapshot(snapshotMessage(a, b, 42), [new Uint8Array(4_000_000)]);
+    await stopAll(members);
+    assert.deepEqual([[...afterHeartbeat], [...afterAppend], [...new Set(senders)]], [[], [a.id], [a.id]]);
+  });
+
   it("reply to a member that they do not know yet", async () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });
@@ -258,9 +287,9 @@ describe("members", () => {
     await stopAll(members);
   });
 
-  it("close a stream whose writes stall", { timeout: 60_000 }, async () => {
+  it("close a stream whose writes stall while the peer is silent", { timeout: 60_000 }, async () => {
     // Only the stall can close a stream here, however slow the host is.
-    const limits = { streamStallTimeoutMs: 300, linkHeartbeatMs: 50, streamTimeoutMs: 60_000 };
+    const limits = { streamStallTimeoutMs: 300, linkHeartbeatMs: 60_000, streamTimeoutMs: 60_000 };
     const members = await startMembers(2, { limits });
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);

@@ -114,6 +114,7 @@ export class PeerTransport implements Peers {
       dialTimeoutMs,
       snapshots: { sending: 0 },
       onMessages: (messages) => this.#onMessages(messages),
+      onReceiving: (id) => this.reportReceiving(id),
       onUnreachable: (id) => this.#lost.add(id),
       onLocalRemoved: () => this.#onLocalRemoved(),
     };
@@ -341,6 +342,11 @@ export class PeerTransport implements Peers {
       return;
     }
     this.#log("added new remote peer", { "remote-peer-id": formatId(id), "remote-peer-urls": urls });
+  }
+
+  /** Reports that part of a large message or of a snapshot has arrived from member `id`. */
+  reportReceiving(id: MemberId): void {
+    if (!this.#isStopped) this.#member?.log.reportReceiving?.(id);
   }
 
   /** Delivers a validated message that arrived in a POST. */

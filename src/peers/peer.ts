@@ -36,6 +36,7 @@ export interface PeerEnvironment {
   /** The number of snapshots being sent. */
   readonly snapshots: { sending: number };
   readonly onMessages: (messages: readonly Message[]) => void;
+  readonly onReceiving: (id: MemberId) => void;
   readonly onUnreachable: (id: MemberId) => void;
   readonly onLocalRemoved: () => void;
 }
@@ -87,7 +88,13 @@ export class Peer {
     this.#pipeline = new Pipeline(shared);
     const writer = (type: StreamType) => new StreamWriter({ ...shared, type, localId: local.id });
     this.#writers = { append: writer("append"), message: writer("message") };
-    const reader = (type: StreamType) => new StreamReader({ ...shared, type, dialTimeoutMs, onMessages });
+    const onData = (isPartial: boolean) => {
+      this.#writers.append.peerIsAlive();
+      this.#writers.message.peerIsAlive();
+      if (isPartial) environment.onReceiving(id);
+    };
+    const reader = (type: StreamType) =>
+      new StreamReader({ ...shared, type, dialTimeoutMs, onMessages, onData });
     this.#readers = { append: reader("append"), message: reader("message") };
     this.#snapshots = new SnapshotUploader(shared);
     this.#prober = new Prober(shared);

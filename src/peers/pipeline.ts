@@ -19,6 +19,9 @@ import type { UrlPicker } from "./url-picker.ts";
 
 export const pipelinePath = "/raft";
 
+/** 128 kbit/s. The progress of a POST is not observable, so its timeout allows for sending the body at this rate. */
+const slowestBytesPerMs = 16;
+
 export interface PipelineOptions {
   readonly local: LocalIdentity;
   readonly peerId: MemberId;
@@ -40,11 +43,15 @@ export class Pipeline {
   readonly #queue: Message[] = [];
   /** Raft does not resend proposals, so their queue has the same limits as a stream's. */
   readonly #proposals: SendQueue;
+  /** Sent one at a time. An append that overtook another would be rejected, and both would be resent. */
+  readonly #appends: SendQueue;
+  #isPostingAppend = false;
   #posts = 0;
 
   constructor(options: PipelineOptions) {
     this.#options = options;
     this.#proposals = new SendQueue(options.limits);
+    this.#appends = new SendQueue(options.limits);
     this.#logger = options.logger;
     this.#log("started HTTP pipelining with remote peer");
   }
@@ -53,6 +60,8 @@ export class Pipeline {
   send(message: Message): boolean {
     if (message.type === MessageType.prop) {
       if (!this.#proposals.push(message)) return false;
+    } else if (message.type === MessageType.app) {
+      if (!this.#appends.push(message)) return false;
     } else if (this.#queue.length < this.#options.limits.pipelineMessages) this.#queue.push(message);
     else return false;
     this.#pump();
@@ -63,15 +72,19 @@ export class Pipeline {
     this.#stopping.abort();
     this.#queue.length = 0;
     this.#proposals.clear();
+    this.#appends.clear();
     this.#log("stopped HTTP pipelining with remote peer");
   }
 
   #pump(): void {
     while (this.#posts < this.#options.limits.pipelinePosts && !this.#stopping.signal.aborted) {
-      const message = this.#queue.shift() ?? this.#proposals.shift();
+      const append = this.#isPostingAppend ? undefined : this.#appends.shift();
+      const message = append ?? this.#queue.shift() ?? this.#proposals.shift();
       if (message === undefined) return;
       this.#posts++;
+      if (append !== undefined) this.#isPostingAppend = true;
       void this.#post(message).finally(() => {
+        if (append !== undefined) this.#isPostingAppend = false;
         this.#posts--;
         this.#pump();
       });
@@ -91,7 +104,7 @@ export class Pipeline {
         // A duplicate proposal would be applied twice. Raft tolerates duplicates of all other messages.
         { method: "POST", path: pipelinePath, headers, body, isOnce: message.type === MessageType.prop },
         {
-          timeoutMs: limits.postTimeoutMs,
+          timeoutMs: limits.postTimeoutMs + body.length / slowestBytesPerMs,
           maxBodyBytes: limits.smallBodyBytes,
           signal: this.#stopping.signal,
         },
@@ -105,6 +118,7 @@ export class Pipeline {
       picker.unreachable(url);
       // Proposals queued behind requests that time out would arrive long after their clients have retried.
       if (clock.monotonicMs() - startMs > limits.postTimeoutMs / 2) this.#proposals.clear();
+      if (message.type === MessageType.app) this.#appends.clear();
       status.deactivate({ source: "pipeline", action: "write" }, (error as Error).message);
       series.sentFailures.inc();
       onLost();

@@ -10,6 +10,8 @@ import { Prober, type ProberOptions } from "./prober.ts";
 
 it("probes again before the connection of the previous probe expires", () => {
   assert.ok(defaultPeerLimits.probeIntervalMs < defaultPeerLimits.http.idleTimeoutMs);
+  assert.ok(defaultPeerLimits.keepAliveProbeIntervalMs < defaultPeerLimits.http.keepAliveTimeoutMs);
+  assert.ok(defaultPeerLimits.http.keepAliveTimeoutMs < defaultPeerLimits.http.headTimeoutMs);
 });
 
 it("reports a peer's clock offset as a metric, and logs it above one second", async () => {
@@ -20,7 +22,11 @@ it("reports a peer's clock offset as a metric, and logs it above one second", as
   const client = {
     request: async () => {
       const Now = new Date(clock.wallMs() + aheadMs).toISOString();
-      return { status: 200, body: new TextEncoder().encode(JSON.stringify({ OK: true, Now })) };
+      return {
+        status: 200,
+        headers: new Map(),
+        body: new TextEncoder().encode(JSON.stringify({ OK: true, Now })),
+      };
     },
   };
   const prober = new Prober({

@@ -42,7 +42,7 @@ export class Prober {
     this.#options = options;
     this.#logger = options.logger;
     this.#nextReportMs = options.clock.monotonicMs() + options.limits.probeReportMs;
-    this.#scheduleProbe();
+    this.#scheduleProbe(options.limits.probeIntervalMs);
   }
 
   stop(): void {
@@ -52,17 +52,18 @@ export class Prober {
     this.#options.series.clockDifferenceSeconds.set(0);
   }
 
-  #scheduleProbe(): void {
+  #scheduleProbe(delayMs: number): void {
     if (this.#stopping.signal.aborted) return;
-    this.#timer = this.#options.clock.after(this.#options.limits.probeIntervalMs, () => {
-      void this.#probe().then(() => {
+    this.#timer = this.#options.clock.after(delayMs, () => {
+      void this.#probe().then((nextDelayMs) => {
         this.#report();
-        this.#scheduleProbe();
+        this.#scheduleProbe(nextDelayMs);
       });
     });
   }
 
-  async #probe(): Promise<void> {
+  /** Resolves to the delay before the next probe. */
+  async #probe(): Promise<number> {
     const { client, picker, clock, limits, series } = this.#options;
     // A failed probe says nothing about the streams, so it does not advance the URL picker.
     const startedMs = clock.monotonicMs();
@@ -84,9 +85,11 @@ export class Prober {
       this.#driftMs = clock.wallMs() - remoteWallMs - this.#averageMs / 2;
       series.clockDifferenceSeconds.set(this.#driftMs / 1000);
       this.#error = undefined;
+      if (response.headers.has("keep-alive")) return limits.keepAliveProbeIntervalMs;
     } catch (error) {
       this.#error = (error as Error).message;
     }
+    return limits.probeIntervalMs;
   }
 
   #report(): void {

@@ -154,7 +154,7 @@ export const memberOptions = {
     default: 5_000,
     defaultText: "5s",
     yamlIsExtension: true,
-    help: "Close a peer connection on which writes are blocked for this long. At least 5s.",
+    help: "Close a peer connection on which writes are blocked, if the peer is silent for this long. At least 5s.",
   }),
   enableConsole: bool("enable-console", {
     default: true,

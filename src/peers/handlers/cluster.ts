@@ -5,6 +5,7 @@ import { versionPage } from "../../lib/versions.ts";
 import { formatId, type Member, memberToJson } from "../../membership/member.ts";
 import type { LocalIdentity } from "../cluster-headers.ts";
 import type { Exchange } from "../http1/exchange.ts";
+import { defaultHttp1Limits } from "../http1/limits.ts";
 import type { LocalMember } from "../local-member.ts";
 
 /** GET /version: the server, cluster and storage versions. */
@@ -45,5 +46,9 @@ export function handleDowngradeEnabled(exchange: Exchange, local: LocalIdentity,
 /** GET /raft/probing: a liveness probe that also returns this member's wall clock time. */
 export function handleProbing(exchange: Exchange, clock: Clock): void {
   const now = new Date(clock.wallMs()).toISOString();
-  exchange.respond(200, { "Content-Type": "text/plain; charset=utf-8" }, `{"OK":true,"Now":"${now}"}\n`);
+  const headers = {
+    "Content-Type": "text/plain; charset=utf-8",
+    "Keep-Alive": `timeout=${defaultHttp1Limits.headTimeoutMs / 1000}`,
+  };
+  exchange.respond(200, headers, `{"OK":true,"Now":"${now}"}\n`);
 }

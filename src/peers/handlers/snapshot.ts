@@ -90,7 +90,7 @@ export class SnapshotHandler {
       series.snapshotReceive.failures.inc();
       exchange.sendError(status, responseText, headers);
     };
-    const body = new SnapshotBody(exchange, limits);
+    const body = new SnapshotBody(exchange, limits, ({ from }) => transport.reportReceiving(from));
     let message: Awaited<ReturnType<SnapshotBody["message"]>>;
     try {
       message = await body.message();

@@ -26,6 +26,8 @@ export class ClientConnection {
   #reusable = true;
   /** Whether any byte of the current response has arrived. */
   hasResponseData = false;
+  /** Whether the server has announced that it keeps this connection open while it is idle. */
+  isKeptAlive = false;
 
   /** `onClosed` is called once, even if the connection was idle. */
   constructor(socket: Socket, limits: Http1Limits, onClosed: () => void) {
@@ -125,6 +127,7 @@ export class ClientConnection {
   #onHead(head: ResponseHead): void {
     if (head.status === 101) throw new HttpError("unexpected 101 response");
     this.#head = head;
+    this.isKeptAlive ||= head.headers.has("keep-alive");
     if (head.status >= 200) this.#receiver?.head(head);
     else this.#receiver?.interim?.();
   }

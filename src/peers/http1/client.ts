@@ -201,7 +201,8 @@ export class HttpClient {
       connection.destroy();
       return;
     }
-    const timer = clock.after(limits.idleTimeoutMs, () => connection.destroy());
+    const idleMs = connection.isKeptAlive ? limits.keepAliveTimeoutMs : limits.idleTimeoutMs;
+    const timer = clock.after(idleMs, () => connection.destroy());
     list.push({ connection, timer });
     this.#idle.set(url.href, list);
   }

@@ -21,8 +21,9 @@ export class IdleTimer {
     this.#arm(this.#timeoutMs);
   }
 
-  touch(): void {
-    this.#lastActivityMs = this.#clock.monotonicMs();
+  /** Records activity. `graceMs` extends the timeout until the next call. */
+  touch(graceMs = 0): void {
+    this.#lastActivityMs = this.#clock.monotonicMs() + graceMs;
   }
 
   stop(): void {
@@ -38,7 +39,7 @@ export class IdleTimer {
     const timer = this.#clock.after(delayMs, () => {
       const leftMs = this.#leftMs;
       if (leftMs > 0) {
-        this.#arm(leftMs);
+        this.#arm(Math.min(leftMs, this.#timeoutMs));
         return;
       }
       // If this process was paused, unread data may be pending. Wait one event-loop iteration, so that it can

@@ -16,6 +16,8 @@ export interface Http1Limits extends ParserLimits {
    * during a new request.
    */
   readonly idleTimeoutMs: number;
+  /** Replaces `idleTimeoutMs` after a response with a `Keep-Alive` header, which etcd does not send. Below `headTimeoutMs`. */
+  readonly keepAliveTimeoutMs: number;
   /** Idle connections that a client keeps per address: enough for a burst of forwarded lease requests to reuse them. */
   readonly idleConnections: number;
 }
@@ -24,9 +26,10 @@ export const defaultHttp1Limits: Http1Limits = {
   headBytes: 16 * 1024,
   headers: 100,
   chunkLineBytes: 256,
-  headTimeoutMs: 10_000,
+  headTimeoutMs: 30_000,
   bodyTimeoutMs: 30_000,
   lingerMs: 2_000,
   idleTimeoutMs: 4_000,
+  keepAliveTimeoutMs: 25_000,
   idleConnections: 256,
 };

@@ -22,9 +22,12 @@ export class SnapshotBody {
   #bytes = 0;
   #end: { trailers: HttpHeaders } | { error: Error } | undefined;
   #wake: (() => void) | undefined;
-  #hasMessage = false;
+  #message: Message | undefined;
+  /** Called whenever bytes of the file arrive. */
+  readonly #onProgress: (message: Message) => void;
 
-  constructor(exchange: Exchange, limits: PeerLimits) {
+  constructor(exchange: Exchange, limits: PeerLimits, onProgress: (message: Message) => void) {
+    this.#onProgress = onProgress;
     this.#exchange = exchange;
     this.#decoder = new MessageDecoder({ ...limits, messageBytes: limits.snapshotMessageBytes });
     exchange.consume({
@@ -39,7 +42,7 @@ export class SnapshotBody {
     for (;;) {
       const message = this.#decoder.next();
       if (message !== undefined) {
-        this.#hasMessage = true;
+        this.#message = message;
         const rest = this.#decoder.takeRest();
         if (rest.length > 0) this.#keep(rest);
         return message;
@@ -76,8 +79,11 @@ export class SnapshotBody {
   }
 
   #onData(bytes: Uint8Array): void {
-    if (this.#hasMessage) this.#keep(bytes);
-    else this.#decoder.feed(bytes);
+    if (this.#message === undefined) this.#decoder.feed(bytes);
+    else {
+      this.#keep(bytes);
+      this.#onProgress(this.#message);
+    }
     this.#wakeUp();
   }
 

@@ -23,6 +23,14 @@ describe("SendQueue", () => {
     assert.equal(queue.shift(), undefined);
   });
 
+  it("keeps only the last of consecutive empty appends", () => {
+    const queue = new SendQueue({ streamMessages: 3, streamBytes: 10_000 });
+    const empty = (commit: number) => ({ ...app(2, 0), entries: [], commit: commit as RaftIndex });
+    queue.push(app(1, 10));
+    for (let commit = 1; commit <= 1000; commit++) assert.ok(queue.push(empty(commit)));
+    assert.deepEqual([queue.shift(), queue.shift(), queue.shift()], [app(1, 10), empty(1000), undefined]);
+  });
+
   it("limits the number of messages", () => {
     const queue = new SendQueue({ streamMessages: 3, streamBytes: 10_000 });
     for (let i = 0; i < 3; i++) assert.ok(queue.push(heartbeat));

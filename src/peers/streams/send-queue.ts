@@ -29,6 +29,8 @@ export class SendQueue {
 
   /** Returns false if the queue is full. An empty queue accepts a message of any size. */
   push(message: Message): boolean {
+    // Raft sends an empty append on every heartbeat response. While they wait, the latest one is enough.
+    if (isEmptyAppend(message) && isEmptyAppend(this.#bulk.last)) this.#bytes -= weightOf(this.#bulk.pop());
     const bytes = weightOf(message);
     const { streamMessages, streamBytes } = this.#limits;
     const tooMany = this.length >= streamMessages;
@@ -55,6 +57,10 @@ function isBulk(message: Message): boolean {
   return message.type === MessageType.app || message.type === MessageType.prop;
 }
 
+function isEmptyAppend(message: Message | undefined): boolean {
+  return message?.type === MessageType.app && message.entries.length === 0;
+}
+
 function weightOf(message: Message): number {
   let bytes = messageBytes + message.context.length + message.entries.length * entryBytes;
   for (const entry of message.entries) bytes += entry.data.length;
@@ -67,6 +73,14 @@ class Fifo {
 
   get length(): number {
     return this.#items.length - this.#first;
+  }
+
+  get last(): Message | undefined {
+    return this.#items.at(-1);
+  }
+
+  pop(): Message {
+    return this.#items.pop()!;
   }
 
   push(message: Message): void {

@@ -39,12 +39,18 @@ export interface StreamReaderOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly onMessages: (messages: readonly Message[]) => void;
+  /** Called on every read. `isPartial` means that it was part of a large message. */
+  readonly onData: (isPartial: boolean) => void;
   readonly onLocalRemoved: () => void;
 }
 
 /** Older servers use a different stream protocol. */
 const oldestWithStreams = { major: 2, minor: 1 };
 const errorTextBytes = 4 * 1024;
+/** A shorter read that completes no message may consist of link heartbeats. */
+const partialBytesMin = 256;
+/** Appends can fill a slow link's queue, and TCP then needs that queue's delay, or several times it, to repair a loss. */
+const partialGraceMs = 15_000;
 
 /** The peer does not support this stream, which does not make it inactive. */
 class UnsupportedStream extends Error {}
@@ -216,7 +222,7 @@ export class StreamReader {
 
   /** Resolves when the stream closes: with the error, or with undefined after a clean close. */
   #read(stream: ResponseStream): Promise<Error | undefined> {
-    const { type, local, peerId, limits, series, status, onMessages } = this.#options;
+    const { type, local, peerId, limits, series, status, onMessages, onData } = this.#options;
     const decoder: FrameDecoder =
       type === "append" ? new AppendDecoder(local.id, peerId, limits) : new MessageDecoder(limits);
     return new Promise((resolve) => {
@@ -229,7 +235,6 @@ export class StreamReader {
       if (!this.#isPaused) this.#idleTimer.start();
       stream.consume({
         data: (bytes) => {
-          this.#idleTimer.touch();
           // Reactivate the peer: another channel may have failed since the stream opened, such as a POST to
           // an address that the peer no longer has.
           status.activate();
@@ -242,6 +247,9 @@ export class StreamReader {
             if (!(error instanceof FrameError)) throw error;
             stream.destroy(error);
           }
+          const isPartial = messages.length === 0 && bytes.length >= partialBytesMin;
+          this.#idleTimer.touch(isPartial && type === "append" ? partialGraceMs : 0);
+          onData(isPartial);
           if (messages.length > 0) onMessages(messages);
         },
         end: () => finish(undefined),

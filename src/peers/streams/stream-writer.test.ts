@@ -153,7 +153,10 @@ describe("StreamWriter", () => {
     const stream = new SlowStream();
     stream.isFast = true;
     writer.attach(stream);
-    await clock.advance(defaultPeerLimits.linkHeartbeatMs * 3 + 1);
+    for (let i = 0; i < 3; i++) {
+      await clock.advance(defaultPeerLimits.linkHeartbeatMs + 1);
+      clock.turn();
+    }
     assert.equal(stream.writes.length, 3);
     // Link heartbeats are not Raft messages.
     assert.deepEqual(stream.received, []);
@@ -163,6 +166,36 @@ describe("StreamWriter", () => {
     assert.equal(stream.writes.length, 3);
     assert.equal(clock.pendingTimers, 0);
     assert.ok(stream.isEnded);
+  });
+
+  it("sends no link heartbeats between frequent messages", async () => {
+    const clock = new FakeClock();
+    const { writer } = writerOn(clock);
+    const stream = new SlowStream();
+    stream.isFast = true;
+    writer.attach(stream);
+    for (let i = 0; i < 10; i++) {
+      writer.send(heartbeat);
+      writer.flush();
+      await clock.advance(1000);
+      clock.turn();
+    }
+    assert.equal(stream.writes.length, 10);
+  });
+
+  it("keeps a blocked stream while the peer is alive", async () => {
+    const clock = new FakeClock();
+    const { writer } = writerOn(clock);
+    const stream = new SlowStream();
+    writer.attach(stream);
+    writer.send(append(1, 1_000_000));
+    writer.flush();
+    for (let i = 0; i < 60; i++) {
+      await clock.advance(1000);
+      clock.turn();
+      writer.peerIsAlive();
+    }
+    assert.ok(writer.isWorking);
   });
 
   it("closes a stalled stream and reports the loss", async () => {

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { Message } from "../../codec/raftpb/message.ts";
 import { assert } from "../../lib/assert.ts";
-import type { Clock, Timer } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
@@ -65,7 +65,8 @@ export class StreamWriter {
   /** The batch being written. */
   #batch: Batch | undefined;
   #isBlocked = false;
-  #heartbeatTimer: Timer | undefined;
+  /** Sends a link heartbeat when nothing else was written. */
+  readonly #quiet: IdleTimer;
   /** Write timeout, active while the socket is blocked. */
   readonly #stall: IdleTimer;
 
@@ -73,6 +74,7 @@ export class StreamWriter {
     this.#options = options;
     this.#logger = options.logger;
     this.#queue = new SendQueue(options.limits);
+    this.#quiet = new IdleTimer(options.clock, options.limits.linkHeartbeatMs, () => this.#sendHeartbeat());
     this.#stall = new IdleTimer(options.clock, options.limits.streamStallTimeoutMs, () => {
       const stream = this.#stream;
       this.#lose("write", "i/o timeout");
@@ -101,7 +103,15 @@ export class StreamWriter {
     });
     status.activate();
     this.#log("info", "established TCP streaming connection with remote peer");
-    this.#scheduleHeartbeat();
+    this.#quiet.start();
+  }
+
+  /**
+   * Extends the write timeout. On a slow link, the socket stays blocked for much longer while the kernel sends its buffer, and
+   * a peer that is alive replaces a stream on which it receives nothing.
+   */
+  peerIsAlive(): void {
+    if (this.#isBlocked) this.#stall.touch();
   }
 
   /** Queues a message until `flush`. Call only while `isWorking`. Returns false if the queue is full. */
@@ -122,6 +132,7 @@ export class StreamWriter {
       const stream = this.#stream;
       const batch = this.#batch ?? this.#nextBatch();
       if (batch === undefined) return;
+      this.#quiet.touch();
       const start = batch.writtenBytes;
       batch.writtenBytes = Math.min(start + this.#options.limits.writeBytes, batch.length);
       const isLastPart = batch.writtenBytes === batch.length;
@@ -163,16 +174,12 @@ export class StreamWriter {
     this.flush();
   }
 
-  #scheduleHeartbeat(): void {
-    const { clock, limits } = this.#options;
-    this.#heartbeatTimer = clock.after(limits.linkHeartbeatMs, () => {
-      // Pending messages already keep the stream alive.
-      if (!this.#isBlocked && this.#batch === undefined && this.#queue.length === 0) {
-        this.#batch = this.#encode(this.#encoder.add(linkHeartbeat));
-        this.flush();
-      }
-      if (this.#stream !== undefined) this.#scheduleHeartbeat();
-    });
+  #sendHeartbeat(): void {
+    this.#quiet.start();
+    // Pending messages already keep the stream alive.
+    if (this.#isBlocked || this.#batch !== undefined || this.#queue.length > 0) return;
+    this.#batch = this.#encode(this.#encoder.add(linkHeartbeat));
+    this.flush();
   }
 
   #lose(action: string, reason: string): void {
@@ -188,7 +195,7 @@ export class StreamWriter {
     const stream = this.#stream;
     if (stream === undefined) return false;
     this.#stream = undefined;
-    this.#heartbeatTimer?.cancel();
+    this.#quiet.stop();
     this.#stall.stop();
     const losesSome = this.#queue.length > 0 || this.#batch !== undefined || this.#isBlocked;
     this.#queue.clear();

@@ -28,6 +28,7 @@ export const testLimits: Partial<PeerLimits> = {
   streamTimeoutMs: 1_000,
   linkHeartbeatMs: 300,
   probeIntervalMs: 50,
+  keepAliveProbeIntervalMs: 50,
   probeReportMs: 100,
 };
 
