@@ -80,15 +80,16 @@ export class LeaderTransfer {
   }
 
   /**
-   * Transfers leadership because the leader's WAL has been stalled for `stalledMs` while a quorum of peers
-   * wrote theirs. Never rejects.
+   * Transfers leadership because the leader's WAL has not written an entry in `ownMs`, while a quorum of followers
+   * needs about `followersMs`. Never rejects.
    */
-  async onWalStalled(stalledMs: number, timeoutMs: number): Promise<void> {
+  async onWalStalled(ownMs: number, followersMs: number, timeoutMs: number): Promise<void> {
     const { cluster, logger } = this.#options;
     const ids = { "local-member-id": formatId(cluster.localId) };
     logger.warn("leader's WAL is stalled; transferring leadership", {
       ...ids,
-      took: formatGoDuration(stalledMs),
+      took: formatGoDuration(ownMs),
+      "followers-took": formatGoDuration(Math.round(followersMs)),
     });
     const voters = cluster.members().filter(({ isLearner }) => !isLearner);
     await this.#transferToBestVoter(

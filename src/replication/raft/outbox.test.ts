@@ -126,12 +126,13 @@ class Member {
       clock: world.clock,
       logger: silentLogger,
       tickMs,
+      electionTicks: config.electionTicks,
       machine: {
         proposals: this.#proposals,
         watchHub: { counts: this.watchCounts },
         admit: (entries: Entry[]) => entries.length,
         apply: (entries: Entry[]) => this.#apply(entries),
-        whenApplied: ignore,
+        whenApplied: (_index: number, applied: () => void) => applied(),
       } as unknown as StateMachine,
       send: (messages) => world.send(messages),
       onReadState: (index) => {
@@ -188,6 +189,17 @@ const isApplied = ({ members }: World) =>
   members.every(({ node }) => node.appliedIndex === members[0]!.node.lastIndex);
 
 describe("the outbox", () => {
+  it("sends every second heartbeat to an idle follower, and every one while it does not respond", () => {
+    const world = new World();
+    const heartbeats = { 2: 0, 3: 0 };
+    world.isLost = ({ type, from, to }) => {
+      if (type === MessageType.heartbeat) heartbeats[Number(to) as 2 | 3]++;
+      return from === 3n;
+    };
+    world.wait(40 * tickMs);
+    assert.deepEqual([heartbeats[2], heartbeats[3] >= 39], [20, true]);
+  });
+
   it("delays nothing under light load, and does not acknowledge a new commit index", () => {
     const world = new World();
     world.cost = { sends: 0, syncs: 0 };

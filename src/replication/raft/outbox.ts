@@ -6,6 +6,7 @@
  */
 
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { compareBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
@@ -18,6 +19,8 @@ const heldBytesMax = 256 * 1024;
 /** Load counts as sustained once the rounds exceed one per `roundLeakMs` by this many. */
 export const sustainedRounds = 32;
 const roundLeakMs = 12;
+/** With this election timeout, every second heartbeat still gives five per timeout, the minimum that etcd accepts. */
+const skippingElectionTicksMin = 10;
 /** The context of a MsgAppResp from a member without watchers. etcd and older members neither send nor read it. */
 const noWatchers = Uint8Array.of(1);
 
@@ -27,6 +30,7 @@ export interface OutboxOptions {
     "id" | "role" | "term" | "confState" | "lastIndex" | "stableIndex" | "hasPendingReads"
   >;
   readonly clock: Pick<Clock, "monotonicMs" | "after">;
+  readonly electionTicks: number;
   readonly hasWatchers: () => boolean;
   readonly send: (messages: readonly Message[]) => void;
   /** Called after held messages were sent because they had waited for `holdMs`. */
@@ -58,6 +62,9 @@ class Link {
   heldSinceMs = 0;
   heartbeat: Message | undefined = undefined;
   heartbeatSinceMs = 0;
+  /** Raft's previous heartbeat unless it was skipped, and whether a response has arrived since. */
+  lastHeartbeat: Message | undefined = undefined;
+  hasResponded = false;
   /** The last entry and the commit index of the latest append, whether held or sent. */
   offeredIndex = -1;
   offeredCommit = 0;
@@ -100,9 +107,15 @@ export class Outbox {
       if (link !== undefined) link.awaitedIndex = node.lastIndex;
     } else if (message.term !== this.#term) return;
     else if (type === MessageType.appResp && !message.reject) this.#acknowledged(message);
-    else if (type === MessageType.heartbeatResp && this.#readQuorum.length < this.#peersInQuorum) {
-      if (node.confState.voters.includes(from) && !this.#readQuorum.includes(from))
-        this.#readQuorum.push(from);
+    else if (type === MessageType.heartbeatResp) {
+      this.#linkTo(from).hasResponded = true;
+      const quorum = this.#readQuorum;
+      if (
+        quorum.length < this.#peersInQuorum &&
+        node.confState.voters.includes(from) &&
+        !quorum.includes(from)
+      )
+        quorum.push(from);
     }
   }
 
@@ -235,6 +248,7 @@ export class Outbox {
   /** A heartbeat that confirms reads goes to a quorum first, and to the other peers if the reads remain unconfirmed. */
   #addHeartbeat(message: Message, nowMs: number): void {
     const link = this.#linkTo(message.to);
+    if (this.#skipsHeartbeat(link, message)) return;
     const quorum = this.#readQuorum;
     const isSpare = quorum.length >= this.#peersInQuorum && !quorum.includes(message.to);
     if (isSpare && message.context.length > 0 && this.#reads.isSustained) {
@@ -244,6 +258,16 @@ export class Outbox {
       link.heartbeat = undefined;
       this.#out.push(message);
     }
+  }
+
+  /** Skips every second heartbeat while they carry nothing new and the peer responds. They are most of an idle cluster's traffic. */
+  #skipsHeartbeat(link: Link, message: Message): boolean {
+    const last = link.lastHeartbeat;
+    const isRepeated = last?.commit === message.commit && compareBytes(last.context, message.context) === 0;
+    const skips = isRepeated && link.hasResponded && this.#options.electionTicks >= skippingElectionTicksMin;
+    link.lastHeartbeat = skips ? undefined : message;
+    link.hasResponded = false;
+    return skips;
   }
 
   #addAfterHeld(message: Message): void {

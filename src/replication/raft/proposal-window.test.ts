@@ -40,6 +40,7 @@ function startFollower() {
       admit: (entries: Entry[]) => entries.length,
     } as unknown as StateMachine,
     tickMs: 100,
+    electionTicks: 10,
 
     send: (messages) => forwarded.push(...messages.filter(({ type }) => type === MessageType.prop)),
     onReadState: ignore,

@@ -109,8 +109,9 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     });
     this.#walStall = new WalStallMonitor({
       node,
-      electionTimeoutMs: timeoutMs,
-      transferLeadership: (stalledMs) => void this.#transfer.onWalStalled(stalledMs, timeoutMs),
+      tickMs: settings.tickMs,
+      transferLeadership: (ownMs, followersMs) =>
+        void this.#transfer.onWalStalled(ownMs, followersMs, timeoutMs),
     });
     const leaderCalls = this.#leaderCalls;
     this.reconfiguration = new MemberChanges({ ...shared, loop, leaderCalls, departure: this.#departure });
@@ -137,6 +138,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       clock,
       logger,
       tickMs: settings.tickMs,
+      electionTicks: settings.electionTicks,
       proposalBytesMax: settings.proposalBytesMax,
       machine: this.#machine,
       onReadState: (index, context) => this.#reads.confirmed(index, context),
@@ -294,6 +296,11 @@ export class RaftLog implements ReplicatedLog, EntrySource {
    */
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<void> {
     return this.#isStopped ? Promise.reject(errors.stopped()) : this.#receiver.receive(snapshot);
+  }
+
+  /** Reports that part of a large message or of a snapshot has arrived from member `id`. */
+  reportReceiving(id: MemberId): void {
+    this.#loop.withNode((node) => node.reportReceiving(id));
   }
 
   /** Reports that a message to member `id` was lost. */

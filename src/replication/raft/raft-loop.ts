@@ -26,6 +26,7 @@ export interface RaftLoopOptions {
   readonly logger: Logger;
   /** `--heartbeat-interval`: the duration of one tick. */
   readonly tickMs: number;
+  readonly electionTicks: number;
   /** The size of the proposal window, and the limit of the committed entries that wait to be applied. */
   readonly proposalBytesMax?: number | undefined;
   readonly machine: StateMachine;

@@ -3,78 +3,101 @@ import { describe, it } from "node:test";
 import { newWal, startTestServer } from "../../../test/support/test-server.ts";
 import { errors } from "../../errors/table.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
+import { Prng } from "../../lib/prng.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 
 function setUp() {
-  const node = { role: "leader" as "leader" | "follower", lastIndex: 1, stableIndex: 1, commitIndex: 1 };
+  const node = { role: "leader" as "leader" | "follower", lastIndex: 1, stableIndex: 1, followersIndex: 1 };
   const transfers: number[] = [];
+  let tickedMs = 0;
   const log = new WalStallMonitor({
-    node: node as { role: "leader" } & Record<"lastIndex" | "stableIndex" | "commitIndex", RaftIndex>,
-    electionTimeoutMs: 1000,
-    transferLeadership: (stalledMs) => transfers.push(stalledMs),
+    node: node as { role: "leader" } & Record<"lastIndex" | "stableIndex" | "followersIndex", RaftIndex>,
+    tickMs: 100,
+    transferLeadership: () => transfers.push(tickedMs),
   });
   const until = (endMs: number, fromMs: number) => {
-    for (let nowMs = fromMs; nowMs <= endMs; nowMs += 100) log.tick(nowMs);
+    for (tickedMs = fromMs; tickedMs <= endMs; tickedMs += 100) log.tick(tickedMs);
   };
   return { node, log, transfers, until };
 }
 
+/** The duration of a write that starts at `nowMs`. */
+type Disk = (nowMs: number) => number;
+
+/** Appends ten entries a second. Each disk writes all waiting entries together. Returns the times of the transfers. */
+function transfersWith(leader: Disk, followers: Disk, durationMs: number): number[] {
+  const { node, transfers, until } = setUp();
+  const disks = [leader, followers, followers].map((disk) => ({ disk, stable: 1, writing: 1, doneMs: 0 }));
+  for (let nowMs = 0; nowMs < durationMs; nowMs += 100) {
+    node.lastIndex++;
+    for (const member of disks.filter(({ doneMs }) => doneMs <= nowMs)) {
+      member.stable = member.writing;
+      member.writing = node.lastIndex;
+      member.doneMs = nowMs + member.disk(nowMs);
+    }
+    node.stableIndex = disks[0]!.stable;
+    node.followersIndex = Math.min(disks[1]!.stable, disks[2]!.stable);
+    until(nowMs, nowMs);
+  }
+  return transfers;
+}
+
 describe("a stalled WAL on the leader", () => {
-  it("triggers a transfer once the peers have been ahead for an election timeout, and retries later", () => {
-    const { node, transfers, until } = setUp();
-    until(0, 0);
-    node.lastIndex = 5;
-    until(300, 100);
-    node.commitIndex = 5;
-    until(1_100, 400);
-    assert.deepEqual(transfers, []);
-    until(6_200, 1_200);
-    assert.deepEqual(transfers, [1300]);
-    until(6_300, 6_300);
-    assert.deepEqual(transfers, [1300, 6300]);
+  const fast: Disk = () => 1;
+
+  it("triggers a transfer within two seconds, and retries later", () => {
+    const [first, second] = transfersWith((nowMs) => (nowMs < 10_000 ? 1 : 60_000), fast, 20_000);
+    assert.ok(first! > 11_000 && first! < 12_000, `${first} ms`);
+    assert.equal(second, first! + 5_000);
   });
 
-  it("triggers no transfer while writes progress, while no peer is ahead, or on a follower", () => {
-    const { node, transfers, until } = setUp();
-    // The WAL is slow and the peers are ahead, but writes complete.
-    for (let nowMs = 0; nowMs < 10_000; nowMs += 900) {
-      node.lastIndex += 2;
-      node.commitIndex = node.lastIndex;
-      node.stableIndex = node.lastIndex - 1;
-      until(nowMs + 800, nowMs);
-    }
-    node.commitIndex = node.stableIndex;
-    until(20_000, 10_800);
-    node.role = "follower";
-    node.commitIndex = node.lastIndex;
-    until(30_000, 20_100);
-    assert.deepEqual(transfers, []);
+  it("triggers a transfer if it slows down gradually, or was always slow", () => {
+    // One second per write after 100 seconds.
+    assert.notDeepEqual(
+      transfersWith((nowMs) => nowMs / 100, fast, 100_000),
+      [],
+    );
+    assert.notDeepEqual(
+      transfersWith(
+        () => 4_000,
+        () => 300,
+        10_000,
+      ),
+      [],
+    );
   });
 
-  it("tolerates a consistently slow disk, but not a much slower write", () => {
-    const { node, transfers, until } = setUp();
-    let nowMs = 0;
-    // Each write takes longer than an election timeout, starting as a follower.
-    node.role = "follower";
-    const write = (tookMs: number) => {
-      node.lastIndex++;
-      node.commitIndex = node.lastIndex;
-      until(nowMs + tookMs - 100, nowMs);
-      node.stableIndex = node.lastIndex;
-      nowMs += tookMs;
+  it("triggers no transfer for occasional slow writes", () => {
+    assert.deepEqual(
+      transfersWith((nowMs) => (nowMs % 10_000 === 0 ? 800 : 1), fast, 600_000),
+      [],
+    );
+  });
+
+  it("triggers no transfer if the followers are slow too, or their links are", () => {
+    const seed = 1;
+    const random = new Prng(seed);
+    const disks: Record<string, Disk> = {
+      constant: () => 4_000,
+      sudden: (nowMs) => (nowMs < 10_000 ? 1 : 4_000),
+      gradual: (nowMs) => nowMs / 100,
+      varying: () => 500 + random.below(3_500),
+      "stalling in turn": (nowMs) => (nowMs > 0 && random.chance(0.02) ? 2_000 : 1),
     };
-    write(1_500);
-    node.role = "leader";
-    for (let i = 0; i < 20; i++) {
-      write(1_200 + (i % 4) * 100);
-      // An idle period must not lower the expected write duration.
-      until(nowMs + 10_000, nowMs);
-      nowMs += 10_000;
+    for (const [name, disk] of Object.entries(disks)) {
+      // A new leader knows nothing about its followers.
+      const transfers = transfersWith(disk, disk, 600_000).filter((atMs) => atMs > 10_000);
+      assert.deepEqual(transfers, [], `${name}, seed ${seed}`);
     }
-    assert.deepEqual(transfers, []);
-    write(5_000);
-    assert.equal(transfers.length, 1);
+    assert.deepEqual(
+      transfersWith(
+        () => 1_000,
+        () => 2_000,
+        600_000,
+      ),
+      [],
+    );
   });
 
   it("is not reported while there is nothing to write", () => {

@@ -1,37 +1,59 @@
 /**
- * Detects a stalled WAL on the leader. Such a leader keeps its leadership, because its followers commit
- * without it. But it applies nothing, and leader-only work (renewing and expiring leases) depends on applied
- * entries. It therefore transfers leadership to a member with a working disk. etcd's leader sends no
- * heartbeats during a WAL write, and so loses leadership through an election.
+ * Detects a leader whose WAL is much slower than its followers'. Such a leader keeps its leadership, because its followers
+ * commit without it. But it applies entries late, and leader-only work (renewing and expiring leases) depends on them. It
+ * therefore transfers leadership. etcd's leader sends no heartbeats during a WAL write, and so is replaced by an election.
+ *
+ * The followers are timed by their acknowledgments, which etcd members send too. That time includes the network, so a slow
+ * link can prevent a transfer but never cause one.
  */
 import type { RawNode } from "../../raft/raw-node.ts";
 
 /** Interval between attempts to transfer leadership. */
 const retryAfterMs = 5_000;
-/**
- * A write is stalled when it takes this many times as long as the slowest recent write. A disk that is always
- * slow does not count as stalled: the peers' disks may be no faster, and leadership would rotate forever.
- */
-const stallFactor = 3;
-/** Factor by which `#recentWriteMs` decays on each write. */
-const decayFactor = 0.9;
+/** An entry is late after this multiple of the followers' time. Equal disks differ by up to 2: an entry may wait for an earlier write. */
+const lateFactor = 3;
+/** A shorter delay does less harm than a leader change. */
+const lateMinMs = 300;
+/** Leadership is transferred when entries have been late for this long in total. */
+const lateTotalMs = 1_000;
+/** Time without a late entry reduces that total at this rate. */
+const recoveryRate = 0.1;
+/** The followers' slowest write is remembered with this half-life, so that disks that stall in turn do not trade leadership. */
+const halfLifeMs = 20_000;
 
 export interface WalStallMonitorOptions {
-  readonly node: Pick<RawNode, "role" | "lastIndex" | "stableIndex" | "commitIndex">;
-  readonly electionTimeoutMs: number;
+  readonly node: Pick<RawNode, "role" | "lastIndex" | "stableIndex" | "followersIndex">;
+  /** The interval between calls of `tick`. */
+  readonly tickMs: number;
   /** Transfers leadership to the member with the longest log. */
-  readonly transferLeadership: (stalledMs: number) => void;
+  readonly transferLeadership: (ownMs: number, followersMs: number) => void;
+}
+
+/** Times one entry after another until it is durable. */
+class EntryTimer {
+  #index = 0;
+  #sinceMs = 0;
+
+  /** Returns how long the timed entry has been waiting. Once it is durable, the timer restarts with the last entry. */
+  waitedMs(durableIndex: number, lastIndex: number, nowMs: number): number {
+    if (durableIndex >= this.#index || lastIndex < this.#index) {
+      this.#index = lastIndex;
+      this.#sinceMs = nowMs;
+    }
+    return nowMs - this.#sinceMs;
+  }
 }
 
 export class WalStallMonitor {
   readonly #options: WalStallMonitorOptions;
+  readonly #own = new EntryTimer();
+  readonly #followers = new EntryTimer();
   #stable = -1;
-  /** Decaying maximum of recent WAL write durations. */
-  #recentWriteMs = 0;
   /** When the WAL last completed a write or had nothing to write. */
   #lastProgressMs: number | undefined;
-  /** When the commit index was last at or below the local stable index. */
-  #caughtUpMs = 0;
+  /** Decaying maximum of the time in which a quorum of followers acknowledged an entry. */
+  #followersMs = 0;
+  #lateMs = 0;
   #nextTryMs = 0;
 
   constructor(options: WalStallMonitorOptions) {
@@ -40,24 +62,23 @@ export class WalStallMonitor {
 
   /** Must be called on every Raft tick. */
   tick(nowMs: number): void {
-    const { node, electionTimeoutMs, transferLeadership } = this.#options;
-    const { stableIndex, lastIndex, commitIndex, role } = node;
-    const written = stableIndex !== this.#stable;
-    const progressed = written || lastIndex === stableIndex;
+    const { node, tickMs, transferLeadership } = this.#options;
+    const { stableIndex, lastIndex, followersIndex } = node;
+    if (stableIndex !== this.#stable || lastIndex === stableIndex) this.#lastProgressMs = nowMs;
     this.#stable = stableIndex;
-    if (written)
-      this.#recentWriteMs = Math.max(
-        nowMs - (this.#lastProgressMs ?? nowMs),
-        this.#recentWriteMs * decayFactor,
-      );
-    if (progressed) this.#lastProgressMs = nowMs;
-    // An entry that is committed but not on the local disk is on the disks of a quorum of peers.
-    if (progressed || commitIndex <= stableIndex || role !== "leader") this.#caughtUpMs = nowMs;
-    const behindMs = nowMs - this.#caughtUpMs;
-    if (behindMs < Math.max(electionTimeoutMs, stallFactor * this.#recentWriteMs) || nowMs < this.#nextTryMs)
+    const ownMs = this.#own.waitedMs(stableIndex, lastIndex, nowMs);
+    const followersMs = this.#followers.waitedMs(followersIndex, lastIndex, nowMs);
+    if (node.role !== "leader") {
+      this.#followersMs = this.#lateMs = 0;
       return;
+    }
+    this.#followersMs = Math.max(followersMs, this.#followersMs * 0.5 ** (tickMs / halfLifeMs));
+    const limitMs = Math.max(lateMinMs, lateFactor * (this.#followersMs + tickMs));
+    const isLate = followersIndex > stableIndex && ownMs >= limitMs;
+    this.#lateMs = Math.max(0, this.#lateMs + (isLate ? tickMs : -recoveryRate * tickMs));
+    if (!isLate || this.#lateMs < lateTotalMs || nowMs < this.#nextTryMs) return;
     this.#nextTryMs = nowMs + retryAfterMs;
-    transferLeadership(nowMs - (this.#lastProgressMs ?? nowMs));
+    transferLeadership(ownMs, this.#followersMs);
   }
 
   /** How long the WAL has had pending entries without completing a write. */

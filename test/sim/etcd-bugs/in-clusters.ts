@@ -59,7 +59,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
-  firstSeed: 17,
+  firstSeed: 119,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {

@@ -78,6 +78,26 @@ describe("a disk that stalls", () => {
     assert.equal(await client.get(follower, "a"), "1");
   });
 
+  for (const isAlone of [true, false]) {
+    it(`gradually causes ${isAlone ? "one transfer" : "no transfer if all disks do"}`, async () => {
+      const { cluster, client, leader } = await started();
+      const follower = cluster.members.find((member) => member !== leader)!;
+      const { term } = leader.server!.log;
+      for (let writeMs = 100; writeMs < 4_000; writeMs *= 1.25) {
+        for (const { diskSpeed } of isAlone ? [leader] : cluster.members)
+          Object.assign(diskSpeed, { minMs: writeMs / 2, maxMs: writeMs });
+        for (let i = 0; i < 8; i++) {
+          void ended(client.put(follower, "a", `${i}`));
+          await cluster.run(500);
+        }
+      }
+      assert.deepEqual(
+        [cluster.leader !== leader, follower.server!.log.term],
+        [isAlone, term + Number(isAlone)],
+      );
+    });
+  }
+
   it("causes no transfer if the peers have no quorum without the leader", async () => {
     const { cluster, client, leader } = await started(2);
     stall(leader);
