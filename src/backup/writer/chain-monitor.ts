@@ -44,7 +44,7 @@ const periodsMin = 3;
 
 /**
  * Three checks: the snapshot exists (every period), each new file is read back once, and a listing shows that the files that
- * were read still exist with the same total size. They are read again only if it does not. Other damage to them lasts until
+ * were read still exist with the same total size. They are read again only if it does not. Other corruption lasts until
  * the next snapshot replaces the chain.
  */
 export class ChainMonitor {
