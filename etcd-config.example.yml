@@ -255,10 +255,10 @@ self-signed-cert-validity: 1
 # TLS 1.2 cipher suites in order of preference, by their Go names (empty: the runtime's defaults).
 cipher-suites: []
 
-# Origins allowed to make cross-origin (CORS) requests (*: all).
+# Origins allowed to call the server from a browser (*: all, but without the browser's certificate or cookie).
 cors: '*'
 
-# Hostnames accepted in the Host header of HTTP requests without TLS (* or empty: all).
+# Hostnames accepted in the Host header of HTTP requests without TLS, on every port (* or empty: all).
 host-whitelist: '*'
 
 # Minimum TLS version: TLS1.2 or TLS1.3.

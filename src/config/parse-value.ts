@@ -47,7 +47,7 @@ export function parseValue(kind: Kind, text: string): Plain | undefined {
     case "urls":
       return text === "" ? undefined : checkedUrls(text);
     case "origins":
-      return text === "*" ? [text] : checkedUrls(text);
+      return text.split(",").map(parseOrigin);
     case "list":
       return text === "" ? [] : text.split(",");
     case "set":
@@ -105,6 +105,16 @@ export function parseSize(text: string): number {
   const bytes = parseBytes(text);
   if (bytes === undefined) throw new Error(sizeExpectation);
   return bytes;
+}
+
+/**
+ * Returns "*", or an origin in the form that browsers send: lower case, and without a default port or a trailing slash.
+ * @throws Error with etcd's message if `text` is neither an origin nor one of etcd's URLs.
+ */
+export function parseOrigin(text: string): string {
+  if (text.trim() === "*") return "*";
+  const url = /^\s*https?:\/\/[^*]+$/i.test(text) ? URL.parse(text) : null;
+  return url !== null && url.href === `${url.origin}/` ? url.origin : parseEtcdUrl(text).href;
 }
 
 function checkedUrls(text: string): string[] {

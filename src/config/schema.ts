@@ -8,7 +8,7 @@ import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.t
 import { parseFeatureGates } from "./feature-gates.ts";
 import { expectation } from "./kind-descriptions.ts";
 import type { Kind } from "./option.ts";
-import { goRanges, parseSize, toSafe } from "./parse-value.ts";
+import { goRanges, parseOrigin, parseSize, toSafe } from "./parse-value.ts";
 
 /**
  * Validates `plain` and converts it to its frozen `Config` representation.
@@ -85,8 +85,7 @@ const strings = () =>
 
 const toUrls = (texts: string[]): EtcdUrl[] => normalizeEtcdUrls(texts.map(parseEtcdUrl));
 
-const toOrigins = (texts: string[]): string[] =>
-  texts.includes("*") ? ["*"] : toUrls(texts).map((url) => url.href);
+const toOrigins = (texts: string[]): string[] => [...new Set(texts.map(parseOrigin))].sort();
 
 /** Wraps a function that may throw, which a zod transform must not do. */
 const transformed = <From, To>(make: (from: From) => To) =>

@@ -5,7 +5,7 @@ import type { DataDir } from "../datadir/open-data.ts";
 import { errors } from "../errors/table.ts";
 import { AlarmType } from "../gen/tables/etcdserverpb/rpc.ts";
 import { HealthCheckResponse_ServingStatus as Status } from "../gen/tables/grpc/health/v1/health.ts";
-import { createHttpHandler, createMetricsHandler } from "../http/app.ts";
+import { createGrpcOriginCheck, createHttpHandler, createMetricsHandler } from "../http/app.ts";
 import type { HealthSource } from "../http/health.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -20,6 +20,7 @@ import { registerWatchMetrics } from "../rpc/watch/watch.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
+import { requiresClientCertificates } from "../transport/tls/tls-settings.ts";
 import { loadProfiles, variablesOf } from "./debug.ts";
 import { registerDiskMetrics } from "./disk-metrics.ts";
 import { type ClientHandlers, maxReceiveBytes } from "./listen.ts";
@@ -84,6 +85,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     health: { ...healthOf(server, health), splitBrain: monitor && (() => monitor.splitBrain) },
     versions: () => server.versions,
     cors: config.cors,
+    requiresClientCertificate: requiresClientCertificates(config),
     maxReceiveBytes: maxReceiveBytes(config),
     hostWhitelist: config.hostWhitelist,
     variables: variablesOf(server),
@@ -91,6 +93,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   };
   const served: ClientHandlers = {
     routes,
+    checkOrigin: createGrpcOriginCheck(http),
     fetch: createHttpHandler({
       ...http,
       authenticate: (call) => authenticateCall(server, call),

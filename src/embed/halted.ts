@@ -34,6 +34,7 @@ export async function serveHalted(
   const metrics = new Metrics();
   registerCorruptionMetric(metrics, () => true);
   const fetchMetrics = createMetricsHandler({
+    hostWhitelist: config.hostWhitelist,
     metrics,
     logger: logger.at("http"),
     health: {

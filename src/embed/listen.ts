@@ -2,7 +2,7 @@
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { openFilesMax } from "../runtime/process-stats.ts";
-import { type GrpcLimits, type GrpcRoutes, grpcOverheadBytes } from "../transport/grpc.ts";
+import { type GrpcLimits, type GrpcRoutes, grpcOverheadBytes, type OriginCheck } from "../transport/grpc.ts";
 import type { CallRecords } from "../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../transport/http.ts";
 import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "../transport/listen/admission.ts";
@@ -15,6 +15,7 @@ import { memoryBudgetOf } from "./settings.ts";
 
 export interface ClientHandlers {
   readonly routes: GrpcRoutes;
+  readonly checkOrigin?: OriginCheck;
   /** Handles all non-gRPC requests on the client ports. */
   readonly fetch: FetchHandler;
   /** Handles `--listen-metrics-urls`, which serves only metrics and health checks. */
@@ -71,13 +72,14 @@ export async function openPorts(
     const fields = { "reuse-address": config.socketReuseAddress, "reuse-port": config.socketReusePort };
     logger.info("configuring socket options", fields);
   }
-  const observer = observerOf(logger.at("grpc"));
   const files = openFilesMax();
-  const admission = new Admission(connectionsMaxFor(files, peerConnectionsMaxFor(files)));
   const noRoutes: GrpcRoutes = new Map();
   const separateHttp = config.listenClientHttpUrls.length > 0;
   const memory = memoryBudgetOf(config);
-  const budgets = {
+  const shared = {
+    observer: observerOf(logger.at("grpc")),
+    admission: new Admission(connectionsMaxFor(files, peerConnectionsMaxFor(files))),
+    checkOrigin: handlers.checkOrigin,
     requestMemoryBytes: memory.requestBytes,
     sendLimits: { serverBytes: memory.responseBytes, connectionBytes: memory.connectionResponseBytes },
   };
@@ -86,7 +88,7 @@ export async function openPorts(
     // handles the connection.
     const isKeepalivePlaintextOnly = !separateHttp || routes === noRoutes;
     const all = { ...limits, isKeepalivePlaintextOnly };
-    return new RpcServer({ routes, fetch, limits: all, observer, records, admission, ...budgets });
+    return new RpcServer({ ...shared, routes, fetch, limits: all, records });
   };
   const clients = serverOf(handlers.routes, separateHttp ? notFound : handlers.fetch, handlers.records);
   const plan = [

@@ -19,6 +19,7 @@ import { nodeDisk } from "../runtime/disk.ts";
 import { lookupHost } from "../runtime/lookup-host.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { TlsIdentity } from "../transport/tls/tls-identity.ts";
+import { peerHostCheck } from "./peer-hosts.ts";
 import { memoryBudgetOf } from "./settings.ts";
 
 export interface PeerPortOptions {
@@ -115,7 +116,8 @@ export class PeerPort {
       logger,
       backupCheckpoint,
     });
-    this.#port = new PeerServer({ routes, clock: systemClock, logger });
+    const allowsHost = peerHostCheck(config, () => server.cluster.members());
+    this.#port = new PeerServer({ routes, clock: systemClock, logger, allowsHost });
     const urls = config.listenPeerUrls.map(({ href }) => href);
     for (const { address } of await this.#port.listenAll(urls, tls, config.socketReusePort)) {
       logger.at("peer").info("serving peer traffic", { address });

@@ -36,6 +36,7 @@ export async function openStartupProbes(
     metrics: shared ? new Metrics().include(shared.metrics) : new Metrics(),
     health: { ...health, sharedLogProblem: shared?.sharedLogProblem },
     logger: logger.at("http"),
+    hostWhitelist: config.hostWhitelist,
   });
   const served = {
     routes: new Map(),

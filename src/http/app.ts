@@ -8,11 +8,12 @@ import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { type MemberVersions, versionPage } from "../lib/versions.ts";
-import type { GrpcRoutes, Peer } from "../transport/grpc.ts";
+import type { GrpcRoutes, OriginCheck, Peer } from "../transport/grpc.ts";
 import type { CallRecords } from "../transport/grpc-server/call-records.ts";
+import { isAddress } from "../transport/host-header.ts";
 import type { FetchHandler, HttpRequest, HttpResponse, WebSocketGuard } from "../transport/http.ts";
 import { addConsole } from "./console/console.ts";
-import { Cors } from "./cors.ts";
+import { Cors, rpcPath } from "./cors.ts";
 import { addPprof, type Profiles } from "./debug/pprof.ts";
 import { addVariables, type Variables } from "./debug/vars.ts";
 import { addHealth, type HealthSource, rejectOtherMethods } from "./health.ts";
@@ -37,6 +38,8 @@ export interface HttpOptions {
   readonly versions: () => MemberVersions;
   /** `--cors`: the allowed origins; `*` allows all. */
   readonly cors: readonly string[];
+  /** Whether TLS connections are admitted only with a client certificate. */
+  readonly requiresClientCertificate?: boolean;
   /** `--host-whitelist`. */
   readonly hostWhitelist: readonly string[];
   /** The variables served at /debug/vars. */
@@ -73,9 +76,9 @@ export function createHttpHandler(options: HttpOptions): FetchHandler {
   const checkAccess = createAccessCheck(options, cors);
   const route = handlerOf(app, options.gateway);
   const handler: FetchHandler = (request, peer) => {
-    const early = checkAccess(request, peer);
-    if (early !== undefined) return early;
-    const response = route(request, peer);
+    const access = checkAccess(request, peer);
+    if (!isPeer(access)) return access;
+    const response = route(request, access);
     if (response instanceof Promise) return response.then((later) => cors.addHeaders(request, later));
     return cors.addHeaders(request, response);
   };
@@ -84,8 +87,10 @@ export function createHttpHandler(options: HttpOptions): FetchHandler {
     : handler;
 }
 
-/** Returns the response to a request that is rejected or is a CORS preflight, and undefined for one to be routed. */
-type AccessCheck = (request: HttpRequest, peer: Peer) => HttpResponse | undefined;
+/** Returns the response to a request that is rejected or is a CORS preflight, or else the peer as which it is served. */
+type AccessCheck = (request: HttpRequest, peer: Peer, isUpgrade?: boolean) => HttpResponse | Peer;
+
+const isPeer = (access: HttpResponse | Peer): access is Peer => "address" in access;
 
 const gatewayPath = /^\/v3(?:beta)?(?:\/|$)/;
 
@@ -94,8 +99,9 @@ function createAccessCheck(options: HttpOptions, cors: Cors): AccessCheck {
   const disabledPaths = new Set(
     options.gateway ? [] : options.services.flatMap(methodsOf).map(({ path }) => path),
   );
-  return (request, peer) => {
-    const rejection = checkHost(request.headers, peer);
+  return (request, peer, isUpgrade = false) => {
+    const { method, headers } = request;
+    const rejection = checkHost(headers, peer);
     if (rejection !== undefined) return rejection;
     if (!options.gateway) {
       // This precedes CORS, so that a browser's preflight for these paths fails too.
@@ -105,39 +111,57 @@ function createAccessCheck(options: HttpOptions, cors: Cors): AccessCheck {
       // the client's.
       if (gatewayPath.test(routedPath(request))) return commonNameError();
     }
-    return request.method === "OPTIONS" ? cors.addHeaders(request, textResponse("", 200)) : undefined;
+    if (method === "OPTIONS") return cors.addHeaders(request, textResponse("", 200));
+    if (cors.trusts(headers.get("origin"), headers.get("host"), peer)) return peer;
+    // CORS only hides a response from the page: it stops neither a form's POST nor a WebSocket.
+    if (!cors.allowsAll && (isUpgrade || method === "POST"))
+      return httpError("403 origin not allowed by --cors\n", 403);
+    if (!peer.secure || !options.requiresClientCertificate) return peer;
+    // The page may continue only where it needs credentials of its own. Elsewhere the certificate is the only access control.
+    const path = routedPath(request);
+    if (options.isAuthEnabled?.() === true && (rpcPath.test(path) || gatewayPath.test(path)))
+      return { ...peer, certificateCommonName: undefined };
+    return cors.addHeaders(request, httpError(`403 ${untrustedOriginText}\n`, 403));
   };
 }
 
-/**
- * Checks WebSocket upgrades on the gateway's paths like any gateway request, and also checks their origin.
- * Browsers enforce CORS for HTTP responses but not for WebSockets, so the server has to. etcd accepts every
- * origin.
- */
+const untrustedOriginText = "a page may use a client certificate only if --cors lists its origin by name";
+
+/** Creates the check for gRPC calls that have an `Origin` header, which a page can send with `fetch`. */
+export function createGrpcOriginCheck(
+  options: Pick<HttpOptions, "cors" | "requiresClientCertificate">,
+): OriginCheck {
+  const cors = new Cors(options.cors);
+  return (origin, host, peer) =>
+    peer.secure && options.requiresClientCertificate && !cors.trusts(origin, host, peer)
+      ? `etclite: ${untrustedOriginText}`
+      : undefined;
+}
+
+/** Checks WebSocket upgrades on the gateway's paths like any gateway request. */
 function createWebSocketGuard(checkAccess: AccessCheck, cors: Cors): WebSocketGuard {
   return {
     hasPath: (path) => path.startsWith("/v3/") || path.startsWith("/v3beta/"),
     check(request, peer) {
-      const early = checkAccess(request, peer);
-      if (early !== undefined) return early;
+      const access = checkAccess(request, peer, true);
+      if (!isPeer(access)) return access;
       const redirect = redirectToCleanPath(request, true);
-      if (redirect !== undefined) return cors.addHeaders(request, redirect);
-      return cors.allows(request) ? undefined : httpError("403 origin not allowed by --cors\n", 403);
+      return redirect && cors.addHeaders(request, redirect);
     },
+    acceptsCookie: ({ headers }, peer) => cors.trusts(headers.get("origin"), headers.get("host"), peer),
   };
 }
 
-/**
- * Creates the handler for `--listen-metrics-urls`, which serves metrics and health checks without access
- * control.
- */
+/** Creates the handler for `--listen-metrics-urls`, which serves metrics and health checks without credentials. */
 export function createMetricsHandler(
-  options: Pick<HttpOptions, "metrics" | "health" | "logger">,
+  options: Pick<HttpOptions, "metrics" | "health" | "logger" | "hostWhitelist">,
 ): FetchHandler {
   const app = createLoggingApp(options.logger);
   addScrape(app, options.metrics);
   addHealth(app, options.health, options.metrics, options.logger);
-  return handlerOf(app);
+  const checkHost = createHostCheck(options.hostWhitelist, options.logger, isAddress);
+  const route = handlerOf(app);
+  return (request, peer) => checkHost(request.headers, peer) ?? route(request, peer);
 }
 
 /** The error is in Connect's format, so that a console that is still open can display it. */

@@ -1,4 +1,10 @@
-/** `--cors`: the origins that may call the server from a browser. */
+/**
+ * `--cors`: the origins that may call the server from a browser.
+ *
+ * A browser adds its client certificate and its cookies to the requests of any page. These ambient credentials count only for
+ * a trusted origin: the server's own, or one that is listed by name. `*` allows every origin, and trusts none.
+ */
+import type { Peer } from "../transport/grpc.ts";
 import {
   CompleteResponse,
   type HeaderFields,
@@ -30,7 +36,8 @@ const rpcHeaders = [
 const rpcExposed =
   "Grpc-Status, Grpc-Message, Grpc-Status-Details-Bin, Content-Encoding, Connect-Content-Encoding";
 
-const rpcPath = /^\/[\w.]+\.\w+\/\w+$/;
+/** Matches the paths of Connect and gRPC-web. */
+export const rpcPath = /^\/[\w.]+\.\w+\/\w+$/;
 
 export class Cors {
   /** The response headers for each allowed origin, on Connect and gRPC-web paths and on other paths. */
@@ -43,6 +50,7 @@ export class Cors {
         "Access-Control-Allow-Methods": etcdMethods,
         "Access-Control-Allow-Origin": origin,
         "Access-Control-Allow-Headers": etcdHeaders,
+        ...(origin !== "*" && { "Access-Control-Allow-Credentials": "true", Vary: "Origin" }),
       };
       const rpc = {
         ...other,
@@ -55,8 +63,7 @@ export class Cors {
 
   /** Adds the CORS headers to `response` if the request's origin is allowed. */
   addHeaders(request: HttpRequest, response: HttpResponse): HttpResponse {
-    const origin = this.#origins.has("*") ? "*" : request.headers.get("origin");
-    const allowed = origin === undefined ? undefined : this.#origins.get(origin);
+    const allowed = this.#origins.get(request.headers.get("origin") ?? "*") ?? this.#origins.get("*");
     if (allowed === undefined) return response;
     const fields = rpcPath.test(routedPath(request)) ? allowed.rpc : allowed.other;
     if (response instanceof CompleteResponse)
@@ -65,11 +72,15 @@ export class Cors {
     return response;
   }
 
-  /** Whether the request has an allowed origin, this server's own origin, or no `Origin` header. */
-  allows({ headers }: HttpRequest): boolean {
-    const origin = headers.get("origin");
-    if (origin === undefined || this.#origins.has("*") || this.#origins.has(origin)) return true;
-    const host = URL.parse(origin)?.host;
-    return host !== undefined && host === headers.get("host");
+  get allowsAll(): boolean {
+    return this.#origins.has("*");
+  }
+
+  /** Whether a request to `host` has no `origin`, the server's own, or one that is listed by name. */
+  trusts(origin: string | undefined, host: string | undefined, { secure }: Peer): boolean {
+    if (origin === undefined || (origin !== "*" && this.#origins.has(origin))) return true;
+    // A plaintext connection may come from a proxy that terminates TLS. The reverse is a page that the network can forge.
+    const schemes = secure ? ["https"] : ["http", "https"];
+    return schemes.some((scheme) => origin === URL.parse(`${scheme}://${host ?? ""}`)?.origin);
   }
 }

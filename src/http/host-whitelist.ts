@@ -6,32 +6,27 @@
 import { goQuote } from "../lib/go-quote.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Peer } from "../transport/grpc.ts";
+import { allowsAllHosts, hostName } from "../transport/host-header.ts";
 import type { HttpHeaders } from "../transport/http.ts";
 import { httpError } from "./text-response.ts";
 
 /**
- * Returns a check that rejects non-TLS requests whose host is not in `allowed`, by returning the response. An empty list
- * or "*" allows every host.
+ * Returns a check that rejects non-TLS requests whose host is neither in `allowed` nor exempt, by returning the response.
  */
 export function createHostCheck(
   allowed: readonly string[],
   logger: Logger,
+  isExempt: (name: string) => boolean = () => false,
 ): (headers: HttpHeaders, peer: Peer) => Response | undefined {
-  if (allowed.length === 0 || allowed.includes("*")) return () => undefined;
+  if (allowsAllHosts(allowed)) return () => undefined;
   const names = new Set(allowed);
   return (headers, peer) => {
     if (peer.secure) return undefined;
     const host = hostName(headers.get("host") ?? "");
-    if (names.has(host)) return undefined;
+    if (names.has(host) || isExempt(host)) return undefined;
     logger.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
     return httpError(`${unrecognizedHostText(host)}\n`, 421);
   };
-}
-
-/** Returns the Host header without its port. A value that is not `host:port` is returned unchanged. */
-function hostName(host: string): string {
-  const match = /^(?:\[([^[\]]*)\]|([^:[\]]*)):[^:[\]]*$/.exec(host);
-  return match ? (match[1] ?? match[2] ?? "") : host;
 }
 
 /** etcd's exact text, because users search for it. */

@@ -23,6 +23,8 @@ export interface PeerServerOptions {
   readonly limits?: Partial<PeerLimits>;
   /** Maximum number of open connections. Defaults to a share of the open file limit. */
   readonly connectionsMax?: number | undefined;
+  /** Whether a request without TLS may have this Host header. Default: any. */
+  readonly allowsHost?: ((host: string) => boolean) | undefined;
 }
 
 /** Browsers add one of these headers to every POST and every cross-origin fetch, and scripts cannot remove them. Members send neither. */
@@ -125,6 +127,7 @@ export class PeerServer {
       socket.destroy();
       return;
     }
+    const allowsHost = peer.secure ? undefined : this.#options.allowsHost;
     const connection = new ServerConnection({
       socket,
       remoteAddress: peer.address,
@@ -133,6 +136,9 @@ export class PeerServer {
       onRequest: (exchange) => {
         if (isFromBrowser(exchange))
           exchange.sendError(403, "the peer port does not accept requests from browsers");
+        // After DNS rebinding, a page's GET requests have neither of those headers.
+        else if (allowsHost?.(exchange.header("host")) === false)
+          exchange.sendError(421, "the Host header is neither a peer URL's host nor in --host-whitelist");
         else this.#options.routes(exchange);
       },
       onClosed: (closed) => {

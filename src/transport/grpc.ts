@@ -33,6 +33,9 @@ export interface Peer {
   readonly requests?: RequestAccount | undefined;
 }
 
+/** Returns why a call with an `Origin` header is denied, or undefined to serve it. `host` is the call's authority. */
+export type OriginCheck = (origin: string, host: string | undefined, peer: Peer) => string | undefined;
+
 /** Request metadata. Names are lower case. */
 export interface Metadata {
   get(name: string): string | undefined;

@@ -22,6 +22,8 @@ export interface WebSocketGuard {
   hasPath(path: string): boolean;
   /** Returns an error response if the upgrade is denied, otherwise undefined. */
   check(request: HttpRequest, peer: Peer): HttpResponse | undefined;
+  /** Whether the upgrade's `token` cookie may authenticate the request. */
+  acceptsCookie(request: HttpRequestHead, peer: Peer): boolean;
 }
 
 /** Names are lower case; repeated headers are joined with ", ". */

@@ -7,7 +7,7 @@ import { defaultFetchLimits, type FetchLimits } from "./fetch/fetch-limits.ts";
 import { Http1Server } from "./fetch/http1-server.ts";
 import { type FetchPlan, Http2Exchange, planFetch } from "./fetch/http2-exchange.ts";
 import type { FetchService } from "./fetch/respond.ts";
-import type { GrpcLimits, GrpcRoutes, Peer } from "./grpc.ts";
+import type { GrpcLimits, GrpcRoutes, OriginCheck, Peer } from "./grpc.ts";
 import type { CallRecords, MethodCounters } from "./grpc-server/call-records.ts";
 import { GrpcService } from "./grpc-server/grpc-service.ts";
 import { type CallPlan, isGrpc } from "./grpc-server/plan.ts";
@@ -76,6 +76,8 @@ export interface RpcServerOptions {
   readonly routes: GrpcRoutes;
   /** Handles all non-gRPC requests on the port. */
   readonly fetch: FetchHandler;
+  /** Applies to gRPC calls. `fetch` checks the origins of its own requests. */
+  readonly checkOrigin?: OriginCheck | undefined;
   readonly limits: GrpcLimits;
   readonly observer?: TransportObserver;
   readonly connectionLimits?: Partial<ConnectionLimits>;
@@ -129,6 +131,7 @@ export class RpcServer implements AdmittingServer {
       maxReceiveBytes: limits.maxReceiveBytes,
       onError: onInternalError,
       records: options.records,
+      checkOrigin: options.checkOrigin,
     });
     const fetchLimits = createFetchLimits(options);
     this.#fetchService = {
@@ -336,7 +339,7 @@ export class RpcServer implements AdmittingServer {
       createStream: (connection: Http2Connection, id: number, head: RequestHead): Http2Stream => {
         if (head.plan === undefined) {
           head.plan = isGrpc(head.contentType)
-            ? this.#grpc.plan(head, head.contentType)
+            ? this.#grpc.plan(head, head.contentType, connection.peer as Peer)
             : planFetch(head, (connection.peer as Peer).secure, this.#fetchService.limits);
         }
         const plan = head.plan as CallPlan | FetchPlan;

@@ -127,12 +127,12 @@ export const securityOptions = {
   /** "*" allows every origin. */
   cors: origins("cors", {
     default: "*",
-    help: "Origins allowed to make cross-origin (CORS) requests (*: all).",
+    help: "Origins allowed to call the server from a browser (*: all, but without the browser's certificate or cookie).",
   }),
   /** "*" or an empty list allows every host. */
   hostWhitelist: set("host-whitelist", {
     default: "*",
-    help: "Hostnames accepted in the Host header of HTTP requests without TLS (* or empty: all).",
+    help: "Hostnames accepted in the Host header of HTTP requests without TLS, on every port (* or empty: all).",
   }),
   /** "TLS1.2" or "TLS1.3". If empty, the runtime's default applies. */
   tlsMinVersion: text("tls-min-version", {

@@ -22,6 +22,7 @@ import { nodeDisk } from "../../runtime/disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { initialClusterOf } from "../discover.ts";
 import { localAddressOf } from "../local-address.ts";
+import { peerHostCheck } from "../peer-hosts.ts";
 import { finderOf } from "../peer-port.ts";
 import { settingsOf } from "../settings.ts";
 import { openStartupProbes } from "../startup-probes.ts";
@@ -116,6 +117,7 @@ export async function openBootstrapListener(config: Config, logger: Logger): Pro
   const server = new PeerServer({
     clock: systemClock,
     logger,
+    allowsHost: peerHostCheck(config),
     routes: (exchange) => {
       if (status !== undefined && exchange.path.startsWith(statusPath)) {
         handleStatus(exchange, { bootstrapStatus: () => status });

@@ -91,7 +91,7 @@ function createAssetHandler(
       "Content-Security-Policy": policy,
       "X-Content-Type-Options": "nosniff",
       "X-Frame-Options": "DENY",
-      "Referrer-Policy": "no-referrer",
+      "Referrer-Policy": "same-origin",
       "Cross-Origin-Opener-Policy": "same-origin",
     };
     if (context.req.header("if-none-match") === etag) return new Response(null, { status: 304, headers });

@@ -1,6 +1,7 @@
 /** Tests the JSON gateway over WebSockets, which etcd also supports. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import type { StreamRequestHandler } from "../../transport/grpc.ts";
 import { clientFrame, WebSocketClient } from "../../transport/testing/web-socket-client.ts";
 import { startTestApp, type TestApp } from "../testing/test-app.ts";
 
@@ -137,6 +138,37 @@ describe("gateway WebSockets", () => {
     assert.equal(await tokenOf({ "Sec-WebSocket-Protocol": "Bearer,abc.1" }), "Bearer abc.1");
     assert.equal(await tokenOf({ Cookie: "a=b; token=abc.1" }), "Bearer abc.1");
     assert.equal(await tokenOf({}), undefined);
+    const cookieFrom = (Origin: string) => tokenOf({ Cookie: "token=abc.1", Host: "127.0.0.1:1", Origin });
+    assert.equal(await cookieFrom("http://127.0.0.1:1"), "Bearer abc.1");
+  });
+
+  it("ignore the cookie of an origin that only * allows", async () => {
+    const tokens: (string | undefined)[] = [];
+    const open = await startTestApp({
+      wrapRoutes: (routes) => {
+        const watch = routes.get("/etcdserverpb.Watch/Watch") as StreamRequestHandler;
+        const open: StreamRequestHandler["open"] = (call) => {
+          tokens.push(call.metadata.get("authorization"));
+          return watch.open(call);
+        };
+        return new Map(routes).set("/etcdserverpb.Watch/Watch", { kind: "stream", open });
+      },
+      cors: ["*", "https://app.example"],
+    });
+    try {
+      for (const Origin of ["https://app.example", "https://other.example"]) {
+        const headers = { Cookie: "token=abc.1", Origin };
+        const { client } = await WebSocketClient.upgrade(Number(new URL(open.url).port), "/v3/watch", {
+          headers,
+        });
+        client.send(text({ create_request: { key: base64("w/a") } }));
+        await client.next();
+        client.socket.destroy();
+      }
+      assert.deepEqual(tokens, ["Bearer abc.1", undefined]);
+    } finally {
+      await open.stop();
+    }
   });
 
   it("reject invalid upgrades as etcd does", async () => {

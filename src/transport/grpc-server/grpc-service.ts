@@ -1,4 +1,4 @@
-import type { CallTimes, GrpcRoutes } from "../grpc.ts";
+import type { CallTimes, GrpcRoutes, OriginCheck, Peer } from "../grpc.ts";
 import type { Http2Connection } from "../http2/connection.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import { Http2Stream } from "../http2/stream.ts";
@@ -20,6 +20,7 @@ export class GrpcService implements ServiceContext {
   readonly counters: GrpcCounters;
   readonly onError: (cause: unknown) => void;
   readonly times: CallTimes | undefined;
+  readonly checkOrigin: OriginCheck | undefined;
   readonly #planner: CallPlanner;
 
   constructor(options: {
@@ -28,6 +29,7 @@ export class GrpcService implements ServiceContext {
     readonly onError: (cause: unknown) => void;
     /** Metrics for the same routes. Created if omitted. */
     readonly records?: CallRecords | undefined;
+    readonly checkOrigin?: OriginCheck | undefined;
   }) {
     const records = options.records ?? new CallRecords(options.routes.keys());
     const routes = new Map<string, Route>();
@@ -39,11 +41,12 @@ export class GrpcService implements ServiceContext {
     this.times = records.times;
     this.maxReceiveBytes = options.maxReceiveBytes;
     this.onError = options.onError;
+    this.checkOrigin = options.checkOrigin;
     this.#planner = new CallPlanner(this);
   }
 
-  plan(head: RequestHead, contentType: string): CallPlan {
-    return this.#planner.plan(head, contentType);
+  plan(head: RequestHead, contentType: string, peer: Peer): CallPlan {
+    return this.#planner.plan(head, contentType, peer);
   }
 
   createStream(connection: Http2Connection, id: number, head: RequestHead, plan: CallPlan): Http2Stream {

@@ -1,6 +1,6 @@
 import { GrpcCode } from "../../errors/etcd-error.ts";
 import { goQuote } from "../../lib/go-quote.ts";
-import type { CallTimes, GrpcHandler, Metadata } from "../grpc.ts";
+import type { CallTimes, GrpcHandler, Metadata, OriginCheck, Peer } from "../grpc.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import type { GrpcCounters, MethodRecord } from "./call-records.ts";
 import { HeaderMetadata, invalidBase64Offset } from "./metadata.ts";
@@ -19,6 +19,7 @@ export interface ServiceContext {
   /** Receives any handler exception that is not an EtcdError. */
   readonly onError: (cause: unknown) => void;
   readonly times: CallTimes | undefined;
+  readonly checkOrigin: OriginCheck | undefined;
 }
 
 /** An error response that is sent without invoking a handler. */
@@ -68,7 +69,7 @@ export class CallPlanner {
     for (const path of service.routes.keys()) this.#serviceNames.add(path.slice(1, path.lastIndexOf("/")));
   }
 
-  plan(head: RequestHead, contentType: string): CallPlan {
+  plan(head: RequestHead, contentType: string, peer: Peer): CallPlan {
     const basis = head.basis?.plan as CallPlan | undefined;
     if (basis?.kind === "call") {
       const timeoutMs = timeoutOf(head);
@@ -78,8 +79,10 @@ export class CallPlanner {
     const { timeoutMs, encoding, rejection: headerRejection } = checkFields(head, contentType);
     const responseType = responseContentType(contentType);
     const route = this.#service.routes.get(head.path);
+    const metadata = new HeaderMetadata(head);
     const rejection =
       headerRejection ??
+      this.#originRejection(metadata, peer) ??
       (route === undefined ? this.#unknownPathRejection(head.path) : checkEncoding(encoding));
     if (route === undefined || rejection !== undefined) {
       return { kind: "rejected call", rejection: rejection!, contentType: responseType };
@@ -89,11 +92,18 @@ export class CallPlanner {
       service: this.#service,
       route,
       timeoutMs,
-      metadata: new HeaderMetadata(head),
+      metadata,
       isGzip: encoding === "gzip",
       contentType: responseType,
       isPlain: responseType === baseContentType,
     };
+  }
+
+  #originRejection(metadata: Metadata, peer: Peer): Rejection | undefined {
+    const origin = metadata.get("origin");
+    if (origin === undefined) return undefined;
+    const message = this.#service.checkOrigin?.(origin, metadata.get(":authority"), peer);
+    return message === undefined ? undefined : { httpStatus: 200, code: GrpcCode.permissionDenied, message };
   }
 
   /** Returns grpc-go's error for a path without a route. */

@@ -61,8 +61,10 @@ export function withoutTls(side: TlsSettings["side"]): TlsSettings {
 }
 
 /** Whether a port requires client certificates. */
-export const requiresClientCertificates = ({ trustedCaFile, clientCertAuth }: TlsSettings): boolean =>
-  trustedCaFile !== "" || clientCertAuth;
+export const requiresClientCertificates = ({
+  trustedCaFile,
+  clientCertAuth,
+}: Pick<TlsSettings, "trustedCaFile" | "clientCertAuth">): boolean => trustedCaFile !== "" || clientCertAuth;
 
 /** Returns the configured file paths, without duplicates. */
 export function filesOf(settings: TlsSettings): string[] {

@@ -3,6 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { get } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -32,8 +33,8 @@ const values: Readonly<Record<string, string>> = {
   "pre-vote": "false",
   "auto-compaction-retention": "1000",
   "auto-compaction-mode": "revision",
-  cors: "http://page.example:8080",
-  "host-whitelist": "localhost,127.0.0.1",
+  cors: "http://page.example:8080,https://app.example,HTTPS://Other.Example:443/",
+  "host-whitelist": "localhost,127.0.0.1,listed.example",
   "enable-pprof": "true",
   metrics: "extensive",
   "log-level": "debug",
@@ -57,14 +58,17 @@ describe("a server with many flags", () => {
   let dir = "";
   let server: ServerProcess;
   let metricsPort = 0;
+  let peerPort = 0;
   const logFile = () => join(dir, "etcd.log");
 
   // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-flags-"));
     metricsPort = await freePort();
+    peerPort = await freePort();
     server = await startFromSource({
       dir,
+      peerPort,
       flags: [
         ...Object.entries(values).map(([name, value]) => `--${name}=${value}`),
         `--listen-metrics-urls=http://127.0.0.1:${metricsPort}`,
@@ -107,6 +111,45 @@ describe("a server with many flags", () => {
     };
     assert.equal(await origin("http://page.example:8080"), "http://page.example:8080");
     assert.equal(await origin("http://other.example"), null);
+  });
+
+  it("matches origins in the form that browsers send, and lets no other page write", async () => {
+    const put = async (origin: string) => {
+      const init = { method: "POST", headers: { Origin: origin }, body: `{"key":"${btoa(origin)}"}` };
+      const response = await fetch(`${server.url}/v3/kv/put`, init);
+      await response.text();
+      return [response.status, response.headers.get("access-control-allow-origin")];
+    };
+    for (const origin of ["https://app.example", "https://other.example"])
+      assert.deepEqual(await put(origin), [200, origin]);
+    assert.deepEqual(await put(server.url), [200, null]);
+    for (const origin of ["http://app.example", "https://app.example:8443", "null", "*"])
+      assert.deepEqual(await put(origin), [403, null]);
+  });
+
+  it("applies --host-whitelist on every port", async () => {
+    const status = (port: number, path: string, host: string) =>
+      new Promise((resolve, reject) => {
+        const options = { host: "127.0.0.1", port, path, headers: { host }, agent: false };
+        get(options, (response) => resolve(response.resume().statusCode)).once("error", reject);
+      });
+    for (const [port, path, byAddress] of [
+      [server.clientPort, "/version", 421],
+      [metricsPort, "/metrics", 200],
+      [peerPort, "/version", 200],
+    ] as const) {
+      assert.equal(await status(port, path, `unlisted.example:${port}`), 421);
+      assert.equal(await status(port, path, `listed.example:${port}`), 200);
+      assert.equal(await status(port, path, `[2001:db8::1]:${port}`), byAddress);
+    }
+    // Members must keep reaching each other under a name that was set at run time.
+    assert.equal(await status(peerPort, "/version", "renamed.example:2380"), 421);
+    const { members } = (await postJson(server.clientPort, "/v3/cluster/member/list", {})) as {
+      members: { ID: string }[];
+    };
+    const update = { ID: members[0]!.ID, peerURLs: ["http://Renamed.example:2380"] };
+    await postJson(server.clientPort, "/v3/cluster/member/update", update);
+    assert.equal(await status(peerPort, "/version", "renamed.example:2380"), 200);
   });
 
   it("logs slow applies and debug-level messages", async () => {

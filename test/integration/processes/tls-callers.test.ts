@@ -85,6 +85,7 @@ describe("a server with TLS and authentication", () => {
         `--client-crl-file=${write("revoked.crl", await authority.revoke([identities["mallory"]!.serialNumber]))}`,
         `--auth-token=jwt,pub-key=${pub},priv-key=${key},sign-method=ES256,ttl=5m`,
         "--bcrypt-cost=4",
+        "--cors=*,https://app.example",
       ],
     });
     await server.logged(/ready to serve client requests/, 60_000);
@@ -126,6 +127,35 @@ describe("a server with TLS and authentication", () => {
     assert.equal((error as Error).message, text);
     return true;
   };
+
+  const putBody = { key: btoa("a1") };
+  const connectPut = (name: string, headers: Record<string, string>) =>
+    json(name, "/etcdserverpb.KV/Put", putBody, { "Content-Type": "application/json", ...headers });
+  const untrustedOrigins = (port: number) => [
+    "https://other.example",
+    "null",
+    "*",
+    `http://127.0.0.1:${port}`,
+    `https://127.0.0.1:${port + 1}`,
+  ];
+
+  it(
+    "serves no page of an untrusted origin while the certificate is the only access control",
+    slow,
+    async () => {
+      for (const origin of untrustedOrigins(httpPort)) {
+        assert.equal((await connectPut("root", { origin })).status, 403);
+        assert.equal((await json("nobody", "/v3/kv/put", putBody, { origin })).status, 403);
+        const upgrade = { origin, connection: "upgrade", upgrade: "websocket" };
+        assert.equal((await json("nobody", "/v3/watch", undefined, upgrade)).status, 403);
+      }
+      const root = as("root");
+      for (const origin of untrustedOrigins(server.clientPort))
+        await assert.rejects(put(root, "a1", { origin }), /--cors lists its origin by name/);
+      for (const origin of ["https://app.example", `https://127.0.0.1:${server.clientPort}`])
+        await put(root, "a1", { origin });
+    },
+  );
 
   it("uses the certificate's common name as the user name", slow, async () => {
     const root = as("root");
@@ -237,6 +267,19 @@ describe("a server with TLS and authentication", () => {
       assert.equal((await json("root", "/health", {})).status, 405);
     },
   );
+
+  it("accepts a certificate's identity only from a trusted origin, and a token from any", slow, async () => {
+    const login = await json("nobody", "/v3/auth/authenticate", { name: "root", password: "r" });
+    const { token } = JSON.parse(login.body) as { token: string };
+    for (const origin of untrustedOrigins(httpPort)) {
+      assert.match((await connectPut("root", { origin })).body, /user name is empty/);
+      assert.equal((await connectPut("root", { origin, token })).status, 200);
+      assert.equal((await json("root", "/debug/vars", undefined, { origin, token })).status, 403);
+    }
+    for (const origin of ["https://app.example", `https://127.0.0.1:${httpPort}`])
+      assert.equal((await connectPut("root", { origin })).status, 200);
+    assert.equal((await connectPut("root", {})).status, 200);
+  });
 
   it("GHSA-3wh4-j44w-pg92: rejects revoked certificates on every port", slow, async () => {
     for (const port of [server.clientPort, httpPort]) {

@@ -51,7 +51,7 @@ export function handshakeResponse({ headers }: HttpRequestHead): string {
  * Returns the headers of the request that a WebSocket carries. Browsers cannot set `Authorization` on a
  * WebSocket, so the auth token arrives as the subprotocol list "Bearer, TOKEN" or as a cookie named `token`.
  */
-export function requestHeaders({ headers }: HttpRequestHead): HttpHeaders {
+export function requestHeaders({ headers }: HttpRequestHead, acceptsCookie: boolean): HttpHeaders {
   const result = new HeaderMap();
   const protocol = headers.get("sec-websocket-protocol");
   if (protocol !== undefined && protocol !== "") {
@@ -66,6 +66,6 @@ export function requestHeaders({ headers }: HttpRequestHead): HttpHeaders {
     if (value !== undefined) result.set(name, value);
   }
   const cookie = /(?:^|;)\s*token=("?)([^;"\s]*)\1\s*(?:;|$)/.exec(headers.get("cookie") ?? "");
-  if (cookie) result.set("authorization", `Bearer ${cookie[2]}`.trim());
+  if (cookie && acceptsCookie) result.set("authorization", `Bearer ${cookie[2]}`.trim());
   return result;
 }

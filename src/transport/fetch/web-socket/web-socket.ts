@@ -52,7 +52,8 @@ export class WebSocketConnection implements FrameSink, BodySource {
     this.#reader = new ClientFrameReader(this, limits.maxBodyBytes);
     this.#body = new BodyQueue(this);
     const { url, path } = handshake;
-    const head = { method: "POST", url, path, headers: requestHeaders(handshake) };
+    const acceptsCookie = options.handler.webSockets!.acceptsCookie(handshake, options.peer);
+    const head = { method: "POST", url, path, headers: requestHeaders(handshake, acceptsCookie) };
     this.#request = new IncomingRequest(head, this.#body);
     inFlight.add(this.#request);
     socket.write(Buffer.from(handshakeResponse(handshake)));
