@@ -11,7 +11,7 @@ import { errors } from "../errors/table.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-channel.ts";
 import { ConnectionClosingError, SendLimitError } from "./client-error.ts";
-import { type Endpoint, parseEndpoint } from "./endpoint.ts";
+import { type Endpoint, parseEndpoint, usesTls } from "./endpoint.ts";
 import { ClientConnection, type KeepAlive } from "./http2/connection.ts";
 import { dial } from "./http2/dial.ts";
 import { HeaderBlockCache } from "./http2/header-block-cache.ts";
@@ -68,8 +68,7 @@ class Subchannel {
 
   constructor(endpoint: Endpoint, options: ChannelOptions, onChange: (subchannel: Subchannel) => void) {
     this.endpoint = endpoint;
-    const isSecure =
-      endpoint.tls === "always" || (endpoint.tls === "if-configured" && options.tls !== undefined);
+    const isSecure = usesTls(endpoint, options.tls !== undefined);
     this.headerBlocks = new HeaderBlockCache({
       scheme: isSecure ? "https" : "http",
       authority: endpoint.authority,

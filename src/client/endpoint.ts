@@ -48,6 +48,24 @@ export function parseEndpoint(text: string): Endpoint {
   };
 }
 
+export const usesTls = ({ tls }: Endpoint, hasTlsOptions: boolean): boolean =>
+  tls === "always" || (tls === "if-configured" && hasTlsOptions);
+
+/** The endpoints and TLS options that the user chose. */
+export interface GivenEndpoints {
+  readonly endpoints: readonly string[];
+  readonly tls?: object | undefined;
+}
+
+/**
+ * Whether using `learned`, a URL from the member list, would send credentials and data in plaintext although the user chose
+ * TLS for an endpoint. A URL that the user also gave is never a downgrade.
+ */
+export function isDowngrade(learned: string, { endpoints, tls }: GivenEndpoints): boolean {
+  const isSecure = (text: string) => usesTls(parseEndpoint(text), tls !== undefined);
+  return !isSecure(learned) && !endpoints.includes(learned) && endpoints.some(isSecure);
+}
+
 /** The port defaults to 443, as in grpc-go. An IPv6 zone may follow "%" or, as in a URL, "%25". */
 function splitHostPort(text: string): { host: string; port: number; authority: string } {
   const [, address, name = "", colonPort = ""] = /^(?:\[([^\]]*)\]|([^:]*))(:\d*)?$/.exec(text) ?? [];

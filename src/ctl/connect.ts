@@ -59,7 +59,9 @@ export async function endpointsFromFlags(call: Invocation): Promise<string[]> {
     const { discoverServers, urlOfServer } = await import("../client/discovery/client-servers.ts");
     const servers = await orExit(discoverServers(domain, flags.string("discovery-srv-name")));
     const found = servers.map(urlOfServer);
-    if (flags.bool("insecure-discovery")) return found;
+    // DNS is not authenticated, so the flag's default must not override the user's choice of TLS.
+    const wantsTls = flags.string("cacert") !== "" || flags.string("cert") !== "";
+    if (flags.bool("insecure-discovery") && (flags.isGiven("insecure-discovery") || !wantsTls)) return found;
     const secure = found.filter((endpoint) => !endpoint.startsWith("http://"));
     for (const endpoint of found) {
       if (!secure.includes(endpoint))

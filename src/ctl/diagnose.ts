@@ -5,7 +5,7 @@
 import { X509Certificate } from "node:crypto";
 import { connect as connectPlain, isIPv6 } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
-import type { Endpoint } from "../client/endpoint.ts";
+import { type Endpoint, usesTls } from "../client/endpoint.ts";
 import { clientPreface, frameSettings } from "../transport/http2/protocol.ts";
 import { alternativeNamesOf, formatName, peerCertificate } from "../transport/tls/certificate-names.ts";
 
@@ -56,7 +56,7 @@ export async function diagnose(
     return transient(unresponsiveHint(endpoint));
   }
   if (/lookup /.test(error.message)) return transient(`${where}: unknown host`);
-  const isSecure = endpoint.tls === "always" || (endpoint.tls === "if-configured" && tls !== undefined);
+  const isSecure = usesTls(endpoint, tls !== undefined);
   return isSecure ? diagnoseTls(endpoint, error, tls ?? {}) : diagnosePlaintext(endpoint);
 }
 

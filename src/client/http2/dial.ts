@@ -3,7 +3,7 @@ import { connect, isIP, type LookupFunction, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import { certificateErrorOf } from "../../transport/tls/client-error.ts";
-import type { Endpoint } from "../endpoint.ts";
+import { type Endpoint, usesTls } from "../endpoint.ts";
 
 export interface DialOptions {
   /** TLS options; undefined if the client has none. */
@@ -18,7 +18,7 @@ export interface DialOptions {
  */
 export async function dial(endpoint: Endpoint, options: DialOptions): Promise<Socket> {
   const { tls } = options;
-  const isSecure = endpoint.tls === "always" || (endpoint.tls === "if-configured" && tls !== undefined);
+  const isSecure = usesTls(endpoint, tls !== undefined);
   if ("port" in endpoint.address && endpoint.address.port > 65_535) {
     const { port } = endpoint.address;
     throw new Error(`transport: Error while dialing: dial tcp: address ${port}: invalid port`);

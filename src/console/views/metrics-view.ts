@@ -136,9 +136,16 @@ class MetricsView implements View {
   #showSource(): void {
     const { header, members = [] } = cluster.state ?? {};
     const others = members.filter(({ member }) => member.ID !== header?.memberId);
+    // The user signs in on the linked page, so a console with TLS links to none without.
+    const schemes = location.protocol === "https:" ? /^https:/ : /^https?:/;
+    const linkTo = (url: string | undefined, name: string) =>
+      url === undefined ? name : h("a", { href: `${url}/console#/metrics` }, name);
     const links = others.flatMap(({ member }, i) => [
       i === 0 ? " Other members: " : ", ",
-      h("a", { href: `${member.clientURLs?.[0] ?? ""}/console#/metrics` }, member.name || "(not started)"),
+      linkTo(
+        member.clientURLs?.find((url) => schemes.test(url)),
+        member.name || "(not started)",
+      ),
     ]);
     replace(
       this.#source,

@@ -6,7 +6,7 @@ import { alarm } from "../../client/methods/maintenance.ts";
 import { hasReason } from "../../errors/etcd-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { CtlCall } from "../call.ts";
-import { endpointsOf } from "../each-endpoint.ts";
+import { connectTo, endpointsOf } from "../each-endpoint.ts";
 import { Exit, ExitCode } from "../exit.ts";
 import type { EndpointHealth } from "../print/results.ts";
 import { alarmNames } from "../print/simple.ts";
@@ -19,7 +19,7 @@ export async function endpointHealth(call: CtlCall): Promise<undefined> {
   const list: EndpointHealth[] = [];
   await Promise.all(
     endpoints.map(async (endpoint) => {
-      list.push(await healthOf(call, { ...options, endpoints: [endpoint] }, endpoint));
+      list.push(await healthOf(call, options, endpoint));
     }),
   );
   if (call.format === "simple") printHealth(call, list);
@@ -38,7 +38,7 @@ function printHealth({ io }: CtlCall, list: readonly EndpointHealth[]): void {
 async function healthOf(call: CtlCall, options: ClientOptions, endpoint: string): Promise<EndpointHealth> {
   let client: Awaited<ReturnType<CtlCall["connect"]>>;
   try {
-    client = await call.connect(options);
+    client = await connectTo(call, options, endpoint);
   } catch (error) {
     return { endpoint, health: false, took: "", error: (error as Error).message };
   }

@@ -1,12 +1,13 @@
 /** `top`: a live view of the members' roles, replication lag and write rate. */
 import { setTimeout as delay } from "node:timers/promises";
 import { Client, type ClientOptions } from "../../client/client.ts";
-import type { Endpoint } from "../../client/endpoint.ts";
+import { type Endpoint, isDowngrade } from "../../client/endpoint.ts";
 import { memberList } from "../../client/methods/cluster.ts";
 import { status } from "../../client/methods/maintenance.ts";
 import type { Member } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { CtlCall } from "../call.ts";
 import { diagnose } from "../diagnose.ts";
+import { downgradeProblem } from "../each-endpoint.ts";
 import { orExit } from "../exit.ts";
 import type { Screen } from "../io.ts";
 import { untilSignal } from "../signals.ts";
@@ -39,7 +40,7 @@ export async function top(call: CtlCall): Promise<undefined> {
   let before: readonly MemberSample[] = [];
   try {
     for (let refreshes = 0; !signal.aborted; ) {
-      const now = await pollAll(members, options.endpoints, poll);
+      const now = await pollAll(members, options, poll);
       if (signal.aborted) return;
       const text = drawMembers(now, before, io.screen?.columns);
       if (io.screen === undefined) io.out(text);
@@ -81,23 +82,30 @@ function untilEnded(screen: Screen | undefined): { readonly signal: AbortSignal;
 }
 
 /**
- * Polls all members. A new member publishes its client URLs only once there is a leader, so until then it is
- * looked up among --endpoints.
+ * Polls all members. A member is looked up among --endpoints if its client URLs would give up TLS, or if it has none: a new
+ * member publishes them only once there is a leader.
  */
 async function pollAll(
   members: readonly Member[],
-  endpoints: readonly string[],
+  options: ClientOptions,
   poll: (endpoint: string) => Promise<EndpointSample>,
 ): Promise<MemberSample[]> {
   const advertised = await Promise.all(
-    members.map(({ clientURLs: [endpoint] }) => endpoint && poll(endpoint)),
+    members.map(({ clientURLs }) => {
+      const endpoint = clientURLs.find((url) => !isDowngrade(url, options));
+      return endpoint && poll(endpoint);
+    }),
   );
-  const given = advertised.every(Boolean) ? [] : await Promise.all(endpoints.map(poll));
+  const given = advertised.every(Boolean) ? [] : await Promise.all(options.endpoints.map(poll));
   const hasLeader = [...advertised, ...given].some((one) => one && (one.status?.leader ?? 0n) !== 0n);
-  const problem = hasLeader ? "not started" : unknownAddress;
-  const unseen = { atMs: performance.now(), endpoint: "", status: undefined, problem, tookMs: 0 };
-  return members.map(({ name, ID }, at) => ({
-    ...(advertised[at] || given.find(({ status }) => status?.header?.member_id === ID) || unseen),
+  const unpublished = hasLeader ? "not started" : unknownAddress;
+  const unseen = { atMs: performance.now(), endpoint: "", status: undefined, tookMs: 0 };
+  return members.map(({ name, ID, clientURLs }, at) => ({
+    ...(advertised[at] ||
+      given.find(({ status }) => status?.header?.member_id === ID) || {
+        ...unseen,
+        problem: clientURLs.length > 0 ? downgradeProblem : unpublished,
+      }),
     name: name || ID.toString(16),
   }));
 }

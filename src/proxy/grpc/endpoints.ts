@@ -4,6 +4,7 @@
  */
 import type { Client } from "../../client/client.ts";
 import { urlOfServer } from "../../client/discovery/client-servers.ts";
+import { type GivenEndpoints, isDowngrade } from "../../client/endpoint.ts";
 import { memberList } from "../../client/methods/cluster.ts";
 import type { FlagValues } from "../../lib/command-line/flags.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -22,13 +23,26 @@ export async function endpointsFrom(flags: FlagValues): Promise<readonly string[
   return (await discoveredServers(flags)).map(urlOfServer);
 }
 
-/** Implements `--endpoints-auto-sync-interval`. Returns a function that stops the sync. */
-export function keepInSync(client: Client, intervalMs: number, logger: Logger): () => void {
+/** Implements `--endpoints-auto-sync-interval`. URLs that would give up TLS are skipped. Returns a function that stops the sync. */
+export function keepInSync(
+  client: Client,
+  given: GivenEndpoints,
+  intervalMs: number,
+  logger: Logger,
+): () => void {
   if (intervalMs <= 0) return () => {};
+  let hasWarned = false;
   const sync = async (): Promise<void> => {
     try {
       const { members } = await client.unary(memberList, {}, { timeoutMs: syncTimeoutMs });
-      const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientURLs }) => clientURLs);
+      const listed = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientURLs }) => clientURLs);
+      const urls = listed.filter((url) => !isDowngrade(url, given));
+      if (urls.length < listed.length && !hasWarned) {
+        hasWarned = true;
+        logger.warn("ignoring client URLs without TLS; add them to --endpoints to use them", {
+          endpoints: listed,
+        });
+      }
       if (urls.length === 0) return;
       const before = client.channel.endpoints.toSorted().join();
       client.channel.setEndpoints(urls);

@@ -98,7 +98,8 @@ export async function startProxy(
       tls,
     });
     resolver?.start();
-    const stopSync = keepInSync(client, flags.durationMs("endpoints-auto-sync-interval"), logger);
+    const syncMs = flags.durationMs("endpoints-auto-sync-interval");
+    const stopSync = keepInSync(client, { endpoints, tls: dial }, syncMs, logger);
     return {
       port,
       metricsPort,

@@ -1,0 +1,59 @@
+/** Tests that commands which learn URLs from the member list keep to TLS. */
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { encode } from "../codec/messages.ts";
+import { MemberListResponseSchema, StatusResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
+import type { GrpcHandler } from "../transport/grpc.ts";
+import { TestCa } from "../transport/testing/test-ca.ts";
+import { TestServer } from "../transport/testing/test-server.ts";
+import { ctl } from "./testing/run-ctl.ts";
+
+it("uses a member's plaintext URL only if the user gave it or chose no TLS", async () => {
+  const members = [1n, 2n].map((ID) => ({ ID, name: `m${ID}`, clientURLs: [] as string[] }));
+  const header = { member_id: 1n };
+  let plainCalls = 0;
+  const route = (name: string, response = (): Uint8Array => new Uint8Array(0)): [string, GrpcHandler] => [
+    `/etcdserverpb.${name}`,
+    {
+      kind: "single",
+      onRequest(call) {
+        if (!call.peer.secure) plainCalls++;
+        call.respond(response());
+      },
+    },
+  ];
+  const routes = new Map([
+    route("Cluster/MemberList", () => encode(MemberListResponseSchema, { header, members })),
+    route("Maintenance/Status", () => encode(StatusResponseSchema, { header, leader: 1n })),
+    ...["KV/Range", "Maintenance/Alarm", "Maintenance/HashKV", "Maintenance/Defragment"].map((name) =>
+      route(name),
+    ),
+  ]);
+  const server = await TestServer.start({ routes });
+  try {
+    const { cert, key } = await (await TestCa.create()).issue({ ips: ["127.0.0.1"] });
+    const { port } = await server.server.listen("https://127.0.0.1:0", { cert, key });
+    const [plain, secure] = [`http://127.0.0.1:${server.port}`, `https://127.0.0.1:${port}`];
+    members[0]!.clientURLs = [plain, secure];
+    const commands = ["endpoint status", "endpoint health", "endpoint hashkv", "defrag"];
+    for (const command of [...commands.map((words) => `${words} --cluster`), "top --count=1"]) {
+      const run = (endpoints: string) =>
+        ctl([...command.split(" "), `--endpoints=${endpoints}`, "--insecure-skip-tls-verify"]);
+      plainCalls = 0;
+      members[1]!.clientURLs = [secure];
+      assert.equal((await run(secure)).status, 0, command);
+      members[1]!.clientURLs = [plain];
+      const { status, out, err } = await run(secure);
+      assert.match(out + err, /advertises no URL with TLS/, command);
+      assert.equal(status === 0, command.startsWith("top"), command);
+      assert.equal(plainCalls, 0, command);
+      for (const endpoints of [plain, `${secure},${plain}`]) {
+        const result = await run(endpoints);
+        assert.doesNotMatch(result.out + result.err, /no URL with TLS/, command);
+      }
+      assert.ok(plainCalls > 0, command);
+    }
+  } finally {
+    await server.stop();
+  }
+});
