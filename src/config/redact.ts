@@ -2,14 +2,13 @@
  * Redacts configuration for display. An option's `secret` property determines whether its value is hidden.
  */
 import { fieldOfFlag, options } from "./config.ts";
+import { parseSharedLogUrl } from "./shared-log-url.ts";
 
 export const redacted = "...";
 
 const urlCredentials = /(:\/\/)[^/@,\s]*:[^@,\s]*@/g;
 /** A database URL is redacted up to its last "@", because a password is often pasted without percent-encoding. */
 const databaseCredentials = /(postgres(?:ql)?:\/\/)[^:]*:.*@/gis;
-/** The same for `--shared-log`, whose value may have any scheme or none. */
-const leadingCredentials = /^(\w+:\/\/|(?!\w+:\/\/))[^:]*:.*@/s;
 /** libpq's other ways to give a password. They are rejected, but only after the command line has been logged. */
 const passwordParameter = /((?:^|[?&\s])(?:ssl)?password\s*=).*/is;
 
@@ -24,10 +23,21 @@ function isSecret(flag: string): boolean {
  */
 export function redactValue(flag: string, value: string): string {
   if (isSecret(flag) && value !== "") return redacted;
+  if (flag === options.sharedLog.flag && value !== "") return redactSharedLog(value);
   return value
     .replace(passwordParameter, `$1${redacted}`)
-    .replace(flag === options.sharedLog.flag ? leadingCredentials : databaseCredentials, `$1${redacted}@`)
+    .replace(databaseCredentials, `$1${redacted}@`)
     .replace(urlCredentials, `$1${redacted}@`);
+}
+
+/** Hides the user and the password. In a value that does not parse, they could be anywhere. */
+function redactSharedLog(value: string): string {
+  try {
+    parseSharedLogUrl(value);
+    return value.replace(/\/\/.*@/s, `//${redacted}@`);
+  } catch {
+    return redacted;
+  }
 }
 
 /**

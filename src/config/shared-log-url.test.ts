@@ -107,7 +107,18 @@ describe("--shared-log", () => {
       "postgres://db:1/etcd?password=a@SECRET",
       "host=db password='a SECRET'",
     ];
-    for (const url of [...urls, "u:SECRET@db/etcd", "pg://u:a,SECRET@db/etcd"]) {
+    const malformed = [
+      "u:SECRET@db/etcd",
+      "pg://u:a,SECRET@db/etcd",
+      "postgres://u:SECRET",
+      "postgres://u:SECRET/etcd",
+      "postgres://u:a?SECRET",
+      "postgres://u:SECRET%40db/etcd",
+      "postgres://db/etcd?pwd=SECRET",
+      "Server=db;Password=SECRET",
+      "SECRET",
+    ];
+    for (const url of [...urls, ...malformed]) {
       const commands = [[`--shared-log=${url}`], ["--shared-log", url]];
       if (urls.includes(url)) commands.push([`--sharedlog=${url}`], [url], [`---shared-log=${url}`]);
       const results = await Promise.all([
@@ -120,7 +131,7 @@ describe("--shared-log", () => {
     }
     assert.deepEqual(
       redactArgs(["--shared-log", "postgres://u:p@a:1/d", "--shared-log=postgres://u@a:1/d"]),
-      ["--shared-log", "postgres://...@a:1/d", "--shared-log=postgres://u@a:1/d"],
+      ["--shared-log", "postgres://...@a:1/d", "--shared-log=postgres://...@a:1/d"],
     );
   });
 });

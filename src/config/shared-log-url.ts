@@ -83,7 +83,8 @@ function parseParameters(query: string): Map<string, string> {
       throw new Error("the password belongs before the host, or in --shared-log-password-file");
     }
     if (!parameterNames.includes(name)) {
-      throw new Error(`unknown parameter ${JSON.stringify(name)} (supported: ${parameterNames.join(", ")})`);
+      const quoted = /^[a-z_]+=/.test(pair) ? ` "${name}"` : "";
+      throw new Error(`unknown parameter${quoted} (supported: ${parameterNames.join(", ")})`);
     }
     if (parameters.has(name)) throw new Error(`parameter ${name} is given twice`);
     if (value === "") throw new Error(`parameter ${name} has no value`);

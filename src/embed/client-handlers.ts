@@ -166,7 +166,7 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
     isCorrupt: () => server.corruption.alarm !== undefined,
     hasLeader: () => server.hasLeader,
     isLearner: () => server.cluster.isLearner,
-    sharedLogProblem: server.log.storeHealth && (() => server.sharedLogProblem),
+    isSharedLogDown: server.log.storeHealth && (() => server.sharedLogProblem !== undefined),
     tryRead: async (serializable) => {
       // A serializable check tests only that this member is alive, not that it has a quorum.
       if (serializable) return;

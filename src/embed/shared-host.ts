@@ -58,8 +58,7 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
   const sharedMetrics = createSharedLogMetrics(options.lastingMetrics, store.displayName);
   const probes = await openStartupProbes(config, options.logger, {
     metrics: options.lastingMetrics,
-    sharedLogProblem: () =>
-      sharedMetrics.available.value === 1 ? undefined : "the shared log is unavailable",
+    isSharedLogDown: () => sharedMetrics.available.value !== 1,
   });
   // The clock's timers do not keep the process alive between two attempts to connect.
   const keepAlive = setInterval(() => {}, 60_000);

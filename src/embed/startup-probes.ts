@@ -19,7 +19,7 @@ const health: HealthSource = {
 };
 
 /** What a member of a shared log adds to the probes. */
-export interface SharedLogProbes extends Pick<HealthSource, "sharedLogProblem"> {
+export interface SharedLogProbes extends Pick<HealthSource, "isSharedLogDown"> {
   readonly metrics: Metrics;
 }
 
@@ -34,7 +34,7 @@ export async function openStartupProbes(
   const tls = isSecure ? (await openTls(config, logger, fixturesDir)).client : undefined;
   const fetchMetrics = createMetricsHandler({
     metrics: shared ? new Metrics().include(shared.metrics) : new Metrics(),
-    health: { ...health, sharedLogProblem: shared?.sharedLogProblem },
+    health: { ...health, isSharedLogDown: shared?.isSharedLogDown },
     logger: logger.at("http"),
     hostWhitelist: config.hostWhitelist,
   });

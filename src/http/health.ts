@@ -19,8 +19,8 @@ export interface HealthSource {
   tryRead(serializable: boolean): Promise<void>;
   /** Describes a peer that serves a separate cluster, if there is one. Without this function `/readyz` has only etcd's checks. */
   readonly splitBrain?: (() => string | undefined) | undefined;
-  /** Set with `--shared-log`. Describes why this member cannot use the log's store, if it cannot. */
-  readonly sharedLogProblem?: (() => string | undefined) | undefined;
+  /** Set with `--shared-log`. The cause is not reported here, because these endpoints need no credentials. */
+  readonly isSharedLogDown?: (() => boolean) | undefined;
 }
 
 type Check = () => Promise<void>;
@@ -65,10 +65,11 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
         },
       }),
       // On a shared log, a linearizable read succeeds without a leader, but a write does not.
-      ...(source.sharedLogProblem && {
+      ...(source.isSharedLogDown && {
         shared_log: async () => {
-          const problem = source.sharedLogProblem?.() ?? (source.hasLeader() ? undefined : "no leader");
-          if (problem !== undefined) throw new Error(problem);
+          if (source.isSharedLogDown?.())
+            throw new Error("the shared log is unavailable; see the server log");
+          if (!source.hasLeader()) throw new Error("no leader");
         },
       }),
     },
@@ -83,7 +84,7 @@ async function healthReason(context: Context, source: HealthSource): Promise<str
   const alarm = source.alarms().find((name) => !excluded.has(name));
   if (alarm) return `ALARM ${alarm}`;
   if (!serializable && source.splitBrain?.() !== undefined) return "SPLIT BRAIN";
-  const outage = () => (source.sharedLogProblem?.() === undefined ? undefined : "SHARED LOG UNAVAILABLE");
+  const outage = () => (source.isSharedLogDown?.() ? "SHARED LOG UNAVAILABLE" : undefined);
   if (!serializable && !source.hasLeader()) return outage() ?? "RAFT NO LEADER";
   try {
     await source.tryRead(serializable);

@@ -97,15 +97,13 @@ async function checkOutage({ report, postgres, members, ctl }: World): Promise<v
     }
     await untilPositive(members[0], "bytes_since_snapshot");
   });
-  await report.check("an outage fails readiness with its cause, but not liveness", async () => {
+  await report.check("an outage fails readiness without disclosing its cause, but not liveness", async () => {
     await postgres.stop();
     for (const member of members) {
       const { status, body } = await get(member, "/readyz");
       assert.equal(status, 503);
-      assert.ok(
-        body.includes(`[-]shared_log failed: the shared log is unavailable: ${store}: cannot connect`),
-        body,
-      );
+      assert.match(body, /^\[-\]shared_log failed: the shared log is unavailable; see the server log$/m);
+      assert.ok(!body.includes(store), body);
       assert.match((await get(member, "/health")).body, /"reason":"SHARED LOG UNAVAILABLE"/);
       assert.equal((await get(member, "/livez")).status, 200);
       assert.equal((await get(member, "/health?serializable=true")).status, 200);
