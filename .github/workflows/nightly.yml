@@ -29,6 +29,7 @@ jobs:
           - suite: conformance --etcd-e2e
           - suite: crash
             apt: strace
+          - suite: crash --only recovery
           - suite: ctl
           - suite: deb
             apt: debootstrap debian-archive-keyring
@@ -60,6 +61,7 @@ jobs:
             apt: postgresql
           - suite: sim --minutes 30
           - suite: sim --auto --minutes 10
+          - suite: sim --lost-tails --minutes 10
           - suite: sim --shared-log --minutes 10
           - suite: sim --bugs
           - suite: specification

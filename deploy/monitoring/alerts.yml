@@ -19,6 +19,10 @@ groups:
         expr: etclite_backend_corrupt == 1
         labels: { severity: critical }
         annotations: { summary: "Member {{ $labels.instance }} has detected corruption in its database. See docs/corruption.md." }
+      - alert: DiskLostWrites
+        expr: etclite_wal_losses_total > 0
+        labels: { severity: warning }
+        annotations: { summary: "The disk of member {{ $labels.instance }} has lost synced writes. See docs/corruption.md." }
       - alert: HighNumberOfLeaderChanges
         expr: increase(etcd_server_leader_changes_seen_total[15m]) >= 4
         labels: { severity: warning }

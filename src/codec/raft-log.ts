@@ -76,12 +76,16 @@ export function readEntry(reader: Reader): Entry {
   return { type: type as EntryType, term: term as Term, index: index as RaftIndex, data };
 }
 
+const recoveringTag = 100 << 3;
+
 export function encodeHardState(state: HardState): Uint8Array {
   const size = 3 + varintSize(state.term) + bigVarintSize(state.vote) + varintSize(state.commit);
-  const buffer = new Uint8Array(size);
+  const buffer = new Uint8Array(size + (state.isRecovering ? 3 : 0));
   let at = writeScalar(buffer, 0, 0x08, state.term);
   at = writeBigScalar(buffer, at, 0x10, state.vote);
-  return checkFilled(buffer, writeScalar(buffer, at, 0x18, state.commit));
+  at = writeScalar(buffer, at, 0x18, state.commit);
+  if (state.isRecovering) at = writeVarint(buffer, writeVarint(buffer, at, recoveringTag), 1);
+  return checkFilled(buffer, at);
 }
 
 export function decodeHardState(bytes: Uint8Array): HardState {
@@ -92,14 +96,17 @@ export function readHardState(reader: Reader): HardState {
   let term = 0;
   let vote = 0n;
   let commit = 0;
+  let isRecovering = false;
   while (reader.more()) {
     const tag = reader.tag();
     if (tag === 0x08) term = reader.safeUint();
     else if (tag === 0x10) vote = reader.bigUint();
     else if (tag === 0x18) commit = reader.safeUint();
+    else if (tag === recoveringTag) isRecovering = reader.safeUint() !== 0;
     else reader.skip(tag);
   }
-  return { term: term as Term, vote: vote as MemberId, commit: commit as RaftIndex };
+  const state = { term: term as Term, vote: vote as MemberId, commit: commit as RaftIndex };
+  return isRecovering ? { ...state, isRecovering } : state;
 }
 
 export function encodeConfState(conf: ConfState): Uint8Array {

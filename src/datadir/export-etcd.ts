@@ -13,21 +13,24 @@ import { writeSnapshotFile } from "../etcd-wal/snapshot-file.ts";
 import { writeEtcdLog } from "../etcd-wal/write-log.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
+import { missingWalError } from "../lib/lost-data-error.ts";
 import { finish, isPause } from "../lib/steps.ts";
 import { storedConfState } from "../membership/conf-state-row.ts";
+import { reconcile } from "../replication/raft/reconcile.ts";
 import { withoutV2 } from "../requests/from-v2.ts";
 import { chownTreeToDirOwner, diskForOwner } from "../runtime/dir-owner.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import { encodeRaftData } from "../state/snapshot/raft-data.ts";
 import { bucketsAt, copyPlainBuckets } from "../state/snapshot/store-buckets.ts";
-import { missingEntries } from "../wal/missing-entries.ts";
+import { MemorySlots } from "../state/snapshot/store-slots.ts";
 import { openWal, walExists } from "../wal/open.ts";
 import type { WalContents } from "../wal/wal.ts";
 import { databaseIn, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { lockStopped } from "./open-stopped.ts";
 import { clearStagingDir, lockStagingDir, stagingDirOf } from "./staging.ts";
-import { verifyWalBinding } from "./wal-binding.ts";
+import { isWalBound, verifyWalBinding } from "./wal-binding.ts";
 
 export interface ExportOptions {
   /** etclite's data directory. Its server must be stopped. */
@@ -64,13 +67,14 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
       );
     }
     await verifyWalBinding(source.paths);
-    if (!(await walExists(source.paths.log))) throw new Error(`there is no WAL in ${source.paths.log}`);
+    if (!(await walExists(source.paths.log)) && !(await isWalBound(source.paths)))
+      throw missingWalError(dataDir, source.paths.log);
     const lock = await lockStagingDir(to, "export");
     try {
       await writeEtcdGuardFile(member, incompleteNotice);
       await clearStagingDir(staging);
       await rm(join(member, "wal"), { recursive: true, force: true });
-      const { revision, appliedIndex } = await convert(source.store, source.paths.log, staging);
+      const { revision, appliedIndex } = await convert(source.store, source.paths.log, staging, logger);
       await publish(staging, to);
       logger.info("exported to etcd", { "data-dir": to, revision, "applied-index": appliedIndex });
     } catch (error) {
@@ -89,12 +93,21 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
 }
 
 /** Writes `snap` and `wal` in etcd's format into `staging`. Returns the position of the database. */
-async function convert(storeDir: string, log: string, staging: string): Promise<BackendPosition> {
+async function convert(
+  storeDir: string,
+  log: string,
+  staging: string,
+  logger: Logger,
+): Promise<BackendPosition> {
   const backend = await openBackend({ kind: "sqlite", dir: storeDir });
   try {
-    const contents = await readUnapplied(log, backend.position.appliedIndex);
-    const missing = missingEntries(contents, backend.position);
-    if (missing !== undefined) throw new Error(missing);
+    const contents = await readUnapplied(log, backend, logger);
+    if (contents.hardState?.isRecovering) {
+      throw new Error(
+        "this member has lost the end of its WAL, and etcd would vote as if it had not: start it until it has caught up with " +
+          "its peers, or once with --force-new-cluster, and repeat the export",
+      );
+    }
     const snap = join(staging, "snap");
     await nodeDisk.makeDir(snap);
     const data = await writeFileOf(backend, join(snap, "db"));
@@ -131,13 +144,16 @@ async function publish(staging: string, to: string): Promise<void> {
   await nodeDisk.syncDir(snap);
 }
 
-/** Reads the WAL entries that the backend has not applied. */
-async function readUnapplied(dir: string, from: RaftIndex): Promise<WalContents> {
-  // Opening truncates a torn tail and saves it in a file next to the WAL.
-  const { wal, contents } = await openWal(
-    { dir, metadata: new Uint8Array(0), disk: diskForOwner(dir) },
-    from,
-  );
+/** Reads the WAL entries that the backend has not applied, after the same recovery as at a start. */
+async function readUnapplied(dir: string, backend: Backend, logger: Logger): Promise<WalContents> {
+  const walFiles = { dir, disk: diskForOwner(dir), clock: systemClock };
+  const { wal, contents } = await reconcile({
+    stores: new MemorySlots(() => backend),
+    walFiles,
+    openWal: (metadata, from) => openWal({ ...walFiles, metadata }, from),
+    logger,
+    forceNewCluster: false,
+  });
   await wal.close();
   return contents;
 }

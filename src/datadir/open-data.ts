@@ -28,7 +28,7 @@ import type { MemoryVolume } from "./memory-volume.ts";
 import { checkLogKind, convertToRaft, writeMarker } from "./shared-log-marker.ts";
 import { rejectIncomplete } from "./staging.ts";
 import { openStoreSlots } from "./store-slots.ts";
-import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
+import { bindWal, isWalBound, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
 
 export interface DataDir {
   readonly stores: StoreSlots;
@@ -36,7 +36,7 @@ export interface DataDir {
   readonly diskMonitor: DiskSpaceMonitor;
   /** `member` in the data directory. Undefined with `--storage-backend memory`. */
   readonly memberDir: string | undefined;
-  /** Whether a WAL existed when the data directory was opened. */
+  /** Whether the WAL directory had a WAL, or the ID of one, when the data directory was opened. */
   readonly hasWal: boolean;
   /** The WAL directory. Undefined with `--storage-backend memory`. */
   readonly walDir: string | undefined;
@@ -82,7 +82,7 @@ export async function openData(
   const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
   const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
   const marker = await checkLogKind(config);
-  const { paths, release } = await lockDataDir(dir, walDir, user, logger);
+  const { paths, release } = await lockDataDir(dir, walDir, user, config.forceNewCluster, logger);
   let started: DiskSpaceMonitor | undefined;
   try {
     const memberDir = join(dir, "member");
@@ -105,7 +105,7 @@ export async function openData(
       stores,
       diskMonitor,
       memberDir,
-      hasWal: await walExists(paths.log),
+      hasWal: (await walExists(paths.log)) || (await isWalBound(paths)),
       walDir: paths.log,
       snapshotDir: join(paths.stores, "snapshots"),
       fixturesDir: join(dir, "fixtures"),
@@ -189,6 +189,7 @@ async function lockDataDir(
   dir: string,
   walDir: string | undefined,
   user: string,
+  acceptsMissingWal: boolean,
   logger: Logger,
 ): Promise<DirLock & { readonly paths: DataPaths }> {
   const member = join(dir, "member");
@@ -207,7 +208,7 @@ async function lockDataDir(
     if (!(await exists(join(paths.stores, "store")))) await checkEtcdDatabaseExists(member);
     await nodeDisk.makeDir(paths.log);
     locks.push(await lockWalDir(paths.log, member));
-    if ((await verifyWalBinding(paths, user)) === "new") await unbindWal(paths);
+    if ((await verifyWalBinding(paths, user, acceptsMissingWal)) === "new") await unbindWal(paths);
     return { paths, release };
   } catch (error) {
     release();

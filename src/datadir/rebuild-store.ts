@@ -48,6 +48,8 @@ export interface Losses {
   readonly incompleteBuckets: readonly string[];
   /** The history before this revision was discarded. Undefined if it is complete. */
   readonly historyBefore: Revision | undefined;
+  /** The last revision that was recovered, before any was skipped. */
+  readonly recoveredRevision: Revision;
 }
 
 const nothingLost: Salvaged = {
@@ -102,6 +104,7 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
     recreatedLeases,
     incompleteBuckets,
     historyBefore,
+    recoveredRevision: position.revision,
   };
 }
 

@@ -12,7 +12,7 @@ import { randomBytes } from "node:crypto";
 import { readFile, realpath, rm } from "node:fs/promises";
 import { join, sep } from "node:path";
 import { crc32 } from "node:zlib";
-import { LostDataError } from "../lib/lost-data-error.ts";
+import { LostDataError, missingWalError } from "../lib/lost-data-error.ts";
 import { type DirLock, lockDir } from "../runtime/dir-lock.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
@@ -35,19 +35,20 @@ export async function lockWalDir(walDir: string, member: string): Promise<DirLoc
  * Verifies that the WAL directory belongs to the data directory. Changes nothing.
  * @param user The label that this server passes to `bindWal`.
  * @returns "new" if there is neither a WAL nor a database.
- * @throws LostDataError if one of the two is missing, and Error if the WAL belongs to a different data directory.
+ * @throws LostDataError if the directory of one of the two is missing, and Error if the WAL belongs to a different data directory.
  */
-export async function verifyWalBinding(paths: DataPaths, user?: string): Promise<"new" | "existing"> {
+export async function verifyWalBinding(
+  paths: DataPaths,
+  user?: string,
+  acceptsMissingWal = false,
+): Promise<"new" | "existing"> {
   const { stores, log } = paths;
   const [storeFile, walFile] = [idFileOfStore(paths), idFileOfWal(log)];
   const storeId = await readId(storeFile);
   if (!(await walExists(log))) {
     if (!(await exists(join(stores, "store"))) && !(await exists(join(stores, "store.2")))) return "new";
-    if (storeId === undefined) return "existing";
-    throw new LostDataError(
-      `${stores} has been in use, but its WAL is missing from ${log}: mount the WAL's disk, specify its directory with ` +
-        "--wal-dir, or restore from a backup",
-    );
+    if (storeId === undefined || acceptsMissingWal || (await isWalBound(paths))) return "existing";
+    throw missingWalError(stores, log);
   }
   const walId = await readId(walFile);
   if (walId === undefined || walId === storeId) return "existing";
@@ -55,7 +56,8 @@ export async function verifyWalBinding(paths: DataPaths, user?: string): Promise
   if (storeId === undefined) {
     const isOwn = log.startsWith(stores + sep) || (await readText(walFile)) === `${walId}${user}`;
     throw new (isOwn ? LostDataError : Error)(
-      `the WAL in ${log} belongs to another data directory (${storeFile} is missing or corrupt): ${advice}`,
+      `the WAL in ${log} belongs to another data directory (${storeFile} is missing or corrupt): ${advice}` +
+        (isOwn ? `. If the database is gone, remove ${walFile} to rebuild it from the WAL` : ""),
     );
   }
   throw new Error(

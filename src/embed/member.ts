@@ -19,6 +19,7 @@ import type { AutoStart } from "../replication/raft/auto/auto-bootstrap.ts";
 import { SplitBrainMonitor } from "../replication/raft/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
 import { registerTransportMetrics } from "../rpc/transport-metrics.ts";
+import { nodeDisk } from "../runtime/disk.ts";
 import { randomU64 } from "../runtime/random.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { systemMemory } from "../runtime/system-memory.ts";
@@ -310,6 +311,8 @@ function serverOptions(
     stores: data.stores,
     diskSpace: data.diskMonitor,
     hasWal: data.hasWal,
+    walFiles:
+      data.walDir === undefined ? undefined : { disk: nodeDisk, dir: data.walDir, clock: systemClock },
     openWal: (metadata, from) => data.openWal({ metadata, onSync }, from),
     backupProgress: backups?.progress,
     listRecoveryPoints: backups?.listRecoveryPoints,

@@ -14,10 +14,7 @@ export class AssertionError extends Error {
   }
 }
 
-/**
- * The leader reports that this member acknowledged entries that are missing from its log, so its disk has
- * lost them.
- */
+/** The leader's log lacks entries that this member knows to be committed, so the disks of a majority have lost them. */
 export class LostEntriesError extends AssertionError {}
 
 /**

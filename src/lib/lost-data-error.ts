@@ -2,3 +2,10 @@ import { BootstrapError } from "./bootstrap-error.ts";
 
 /** This member's data must not be used: it is corrupt or incomplete, or belongs to a removed member. */
 export class LostDataError extends BootstrapError {}
+
+/** The WAL may be on a disk that is not mounted, and then holds later writes than `database`. */
+export const missingWalError = (database: string, walDir = "its directory"): LostDataError =>
+  new LostDataError(
+    `${database} has been in use, but its WAL is missing from ${walDir}: mount the WAL's disk, or specify its directory with ` +
+      "--wal-dir. If the WAL is gone, replace this member if its cluster has a quorum, or else start it once with --force-new-cluster",
+  );

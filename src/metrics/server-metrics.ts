@@ -16,6 +16,14 @@ export function createServerMetrics(metrics: Metrics) {
     ...createCounts(metrics),
     ...createHistograms(metrics),
     ...createRequestDurations(metrics),
+    walLosses: metrics.counter(
+      "etclite_wal_losses_total",
+      "Times this member found that its disk had lost the end of its WAL.",
+    ),
+    recovering: metrics.gauge(
+      "etclite_raft_recovering",
+      "1 until this member has recovered from losing the end of its WAL.",
+    ),
     /** Counts a failed learner promotion; `reason` is one of etcd's error texts. */
     promotionFailed(reason: string): void {
       const help =

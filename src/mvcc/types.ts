@@ -240,3 +240,6 @@ export interface KeyValueStore {
   /** The combined position of overlay and backend. */
   readonly position: BackendPosition;
 }
+
+/** How far the revision is raised after acknowledged writes were lost. No client has seen that many. */
+export const jumpRevisions = 1_000_000_000;

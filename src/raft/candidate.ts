@@ -3,7 +3,7 @@
  * the current term's leader (Raft paper, 5.2).
  */
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
-import { countVote } from "./election.ts";
+import { conditionalContext, countVote } from "./election.ts";
 import { stepFollower } from "./follower/follower.ts";
 import type { Raft } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";
@@ -17,15 +17,19 @@ export function stepCandidate(raft: Raft, message: Message): void {
       stepFollower(raft, message);
       break;
     case MessageType.voteResp:
-      if (raft.role === "candidate") countVote(raft, message.from, !message.reject);
+      if (raft.role === "candidate") countResponse(raft, message);
       break;
     case MessageType.preVoteResp:
       // Ignore late responses to the pre-vote that preceded this candidacy.
-      if (raft.role === "preCandidate") countVote(raft, message.from, !message.reject);
+      if (raft.role === "preCandidate") countResponse(raft, message);
       break;
     case MessageType.prop:
       raft.holdProposal(message);
       break;
     // Reads are dropped because there is no leader. The caller retries them.
   }
+}
+
+function countResponse(raft: Raft, { from, reject, context }: Message): void {
+  countVote(raft, from, !reject, context === conditionalContext);
 }

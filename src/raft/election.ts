@@ -14,6 +14,12 @@ import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } fro
  */
 export const transferContext = Uint8Array.from([..."CampaignTransfer"], (letter) => letter.charCodeAt(0));
 
+/**
+ * The context of a recovering member's vote, which counts only if all voters grant theirs. It is sent as a rejection, so
+ * that a candidate that does not know the context ignores it.
+ */
+export const conditionalContext = Uint8Array.of(0x43);
+
 export type CampaignKind = "preElection" | "election" | "transfer";
 
 /** Starts an election if this member is eligible. */
@@ -71,14 +77,21 @@ function campaign(raft: Raft, kind: CampaignKind): void {
 }
 
 /** Records a vote for this member's campaign and acts on the result. */
-export function countVote(raft: Raft, from: Message["from"], granted: boolean): void {
-  const result = raft.tracker.recordVote(from, granted);
-  if (result === "won") {
-    if (raft.role === "preCandidate") campaign(raft, "election");
-    else becomeLeader(raft);
-  } else if (result === "lost") {
+export function countVote(raft: Raft, from: Message["from"], granted: boolean, isConditional = false): void {
+  const { peerCommit, log } = raft;
+  const isOwnConditional = from === raft.id && raft.recovery !== undefined;
+  const result = raft.tracker.recordVote(from, granted, isConditional || isOwnConditional);
+  if (result === "pending") return;
+  if (result === "lost") becomeFollower(raft, raft.term, noMember);
+  else if (peerCommit !== undefined && (log.lastTerm - peerCommit.term || log.last - peerCommit.index) < 0) {
+    // A log without a committed entry can win only if the voters' disks have lost that entry unnoticed.
+    raft.config.logger.warn(
+      `${raft.name} declines leadership: a majority has lost committed entry ${peerCommit.index}, and a peer still has it. ` +
+        "If that peer is gone for good, restart this member",
+    );
     becomeFollower(raft, raft.term, noMember);
-  }
+  } else if (raft.role === "preCandidate") campaign(raft, "election");
+  else becomeLeader(raft);
 }
 
 /**
@@ -115,7 +128,8 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
   const type = pre ? MessageType.preVoteResp : MessageType.voteResp;
   // A granted pre-vote carries the requested term, not this member's, because the candidate would ignore a
   // response from an older term.
-  raft.send({ type, to: message.from, term: message.term });
+  const condition = raft.recovery && { reject: true, context: conditionalContext };
+  raft.send({ type, to: message.from, term: message.term, ...condition });
 }
 
 /**
@@ -132,6 +146,12 @@ export function rejectVote(raft: Raft, { type, from }: Message): void {
     commit: log.committed,
     logTerm: log.term(log.committed)!,
   });
+}
+
+/** Remembers the committed entry that a vote rejection of any term names, if it is later than any known one. */
+export function recordPeerCommit(raft: Raft, { commit, logTerm }: Message): void {
+  if (commit > Math.max(raft.log.committed, raft.peerCommit?.index ?? 0))
+    raft.peerCommit = { index: commit, term: logTerm };
 }
 
 /** Adopts the commit index in a vote rejection if the logs match at that index (Raft paper, 5.3). */

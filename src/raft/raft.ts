@@ -3,7 +3,7 @@
  * behavior is in the neighboring files; see DESIGN.md.
  */
 
-import type { ConfState } from "../codec/raftpb/entry.ts";
+import type { ConfState, LogPosition } from "../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../codec/raftpb/message.ts";
 import { assert, fail } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
@@ -39,6 +39,15 @@ function supersedes(next: Message, last: Message): boolean {
   return next.to === last.to && next.term === last.term && next.index >= last.index;
 }
 
+/** See recovery.ts. */
+export class Recovery {
+  /** The voters that have reported their term. */
+  readonly responded = new Set<MemberId>();
+  /** A term above any that this member can have known before the loss. Undefined until all voters have responded. */
+  safeTerm: Term | undefined;
+  ticks = 0;
+}
+
 export class Raft {
   readonly id: MemberId;
   readonly config: ResolvedConfig;
@@ -51,6 +60,11 @@ export class Raft {
   role: Role = "follower";
   /** The leader of `term`, or `noMember` if unknown. */
   leader: MemberId = noMember;
+
+  /** Set while this member may lack entries or a vote that it has acknowledged. */
+  recovery: Recovery | undefined;
+  /** The latest committed entry that a vote rejection has named. No log that ends before it may lead. */
+  peerCommit: LogPosition | undefined;
 
   /** The current configuration includes all changes up to this index, whether applied or not. */
   confIndex: RaftIndex;
@@ -104,6 +118,7 @@ export class Raft {
     );
     this.term = Math.max(hardState?.term ?? 0, this.log.lastTerm) as Term;
     this.vote = this.term === hardState?.term ? hardState.vote : noMember;
+    this.recovery = hardState?.isRecovering ? new Recovery() : undefined;
     this.tracker = new Tracker({
       maxMessages: config.maxInflightMessages,
       maxBytes: config.maxInflightBytes,

@@ -61,6 +61,10 @@ export class RawNode {
   get hasPendingReads(): boolean {
     return this.raft.readOnly.pending > 0;
   }
+  /** Whether this member may lack entries or a vote that it has acknowledged (recovery.ts). */
+  get isRecovering(): boolean {
+    return this.raft.recovery !== undefined;
+  }
   get term(): Term {
     return this.raft.term;
   }

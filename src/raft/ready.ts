@@ -85,12 +85,12 @@ export class ReadyBuilder {
     if (raft.role === "leader") replicate(raft);
     const softState = this.#softStateChanged() ? { leader: raft.leader, role: raft.role } : undefined;
     if (softState !== undefined) this.#softState = softState;
-    const termOrVote = raft.term !== this.#hardState.term || raft.vote !== this.#hardState.vote;
+    const promisesChanged = this.#promisesChanged();
     const hardState = this.#hardStateChanged() ? hardStateOf(raft) : undefined;
     if (hardState !== undefined) this.#hardState = hardState;
     const snapshot = log.takeIncomingSnapshot();
     const entries = log.hasUnwritten ? log.takeUnwritten() : noEntries;
-    const mustSync = termOrVote || snapshot !== undefined || entries.length > 0;
+    const mustSync = promisesChanged || snapshot !== undefined || entries.length > 0;
     const token = this.#registerWrite(mustSync, entries, snapshot);
     const committedEntries = log.hasUnapplied ? this.#takeCommitted() : noEntries;
     const { messages, readStates, logReads } = raft;
@@ -151,11 +151,20 @@ export class ReadyBuilder {
   }
 
   #hardStateChanged(): boolean {
-    const { term, vote, commit } = this.#hardState;
-    return this.#raft.term !== term || this.#raft.vote !== vote || this.#raft.log.committed !== commit;
+    return this.#promisesChanged() || this.#raft.log.committed !== this.#hardState.commit;
+  }
+
+  /** Whether the hard state has changed in more than its commit index. */
+  #promisesChanged(): boolean {
+    const { term, vote, recovery } = this.#raft;
+    const last = this.#hardState;
+    return (
+      term !== last.term || vote !== last.vote || (recovery === undefined) === (last.isRecovering === true)
+    );
   }
 }
 
 function hardStateOf(raft: Raft): HardState {
-  return { term: raft.term, vote: raft.vote, commit: raft.log.committed };
+  const state = { term: raft.term, vote: raft.vote, commit: raft.log.committed };
+  return raft.recovery === undefined ? state : { ...state, isRecovering: true };
 }

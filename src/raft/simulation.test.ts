@@ -89,7 +89,7 @@ const bugScenarios: Record<string, { scenario: BugScenario; property: RegExp }> 
   },
   "heartbeats with a commit index past the match index": {
     scenario: { from: 1, size: 3, nodeClass: bugs.HeartbeatsWithoutMatch },
-    property: /commit .* is out of range/,
+    property: /heartbeat commit/,
   },
   "commits that ignore outgoing voters": {
     scenario: { from: 6, size: 3, outsiders: 3, nodeClass: bugs.IgnoresOutgoingVoters },

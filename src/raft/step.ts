@@ -6,15 +6,29 @@
 import { type Message, MessageType, noBytes } from "../codec/raftpb/message.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
 import { stepCandidate } from "./candidate.ts";
-import { handleVoteRequest, hasActiveLeader, learnCommit, rejectVote, transferContext } from "./election.ts";
+import {
+  conditionalContext,
+  handleVoteRequest,
+  hasActiveLeader,
+  learnCommit,
+  recordPeerCommit,
+  rejectVote,
+  transferContext,
+} from "./election.ts";
 import { stepFollower } from "./follower/follower.ts";
 import { stepLeader } from "./leader/leader.ts";
 import type { Raft } from "./raft.ts";
+import { recordTerm } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { becomeFollower } from "./roles.ts";
 
 /** Handles a message from another member (or this member's own vote). */
-export function step(raft: Raft, message: Message): void {
+export function step(raft: Raft, received: Message): void {
+  const isVoteResponse = received.type === MessageType.voteResp || received.type === MessageType.preVoteResp;
+  const isConditional = isVoteResponse && sameBytes(received.context, conditionalContext);
+  const message = isConditional ? { ...received, reject: false, context: conditionalContext } : received;
+  if (isVoteResponse && message.reject) recordPeerCommit(raft, message);
+  if (message.type === MessageType.preVoteResp) recordTerm(raft, message);
   if (message.term > raft.term) {
     if (!handleHigherTerm(raft, message)) return;
   } else if (message.term !== 0 && message.term < raft.term) {
@@ -25,7 +39,6 @@ export function step(raft: Raft, message: Message): void {
     handleVoteRequest(raft, message);
     return;
   }
-  const isVoteResponse = message.type === MessageType.voteResp || message.type === MessageType.preVoteResp;
   if (isVoteResponse && message.reject && raft.role !== "leader") learnCommit(raft, message);
   switch (raft.role) {
     case "leader":

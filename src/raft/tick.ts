@@ -4,11 +4,13 @@ import { hup } from "./election.ts";
 import { broadcastHeartbeat } from "./leader/replicate.ts";
 import { bestSuccessor, sendTimeoutNow } from "./leader/transfer.ts";
 import type { Raft } from "./raft.ts";
+import { tickRecovery } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { becomeFollower } from "./roles.ts";
 
 export function tick(raft: Raft): void {
   raft.ticks++;
+  if (raft.recovery !== undefined) tickRecovery(raft, raft.recovery);
   if (raft.role === "leader") tickLeader(raft);
   else tickElection(raft);
   // A leadership transfer may have timed out.

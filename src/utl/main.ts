@@ -158,7 +158,7 @@ export const utlCommands: Command = {
     },
     {
       use: "repair --data-dir {data dir}",
-      short: "Rebuilds the corrupt database of a single member, and reports what was lost",
+      short: "Rebuilds the corrupt database or WAL of a single member, and reports what was lost",
       flags: [
         {
           ...text("data-dir", "Required. The data directory of a stopped or halted member."),

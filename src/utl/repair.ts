@@ -1,38 +1,43 @@
 /** `etclite utl repair`: replaces the corrupt database of a stopped single member, and reports what was lost. */
-import { link, rm } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { Backend } from "../backend/backend.ts";
 import { BackendCorruptError } from "../backend/errors.ts";
 import { openBackend } from "../backend/open.ts";
 import { openCorruptionJournal } from "../backend/sqlite/corruption-journal.ts";
 import { Salvage } from "../backend/sqlite/salvage.ts";
 import { keyName } from "../backend/sqlite/verify-row.ts";
 import { decodeLogMetadata } from "../codec/log-metadata.ts";
-import type { ConfState } from "../codec/raftpb/entry.ts";
 import { syncFiles } from "../datadir/create-backend.ts";
 import { type LockedDataDir, lockStopped } from "../datadir/open-stopped.ts";
-import {
-  type Losses,
-  type RebuildSource,
-  rebuildStore,
-  recreatedLeaseTtlSeconds,
-} from "../datadir/rebuild-store.ts";
-import { verifyWalBinding } from "../datadir/wal-binding.ts";
+import { type Losses, rebuildStore, recreatedLeaseTtlSeconds } from "../datadir/rebuild-store.ts";
+import { isWalBound, verifyWalBinding } from "../datadir/wal-binding.ts";
 import { fromBinaryKey } from "../lib/binary-key.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
-import type { RaftIndex, Revision } from "../lib/ids.ts";
-import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-state-row.ts";
+import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
+import { missingWalError } from "../lib/lost-data-error.ts";
+import { storedConfState } from "../membership/conf-state-row.ts";
+import {
+  appliedPosition,
+  deriveMetadata,
+  describeLoss,
+  replacementOf,
+  skipLostWrites,
+  termOf,
+} from "../replication/raft/reconcile.ts";
+import { confirmRead } from "../runtime/confirm-read.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import { missingEntries } from "../wal/missing-entries.ts";
-import { openWal } from "../wal/open.ts";
-import { listSegments } from "../wal/segment-list.ts";
-import { verifyWal } from "../wal/verify.ts";
-import type { WalContents } from "../wal/wal.ts";
+import { systemClock } from "../runtime/system-clock.ts";
+import { walExists } from "../wal/open.ts";
+import { replaceWal, salvageWal, type WalFiles } from "../wal/salvage.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 
 interface RepairReport extends Losses {
   readonly source: "wal" | "database";
+  /** The revision of the old database. Undefined if it is unreadable. */
+  readonly revisionBefore: Revision | undefined;
   readonly revision: Revision;
+  /** What is wrong with the WAL, if writes after `recoveredRevision` may have been lost with it. */
+  readonly walLoss: string | undefined;
   /** Where the corrupt database now is. Undefined after a dry run. */
   readonly quarantine: string | undefined;
 }
@@ -68,47 +73,25 @@ async function repairLocked(
     );
   }
   await verifyWalBinding(paths);
-  const { records } = await openCorruptionJournal(store);
-  const rejected = records.flatMap((record) => (record.event === "rejected" ? [record.index] : []));
-  const isWalComplete = (await verifyWal(paths.log)).firstIndex === 1;
-  const salvage = isWalComplete ? undefined : await Salvage.open(store);
-  const applied = salvage?.position.appliedIndex ?? (0 as RaftIndex);
+  if (!(await walExists(paths.log)) && !(await isWalBound(paths))) throw missingWalError(store, paths.log);
+  const files = { disk: nodeDisk, dir: paths.log, clock: systemClock };
   const staging = join(paths.stores, "store.repair");
-  // The smallest segment size makes the snapshot record below start a new segment.
-  const walOptions = { dir: paths.log, metadata: new Uint8Array(0), segmentBytes: 0 };
-  const { wal, contents } = await openWal(walOptions, applied);
   try {
-    const missing = salvage && missingEntries(contents, salvage.position);
-    if (missing !== undefined) throw new Error(missing);
-    const term = contents.hardState?.term ?? contents.lastTerm;
-    const index = (contents.lastIndex + 1) as RaftIndex;
-    const source = { salvage, entries: contents.entries, rejected, index, term };
-    const { confState, ...built } = await build(staging, source, contents).finally(() => salvage?.close());
-    const report = { ...built, source: isWalComplete ? "wal" : "database" } as const;
+    const { replacement, report } = await build(store, files, staging);
     if (isDryRun) return { ...report, quarantine: undefined };
-    // Follow the same steps as when installing a leader's snapshot: the snapshot record in the WAL commits
-    // the repair.
+    const quarantine = join(paths.stores, `corrupt-${new Date().toISOString().replaceAll(/[-:.]/g, "")}`);
+    // Follow the same steps as when installing a leader's snapshot: the snapshot record in the WAL commits the repair.
     const next = join(paths.stores, store.endsWith(".2") ? "store" : "store.2");
     await rename(staging, next, paths.stores);
-    await new Promise<void>((resolve, reject) => {
-      const hardState = { ...contents.hardState!, commit: index };
-      const batch = { entries: [], snapshot: { index, term, confState }, hardState, mustSync: true };
-      wal.save(batch, (error) => (error ? reject(error) : resolve()));
-    });
-    const quarantine = join(paths.stores, `corrupt-${new Date().toISOString().replaceAll(/[-:.]/g, "")}`);
+    // The old entries must not reach a new member or a backup: without the corruption journal, rejected entries would succeed there.
+    const oldSegments = await replaceWal(files, replacement);
     await rename(store, quarantine, paths.stores);
     await rename(next, store, paths.stores);
-    // The old entries must not reach a new member or a backup: without the corruption journal, rejected
-    // entries would succeed there.
-    for (const { name } of (await listSegments(nodeDisk, paths.log)).segments.slice(0, -1)) {
-      // The segments are kept only for inspection, so they are not copied if the WAL is on another file
-      // system.
-      await link(join(paths.log, name), join(quarantine, name)).catch(() => {});
-    }
-    wal.release(index, 1);
+    // On another file system, the segments stay where they are until the server removes them.
+    for (const [name, path] of oldSegments)
+      await nodeDisk.rename(path, join(quarantine, name)).catch(() => {});
     return { ...report, quarantine };
   } finally {
-    await wal.close();
     await rm(staging, { recursive: true, force: true });
   }
 }
@@ -118,37 +101,71 @@ async function rename(from: string, to: string, parent: string): Promise<void> {
   await nodeDisk.syncDir(parent);
 }
 
-/** Creates the new database in `dir`, durably. */
-async function build(dir: string, source: RebuildSource, { metadata }: WalContents) {
+/** Selects the WAL alone if it has every entry of the old database, and otherwise that database and the entries after it. */
+async function selectSource(store: string, files: WalFiles) {
+  const whole = await salvageWal(files, { index: 0 as RaftIndex, term: 0 as Term });
+  const old = await confirmRead(() => Salvage.open(store)).catch((error: Error) => {
+    if (whole.entries.length === 0 || !(error instanceof BackendCorruptError)) throw error;
+    return undefined;
+  });
+  const applied = old && appliedPosition(old.position);
+  const isSufficient = !applied?.index || whole.entries[applied.index - 1]?.term === applied.term;
+  return isSufficient ? { old, log: whole } : { old, salvage: old, log: await salvageWal(files, applied) };
+}
+
+/** Creates the new database in `dir`, durably, and returns the WAL for it. */
+async function build(store: string, files: WalFiles, dir: string) {
+  const { records } = await openCorruptionJournal(store);
+  const rejected = records.flatMap((record) => (record.event === "rejected" ? [record.index] : []));
+  const { old, salvage, log } = await selectSource(store, files);
   await rm(dir, { recursive: true, force: true });
   const target = await openBackend({ kind: "sqlite", dir, sync: false });
   const fill = async () => {
-    const losses = await rebuildStore(target, source);
-    const confState = confStateOf(target);
-    const members = [...confState.voters, ...confState.votersOutgoing, ...confState.learners];
-    if (members.some((id) => id !== decodeLogMetadata(metadata).nodeId)) {
+    const [index, term] = [(log.last.index + 1) as RaftIndex, termOf(log)];
+    const losses = await rebuildStore(target, { salvage, entries: log.entries, rejected, index, term });
+    const confState = storedConfState(target);
+    if (confState === undefined)
       throw new Error(
-        "this member belongs to a cluster, and a repair could make it diverge: replace the member instead",
+        "neither the database nor the WAL has the cluster's membership: restore a snapshot or a backup",
+      );
+    const metadata = log.metadata ?? deriveMetadata(target);
+    const members = [...confState.voters, ...confState.votersOutgoing, ...confState.learners];
+    if (metadata === undefined || members.some((id) => id !== decodeLogMetadata(metadata).nodeId)) {
+      throw new Error(
+        "this member belongs to a cluster, and a repair could make it diverge: start it, and replace it if that fails. If no member " +
+          "has better data, start this one with --force-new-cluster first",
       );
     }
-    return { ...losses, confState, revision: target.position.revision };
+    if (!log.isComplete) await skipLostWrites(target, term);
+    const report = {
+      ...losses,
+      source: salvage ? "database" : "wal",
+      revisionBefore: old?.position.revision,
+      revision: target.position.revision,
+      walLoss: log.isComplete ? undefined : describeLoss(log, files.dir),
+    } as const;
+    return { report, replacement: replacementOf(target, log, metadata) };
   };
-  const built = await fill().finally(() => target.close());
+  const built = await fill().finally(() => Promise.all([old?.close(), target.close()]));
   await syncFiles(dir);
   return built;
 }
 
-function confStateOf(backend: Backend): ConfState {
-  const row = backend
-    .meta(metaBucket, undefined, Number.MAX_SAFE_INTEGER)
-    .find(({ key }) => key === confStateKey);
-  if (row === undefined) throw new Error("the data directory has no cluster membership");
-  return confStateFromJson(row.value);
+/** Compares the revisions before and after the repair. */
+function revisionLosses({ revisionBefore, recoveredRevision: recovered, walLoss }: RepairReport): string[] {
+  const lines = [];
+  if (revisionBefore !== undefined && recovered < revisionBefore)
+    lines.push(`lost revisions: ${recovered + 1} to ${revisionBefore}`);
+  if (walLoss !== undefined) lines.push(`lost writes, if any, after revision ${recovered}: ${walLoss}`);
+  return lines;
 }
+
+const unverified = "no loss was detected, but the old database cannot confirm where the WAL should end";
 
 function textOf(report: RepairReport): string {
   const { keys, unidentifiedRows, writes, recreatedLeases, incompleteBuckets, historyBefore } = report;
   const losses = [
+    ...revisionLosses(report),
     ...keys.map(
       ({ key, modRevision }) => `lost key: ${keyName(fromBinaryKey(key))} (mod revision ${modRevision})`,
     ),
@@ -162,8 +179,8 @@ function textOf(report: RepairReport): string {
   ];
   const source = report.source === "wal" ? "the WAL" : "its intact rows and the WAL";
   const lines = [
-    `rebuilt the database from ${source}; revision ${report.revision}`,
-    ...(losses.length > 0 ? losses : ["no data was lost"]),
+    `rebuilt the database from ${source}; revision ${report.revision}; before: ${report.revisionBefore ?? "unknown"}, recovered: ${report.recoveredRevision}`,
+    ...(losses.length > 0 ? losses : [report.revisionBefore === undefined ? unverified : "no data was lost"]),
     report.quarantine === undefined
       ? "dry run: nothing was changed"
       : `the old database is in ${report.quarantine}`,

@@ -20,7 +20,9 @@ export function emptyLogState(lastIndex: RaftIndex): LogState {
 }
 
 export function sameHardState(a: HardState | undefined, b: HardState): boolean {
-  return a !== undefined && a.term === b.term && a.vote === b.vote && a.commit === b.commit;
+  return (
+    a?.term === b.term && a.vote === b.vote && a.commit === b.commit && a.isRecovering === b.isRecovering
+  );
 }
 
 /**

@@ -10,7 +10,7 @@ export interface SegmentName {
 const segmentPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
 /** Suffix of a segment that is being created. */
 export const temporarySuffix = ".tmp";
-/** Suffix of the copy of a torn tail, saved for diagnosis. */
+/** Suffix of the copy of a torn tail or of a replaced segment, saved for diagnosis. */
 export const brokenSuffix = ".broken";
 
 export function segmentName(sequence: number, firstIndex: number): SegmentName {

@@ -76,7 +76,8 @@ export class AutoFaults {
     const voters =
       this.#cluster.leader?.server?.cluster.members().filter(({ isLearner }) => !isLearner) ?? [];
     return this.#members.filter(
-      ({ id, hasItsDisks }) => hasItsDisks && voters.some((voter) => voter.id === id),
+      ({ id, hasItsDisks, node }) =>
+        hasItsDisks && !node?.isRecovering && voters.some((voter) => voter.id === id),
     );
   }
 

@@ -68,8 +68,17 @@ class LosesAnEntry extends RawNode {
 /** Treats its entire log as committed on any heartbeat. */
 class BelievesItsLog extends RawNode {
   override step(message: Message): void {
-    if (message.type === MessageType.heartbeat) super.step({ ...message, commit: this.lastIndex });
+    if (message.type === MessageType.heartbeat)
+      super.step({ ...message, commit: this.lastIndex, logTerm: this.lastTerm });
     else super.step(message);
+  }
+}
+
+/** Votes and acknowledges as usual after its disk has lost writes. */
+class IgnoresItsLoss extends RawNode {
+  constructor(...args: ConstructorParameters<typeof RawNode>) {
+    super(...args);
+    this.raft.recovery = undefined;
   }
 }
 
@@ -201,6 +210,14 @@ class AppliesBeforeCommit extends RawNode {
 }
 
 export const bugs: readonly InjectedBug[] = [
+  {
+    name: "vote with a lost WAL tail",
+    size: 3,
+    losesTails: true,
+    faults: ["isolate leader"],
+    found: /safety|durable|linearizable|majority has lost/,
+    nodeClass: IgnoresItsLoss,
+  },
   {
     name: "vote twice",
     found: /election safety|state machine safety/,

@@ -23,6 +23,8 @@ export interface InjectedBug {
   readonly changesHistory?: boolean;
   /** The initial cluster size, if the bug needs a specific one. */
   readonly size?: number;
+  /** Whether the bug needs the faults in lost-tails.ts. */
+  readonly losesTails?: boolean;
   readonly nodeClass?: NodeClass;
   readonly wrapWal?: (wal: Wal, member: SimMember) => Wal;
   /** Called when a store is opened, at startup or for a snapshot. */

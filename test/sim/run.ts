@@ -20,6 +20,7 @@ const { values } = parseArgs({
     /** Prints the members' logs. */
     verbose: { type: "boolean", short: "v", default: false },
     auto: { type: "boolean", default: false },
+    "lost-tails": { type: "boolean", default: false },
     "shared-log": { type: "boolean", default: false },
     /** Checks that each of etcd's past bugs is detected. */
     bugs: { type: "boolean", default: false },
@@ -32,6 +33,7 @@ if (values.help) {
   --seed N        first seed (default random)
   --seeds N       number of seeds
   --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters and simultaneous starts
+  --lost-tails    disks lose or corrupt synced WAL writes, also on a majority at once
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --keep-going    continue after a failing seed
   --verbose       print the members' logs
@@ -81,7 +83,7 @@ for (let seed = firstSeed; totals.seeds < seedsMax && performance.now() < endMs;
         recovery[key] += report.recovery[key];
       continue;
     }
-    add(await new Simulation({ seed, isAuto: values.auto, ...log }).run());
+    add(await new Simulation({ seed, isAuto: values.auto, losesTails: values["lost-tails"], ...log }).run());
     if (values.auto) for (const simulate of startSimulations) await simulate({ seed, ...log });
   } catch (error) {
     totals.failed++;

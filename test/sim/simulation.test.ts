@@ -1,6 +1,8 @@
 /** A fixed set of seeds, and the seeds that once failed. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { planOf } from "./faults.ts";
+import { tailFaultKinds } from "./lost-tails.ts";
 import { Simulation, type SimulationReport } from "./simulation.ts";
 
 /** The timeout is generous, for busy hosts. */
@@ -30,6 +32,20 @@ describe("simulated clusters uphold their guarantees", () => {
       reports.push(await new Simulation({ seed }).run());
     });
   }
+
+  it("when disks lose WAL tails", { timeout: limitMs }, async () => {
+    const kinds = new Set<string>();
+    for (let seed = 1; seed <= 20 && !tailFaultKinds.every((kind) => kinds.has(kind)); seed++) {
+      const { faults } = await new Simulation({
+        seed,
+        losesTails: true,
+        hasReadFaults: false,
+        plan: planOf(["isolate leader"]),
+      }).run();
+      for (const kind of faults.keys()) kinds.add(kind);
+    }
+    for (const kind of tailFaultKinds) assert.ok(kinds.has(kind), kind);
+  });
 
   it("under enough activity to be meaningful", () => {
     const sum = (of: (report: SimulationReport) => number) =>

@@ -28,6 +28,7 @@ import type { WatchClient } from "./clients/watch-client.ts";
 import type { Workload, WorkloadCounts } from "./clients/workload.ts";
 import { type FaultPlan, Faults, planFaults } from "./faults.ts";
 import type { InjectedBug } from "./injected-bug.ts";
+import { LostTails } from "./lost-tails.ts";
 import { startReadFaults } from "./read-faults.ts";
 import { Runner } from "./runner.ts";
 import { SimCluster } from "./world/sim-cluster.ts";
@@ -40,6 +41,8 @@ export interface SimulationOptions {
   readonly size?: number;
   /** Runs with `--initial-cluster-state auto` and the additional faults in auto-faults.ts. */
   readonly isAuto?: boolean;
+  /** Adds the faults in lost-tails.ts, in place of those in auto-faults.ts. */
+  readonly losesTails?: boolean;
   /** Simulated time with faults. Default 20 s. */
   readonly faultyMs?: number;
   /** Time limit of the recovery phase. Default 90 s. */
@@ -91,6 +94,7 @@ export class Simulation {
   readonly #workload: Workload;
   readonly #faults: Faults;
   readonly #autoFaults: AutoFaults | undefined;
+  readonly #lostTails: LostTails | undefined;
   readonly #watches: WatchClient[] = [];
   #operator: Operator | undefined;
   readonly #counts: WorkloadCounts = { completed: 0, failed: 0, unknown: 0 };
@@ -117,7 +121,7 @@ export class Simulation {
           makeWatchedNode(bug?.nodeClass ?? RawNode, config, start, {
             onReady: (node, ready) => {
               if (ready.snapshot !== undefined) this.#snapshots++;
-              this.#runner.check(() => this.#members.onReady(node, ready));
+              this.#runner.check(() => this.#members.onReady(member, node, ready));
             },
             onCommitted: (entries) => this.#runner.check(() => this.#members.onCommitted(member, entries)),
             onApplied: (index) => this.#runner.check(() => this.#members.onApplied(member, index)),
@@ -186,7 +190,14 @@ export class Simulation {
       new Prng(seed, 6),
       options.plan ?? planFaults(new Prng(seed, 8)),
     );
-    if (options.isAuto)
+    if (options.losesTails ?? bug?.losesTails) {
+      this.#lostTails = new LostTails({
+        cluster: this.#cluster,
+        faults: this.#faults,
+        truth: this.#truth,
+        random: new Prng(seed, 12),
+      });
+    } else if (options.isAuto)
       this.#autoFaults = new AutoFaults(this.#cluster, this.#faults, new Prng(seed, 10), {
         kinds: bug?.autoFaults,
         ...(bug?.autoFaultEveryMs !== undefined && { everyMs: bug.autoFaultEveryMs }),
@@ -204,6 +215,7 @@ export class Simulation {
       const random = new Prng(seed, 20);
       if (this.#options.hasReadFaults ?? (random.chance(1 / 3) && !this.#options.bug))
         startReadFaults(this.#cluster, this.#faults, random, () => this.#readFaults++);
+      this.#lostTails?.start();
       this.#scheduleChecks();
       await this.#runner.runUntil(faultyMs);
       await this.#recover();
@@ -211,8 +223,8 @@ export class Simulation {
     } catch (error) {
       const what = error instanceof Error ? error.message : String(error);
       const at = `seed ${seed}, at ${this.#cluster.events.nowMs.toFixed(0)} ms`;
-      const auto = this.#options.isAuto ? " --auto" : "";
-      throw new Error(`${at}: ${what}\n  replay: npm run suite -- sim${auto} --seed ${seed} --seeds 1`, {
+      const flags = `${this.#options.isAuto ? " --auto" : ""}${this.#lostTails ? " --lost-tails" : ""}`;
+      throw new Error(`${at}: ${what}\n  replay: npm run suite -- sim${flags} --seed ${seed} --seeds 1`, {
         cause: error,
       });
     } finally {
@@ -293,13 +305,14 @@ export class Simulation {
   #pendingCondition(): string {
     const { members } = this.#cluster;
     if (members.some(({ failsReads }) => failsReads)) return "the disks to recover";
-    for (const { name, peerUrl, server, id, isGone } of members) {
+    for (const { name, peerUrl, server, node, id, isGone } of members) {
       // A member that never joined may have been removed before it started.
       const isNone = id === undefined && this.#operator?.isMember(peerUrl) === false;
       if (isGone || isNone || this.#isDouble(name, server)) continue;
       const applied = server?.raftStatus().appliedIndex;
       if (applied !== this.#truth.index) return `${name} to apply ${this.#truth.index} (it is at ${applied})`;
       if (server?.corruption.alarm !== undefined) return `${name} to clear its alarm`;
+      if (node?.isRecovering) return `${name} to recover from its loss`;
     }
     const missing = this.#operator?.missing;
     if (missing !== undefined) return missing;
@@ -335,7 +348,7 @@ export class Simulation {
       memberChanges: this.#operator?.changes ?? 0,
       faults: new Map([
         ...this.#faults.counts,
-        ...(this.#autoFaults?.counts ?? []),
+        ...((this.#autoFaults ?? this.#lostTails)?.counts ?? []),
         ["read error", this.#readFaults],
       ]),
     };

@@ -6,7 +6,7 @@ import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
 import { keyValueFieldSize } from "../../codec/key-value.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { ChangeSlice, StoreEvent } from "../types.ts";
+import { type ChangeSlice, jumpRevisions, type StoreEvent } from "../types.ts";
 import type { Cursor } from "./cursor.ts";
 import { EventBatch } from "./event-batch.ts";
 import type { WatchSource } from "./types.ts";
@@ -39,6 +39,8 @@ export interface SliceDelivery {
   readonly defer: (watcher: Watcher) => void;
   /** Cancels a watcher that needs a corrupt row. */
   readonly cancel: (watcher: Watcher, error: BackendCorruptError) => void;
+  /** Cancels a watcher as if the history before `revision` were compacted. */
+  readonly compacted: (watcher: Watcher, revision: Revision) => void;
   /** Receives the number of events that a watcher was sent. */
   readonly sent: (events: number) => void;
 }
@@ -56,6 +58,7 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
       if (watcher.minRevision <= slice.upTo) delivery.cancel(watcher, slice.corruption);
     }
   }
+  if (!isSynced) cancelLost(delivery, slice);
   const matches = yield* match(delivery, slice);
   let weight = 0;
   for (const [group, matched] of matches) {
@@ -76,6 +79,17 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
       if (++weight < stepWeight) continue;
       weight = 0;
       yield;
+    }
+  }
+}
+
+/** The empty key marks the end of a revision jump. A watcher that starts within the jump has seen writes that were lost. */
+function cancelLost({ cursor, compacted }: SliceDelivery, { versions }: ChangeSlice): void {
+  for (const { key, modRevision: end } of versions) {
+    if (key !== "") continue;
+    for (const watcher of cursor.index.all()) {
+      const lastSeen = watcher.startRevision - 1;
+      if (lastSeen > end - jumpRevisions && lastSeen < end - 1) compacted(watcher, end);
     }
   }
 }

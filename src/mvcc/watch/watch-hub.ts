@@ -186,6 +186,10 @@ export class WatchHub implements StreamOwner {
         this.end(watcher);
         watcher.stream.sink.failed(watcher.id, EtcdError.from(error));
       },
+      compacted: (watcher, revision) => {
+        this.end(watcher);
+        if (!watcher.stream.sink.compacted(watcher.id, revision)) watcher.stream.full = true;
+      },
       sent: (events) => {
         this.#events += events;
       },

@@ -1,22 +1,25 @@
 /** Handles AppendEntries from the leader (Raft paper, 5.3). */
 
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
-import type { RaftIndex } from "../../lib/ids.ts";
+import { LostEntriesError } from "../../lib/assert.ts";
+import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import type { Raft } from "../raft.ts";
+import { mayHaveLostTerm } from "../recovery.ts";
 
 export function handleAppend(raft: Raft, message: Message): void {
   const { log } = raft;
   const to = message.from;
+  if (message.index <= log.committed) checkCommitted(raft, message);
   if (message.index < log.committed) {
     // The append starts before the commit index, up to which the logs are known to match.
-    raft.send({ type: MessageType.appResp, to, index: log.committed });
+    acknowledge(raft, to, log.committed, message.commit);
     return;
   }
   if (log.matches(message.index, message.logTerm)) {
     const index = log.appendFromLeader(message.index, message.entries);
     // Entries after `index` may be uncommitted leftovers from another leader.
     log.commitTo(Math.min(message.commit, index));
-    raft.send({ type: MessageType.appResp, to, index });
+    acknowledge(raft, to, index, message.commit);
     return;
   }
   // The logs differ at `message.index`, and at every earlier entry whose local term exceeds
@@ -31,4 +34,19 @@ export function handleAppend(raft: Raft, message: Message): void {
     rejectHint: hint.index,
     logTerm: hint.term,
   });
+}
+
+/** Acknowledges the entries up to `index`. A leader that may have been replaced gets no help to commit beyond `leaderCommit`. */
+export function acknowledge(raft: Raft, to: MemberId, index: RaftIndex, leaderCommit: RaftIndex): void {
+  const isCapped = mayHaveLostTerm(raft) && index > leaderCommit;
+  raft.send({ type: MessageType.appResp, to, index: isCapped ? leaderCommit : index });
+}
+
+/** @throws LostEntriesError if the append contradicts an entry that this member knows to be committed. */
+function checkCommitted({ log }: Raft, { index, logTerm, entries }: Message): void {
+  const at = Math.min(log.committed, index + entries.length);
+  const term = at === index ? logTerm : entries[at - index - 1]!.term;
+  const local = log.term(at);
+  if (at === 0 || (local === undefined ? term <= log.term(log.committed)! : term === local)) return;
+  throw new LostEntriesError(`raft: the leader's entry ${at} conflicts with a committed entry`);
 }

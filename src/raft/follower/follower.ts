@@ -2,10 +2,11 @@
  * Message handling for followers: processes the leader's messages and forwards client requests to it (Raft
  * paper, 5.1 and 8).
  */
-import { type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { type Message, MessageType, noBytes } from "../../codec/raftpb/message.ts";
 import { noMember } from "../../lib/ids.ts";
 import { hup } from "../election.ts";
 import type { Raft } from "../raft.ts";
+import { mayHaveLostTerm, startRecovery } from "../recovery.ts";
 import { handleAppend } from "./append.ts";
 import { handleSnapshot } from "./snapshot.ts";
 
@@ -32,7 +33,7 @@ export function stepFollower(raft: Raft, message: Message): void {
       forwardToLeader(raft, message);
       break;
     case MessageType.readIndexResp:
-      if (message.entries.length === 1) {
+      if (message.entries.length === 1 && !mayHaveLostTerm(raft)) {
         raft.readStates.push({ index: message.index, context: message.entries[0]!.data });
       }
       break;
@@ -65,9 +66,17 @@ function forwardToLeader(raft: Raft, message: Message): void {
 
 /**
  * Handles a heartbeat. The leader caps the heartbeat's commit index at this member's match index, so it is
- * safe to adopt.
+ * safe to adopt unless the disk has lost entries.
  */
 function handleHeartbeat(raft: Raft, message: Message): void {
-  raft.log.commitTo(message.commit);
-  raft.send({ type: MessageType.heartbeatResp, to: message.from, context: message.context });
+  const { log } = raft;
+  const { from: to, commit, logTerm, context } = message;
+  // Lost entries may have overwritten others, which are then back. etcd sends no term.
+  if (commit > log.last || (commit > log.committed && logTerm > 0 && !log.matches(commit, logTerm))) {
+    startRecovery(raft, message);
+    return;
+  }
+  log.commitTo(commit);
+  // The context confirms the leader's reads.
+  raft.send({ type: MessageType.heartbeatResp, to, context: mayHaveLostTerm(raft) ? noBytes : context });
 }

@@ -1,16 +1,14 @@
 /** Handles InstallSnapshot from the leader (Raft paper, section 7). */
-import { type Message, MessageType, type Snapshot } from "../../codec/raftpb/message.ts";
+import type { Message, Snapshot } from "../../codec/raftpb/message.ts";
 import { checkConfig } from "../confchange/changer.ts";
 import type { Raft } from "../raft.ts";
+import { acknowledge } from "./append.ts";
 
 export function handleSnapshot(raft: Raft, message: Message): void {
   const { snapshot } = message;
   const restored = snapshot !== undefined && restore(raft, snapshot);
-  raft.send({
-    type: MessageType.appResp,
-    to: message.from,
-    index: restored ? raft.log.last : raft.log.committed,
-  });
+  const index = restored ? raft.log.last : raft.log.committed;
+  acknowledge(raft, message.from, index, snapshot?.metadata.index ?? message.commit);
 }
 
 /** Returns false if the snapshot is not needed or is ignored. */

@@ -7,7 +7,7 @@
  */
 
 import { MessageType, noBytes, noEntries } from "../../codec/raftpb/message.ts";
-import type { MemberId, RaftIndex } from "../../lib/ids.ts";
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
 import { catchUp } from "./catch-up.ts";
@@ -36,7 +36,8 @@ export function broadcastHeartbeat(raft: Raft): void {
     if (id === raft.id) continue;
     // Cap the commit index at the match index, because the follower's log may diverge after it.
     const commit = Math.min(progress.match, raft.log.committed) as RaftIndex;
-    raft.send({ type: MessageType.heartbeat, to: id, commit, context });
+    const logTerm = raft.log.term(commit) ?? (0 as Term);
+    raft.send({ type: MessageType.heartbeat, to: id, commit, logTerm, context });
     progress.sentCommit = commit;
   }
 }

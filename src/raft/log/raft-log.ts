@@ -15,7 +15,7 @@
 
 import { type Entry, EntryType, type SnapshotMetadata } from "../../codec/raftpb/entry.ts";
 import type { Snapshot } from "../../codec/raftpb/message.ts";
-import { assert, fail, LostEntriesError } from "../../lib/assert.ts";
+import { assert, fail } from "../../lib/assert.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { PersistQueue } from "./persist-queue.ts";
 import type { LogStart } from "./start.ts";
@@ -154,17 +154,10 @@ export class RaftLog {
     this.inFlight.clip(index);
   }
 
-  /**
-   * Advances the commit index; lower values are ignored.
-   * @throws LostEntriesError if `index` is past the last entry.
-   */
+  /** Advances the commit index; lower values are ignored. */
   commitTo(index: number): void {
     if (index <= this.#committed) return;
-    if (index > this.last) {
-      throw new LostEntriesError(
-        `raft: commit ${index} is out of range (last entry ${this.last}): was the log corrupted or lost?`,
-      );
-    }
+    if (index > this.last) fail(`raft: commit ${index} is out of range (last entry ${this.last})`);
     this.#addBacklog(this.#committed, index);
     this.#committed = index as RaftIndex;
   }

@@ -4,9 +4,10 @@ import {
   type ConfState,
   type Entry,
   emptyConfState,
+  type HardState,
   type SnapshotMetadata,
 } from "../../codec/raftpb/entry.ts";
-import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
+import type { RaftIndex } from "../../lib/ids.ts";
 
 export interface LogStart {
   /** The snapshot that precedes the first entry. Undefined if the log starts at index 1. */
@@ -21,9 +22,7 @@ export interface LogStart {
 
 /** The complete initial state of a member. A new member uses `freshStart`. */
 export interface RaftStart extends Omit<LogStart, "commit"> {
-  readonly hardState:
-    | { readonly term: Term; readonly vote: MemberId; readonly commit: RaftIndex }
-    | undefined;
+  readonly hardState: HardState | undefined;
   /** The configuration at `applied`. */
   readonly confState: ConfState;
 }

@@ -62,6 +62,7 @@ export class Checker {
   /** Checks a member. Must be called after every event on it. */
   observe(member: TestMember): void {
     if (!member.running) return;
+    if (member.node.isRecovering) throw new Violation("heartbeat commit", `${member.id} reports a loss`);
     this.#checkElectionSafety(member);
     this.#checkCommits(member);
   }

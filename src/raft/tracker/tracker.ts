@@ -13,6 +13,8 @@ export class Tracker {
   /** Sorted by ID, so that message order is deterministic. */
   #progress = new Map<MemberId, Progress>();
   readonly #votes = new Map<MemberId, boolean>();
+  /** The voters whose votes count only in a unanimous election. */
+  readonly #conditional = new Set<MemberId>();
   readonly #match = (id: MemberId): number => this.#progress.get(id)?.match ?? 0;
   readonly #vote = (id: MemberId): boolean | undefined => this.#votes.get(id);
 
@@ -95,12 +97,17 @@ export class Tracker {
 
   resetVotes(): void {
     this.#votes.clear();
+    this.#conditional.clear();
   }
 
   /** Records a vote and returns the tally. Only a member's first vote in an election counts. */
-  recordVote(id: MemberId, granted: boolean): VoteResult {
-    if (!this.#votes.has(id)) this.#votes.set(id, granted);
-    return jointVote(this.#config, this.#vote);
+  recordVote(id: MemberId, granted: boolean, isConditional = false): VoteResult {
+    if (!this.#votes.has(id)) {
+      this.#votes.set(id, granted);
+      if (isConditional) this.#conditional.add(id);
+    }
+    if (this.voterIds().every(this.#vote)) return "won";
+    return jointVote(this.#config, (voter) => (this.#conditional.has(voter) ? undefined : this.#vote(voter)));
   }
 }
 

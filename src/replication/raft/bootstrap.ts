@@ -9,8 +9,7 @@ import type { ConfState, HardState } from "../../codec/raftpb/entry.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
-import { LostDataError } from "../../lib/lost-data-error.ts";
+import { LostDataError, missingWalError } from "../../lib/lost-data-error.ts";
 import { finish } from "../../lib/steps.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import { computeClusterId, formatId, type Member } from "../../membership/member.ts";
@@ -19,7 +18,8 @@ import { freshStart, type RaftStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
-import { missingEntries } from "../../wal/missing-entries.ts";
+import type { OpenedWal } from "../../wal/open.ts";
+import type { WalFiles } from "../../wal/salvage.ts";
 import type { Wal, WalBatch, WalContents } from "../../wal/wal.ts";
 import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "../initial-members.ts";
 import { type LogFactory, requestTimeoutMs } from "../log.ts";
@@ -36,17 +36,15 @@ import {
 } from "./join-cluster.ts";
 import type { RaftEnvironment, RaftPeers, RaftSettings } from "./options.ts";
 import { RaftLog } from "./raft-log.ts";
-
-export interface OpenedWal {
-  readonly wal: Wal;
-  readonly contents: WalContents;
-}
+import { reconcile } from "./reconcile.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment {
   readonly settings: RaftSettings & OpenStateOptions["settings"];
   readonly stores: StoreSlots;
-  /** Whether a WAL already exists. */
+  /** Whether a WAL exists, or is known to have existed in `walFiles`. */
   readonly hasWal: boolean;
+  /** Undefined for a WAL in memory. */
+  readonly walFiles?: WalFiles | undefined;
   /** Opens the WAL, or creates one with `metadata` if none exists. */
   readonly openWal: (metadata: Uint8Array, from: RaftIndex) => Promise<OpenedWal>;
   /** `--initial-cluster-state`. */
@@ -95,15 +93,13 @@ export interface RaftMember {
 /** @throws BootstrapError if the flags contradict the cluster; LostDataError if the stored data is incomplete. */
 export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<RaftMember> {
   const { appliedIndex } = options.stores.current.position;
-  if (!options.hasWal && appliedIndex > 0) {
-    throw new LostDataError(
-      `${options.stores.displayName} contains entries up to index ${appliedIndex}, but its WAL is missing: set --wal-dir if ` +
-        "the WAL is in a separate directory, or restore the data directory from a backup",
-    );
-  }
-  const fresh = options.hasWal ? undefined : (options.identity ?? (await identityFromFlags(options)));
-  const metadata = fresh ? metadataOf(fresh) : new Uint8Array(0);
-  const opened = await options.openWal(metadata, appliedIndex);
+  const { hasWal, settings, metrics, forceNewCluster } = options;
+  const hasData = hasWal || appliedIndex > 0;
+  if (hasData && !hasWal && !forceNewCluster) throw missingWalError(options.stores.displayName);
+  const fresh = hasData ? undefined : (options.identity ?? (await identityFromFlags(options)));
+  const opened = fresh
+    ? await options.openWal(metadataOf(fresh), appliedIndex)
+    : await reconcile({ ...options, name: settings.name, onLoss: () => metrics.walLosses.inc() });
   try {
     return await bootstrapWith(opened, fresh, options);
   } catch (error) {
@@ -114,19 +110,29 @@ export async function bootstrapRaft(options: RaftBootstrapOptions): Promise<Raft
 
 /** `fresh` is the identity of a member whose WAL was just created. */
 async function bootstrapWith(
-  { wal, contents }: OpenedWal,
+  { wal, contents: stored }: OpenedWal,
   fresh: Identity | undefined,
   options: RaftBootstrapOptions,
 ): Promise<RaftMember> {
   const { settings, clock, logger, stores } = options;
-  await recoverStores(stores, contents, logger);
   const backend = stores.current;
+  const contents = { ...stored };
   const { nodeId: localId, clusterId } = decodeLogMetadata(contents.metadata);
   const state = await loadConfirmed(backend, clock, () =>
     openState(backend, { ...options, clusterId, localId }),
   );
   const { cluster, lessor, store, confState } = state;
-  if (!fresh) await options.validate?.(localStateOf(cluster, contents, backend.position.appliedIndex));
+  const markRecovering = async () => {
+    if (contents.hardState === undefined)
+      throw new LostDataError("the disk was rolled back to before its first write");
+    contents.hardState = { ...contents.hardState, isRecovering: true };
+    await save(wal, { entries: [], hardState: contents.hardState, mustSync: true });
+  };
+  if (!fresh)
+    await options.validate?.({
+      ...localStateOf(cluster, contents, backend.position.appliedIndex),
+      markRecovering,
+    });
   if (settings.auto && !options.forceNewCluster) checkNotRemoved(cluster);
 
   // The process may have crashed after creating the WAL but before its first batch was complete. A partial
@@ -254,29 +260,6 @@ function metadataOf({ localId, clusterId }: Identity): Uint8Array {
   return encodeLogMetadata({ nodeId: localId, clusterId });
 }
 
-/**
- * Finishes or discards an interrupted snapshot installation. A snapshot counts as installed once its snapshot
- * record is in the WAL. After a crash between that write and the store switch, the WAL continues from the
- * next store.
- */
-async function recoverStores(stores: StoreSlots, { snapshot }: WalContents, logger: Logger): Promise<void> {
-  const snapshotIndex = snapshot?.index ?? 0;
-  if (snapshotIndex <= stores.current.position.appliedIndex) {
-    await stores.dropNext();
-    return;
-  }
-  if ((stores.next?.position.appliedIndex ?? -1) < snapshotIndex) {
-    throw new LostDataError(
-      `${stores.displayName} contains entries only up to index ${stores.current.position.appliedIndex}, but the WAL records that it was synced ` +
-        `up to ${snapshotIndex}: the store is corrupt. Restore the data directory from a backup, or remove it and rejoin the member`,
-    );
-  }
-  logger.info("completing interrupted snapshot installation", { "snapshot-index": snapshotIndex });
-  const old = stores.useNext();
-  await old.close();
-  await stores.removeOld();
-}
-
 function save(wal: Wal, batch: WalBatch): Promise<void> {
   return new Promise((resolve, reject) => wal.save(batch, (error) => (error ? reject(error) : resolve())));
 }
@@ -305,16 +288,8 @@ interface RecoveredState {
 async function restart(options: RaftBootstrapOptions, recovered: RecoveredState): Promise<RaftStart> {
   const { wal, contents, backend, confState, localId } = recovered;
   const { appliedIndex, appliedTerm } = backend.position;
-  const missing = missingEntries(contents, backend.position);
-  if (missing !== undefined) throw new LostDataError(missing);
   // If the store was just switched, the WAL was read from the old store's lower applied index.
   const unapplied = contents.entries.filter(({ index }) => index > appliedIndex);
-  const first = unapplied[0]?.index;
-  if (first !== undefined && first !== appliedIndex + 1) {
-    throw new LostDataError(
-      `the WAL starts at entry ${first}, but ${options.stores.displayName} ends at ${appliedIndex}`,
-    );
-  }
   const snapshot = appliedIndex === 0 ? undefined : { index: appliedIndex, term: appliedTerm, confState };
   const start = { snapshot, applied: appliedIndex, confState };
   if (!options.forceNewCluster) return { ...start, hardState: contents.hardState, entries: unapplied };

@@ -89,7 +89,7 @@ function leasesAgedBy(entries: readonly Entry[]): LeaseId[] {
 }
 
 /** The membership after `entries`, as far as it can be determined without applying them. */
-function membersAfter(confState: ConfState, entries: readonly Entry[]) {
+export function membersAfter(confState: ConfState, entries: readonly Entry[]) {
   const voters = new Set([...confState.voters, ...confState.votersOutgoing]);
   const learners = new Set([...confState.learners, ...confState.learnersNext]);
   for (const entry of entries) {

@@ -5,6 +5,7 @@ import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { type Message, MessageType } from "../../codec/raftpb/message.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
+import { LostEntriesError } from "../../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
@@ -70,6 +71,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   #retainedAfter = 0 as RaftIndex;
   #isStopped = false;
   #isRemoved = false;
+  #isRecovering = false;
 
   constructor(options: RaftLogOptions, machine: StateMachine, listener: LogListener) {
     const { node, settings, clock, peers } = options;
@@ -150,7 +152,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       isLogFull: () => this.isLogFull(),
       onSnapshot: ({ metadata }) => this.#receiver.accept(metadata),
       install: () => this.#install(),
-      onFatal: (error) => this.#listener.failed(error),
+      onFatal: (error) => this.#failed(error),
     });
   }
 
@@ -440,6 +442,31 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     this.#reconciler?.tick();
     this.snapshotSpace.tick();
     this.#walStall.tick(nowMs);
+    if (this.#options.node.isRecovering !== this.#isRecovering) this.#recoveryChanged();
+  }
+
+  #recoveryChanged(): void {
+    const { node, logger, metrics } = this.#options;
+    const fields = { revision: this.#machine.storage.store.revision };
+    this.#isRecovering = node.isRecovering;
+    metrics.recovering.set(Number(this.#isRecovering));
+    if (!this.#isRecovering) logger.info("this member has caught up after losing the end of its WAL", fields);
+    else {
+      metrics.walLosses.inc();
+      logger.warn(
+        "this member has lost the end of its WAL; it counts in a quorum again once all voters have responded",
+        fields,
+      );
+    }
+  }
+
+  #failed(error: Error): void {
+    if (error instanceof LostEntriesError) {
+      error.message +=
+        `: a majority has lost writes that this member has, up to revision ${this.#machine.storage.store.revision}. To give them up, ` +
+        "replace this member. To keep them instead of the cluster's later writes, stop its peers and start it with --force-new-cluster";
+    }
+    this.#listener.failed(error);
   }
 
   /** Called once the snapshot record is durable. The receiver holds the old trimmer, so no trim is running. */

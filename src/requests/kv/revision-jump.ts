@@ -4,13 +4,11 @@
  */
 import { CompactionRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Revision } from "../../lib/ids.ts";
+import { jumpRevisions } from "../../mvcc/types.ts";
 import { preauthorized } from "../authorize.ts";
 import { fieldsText } from "../describe.ts";
 import { messageKind } from "../message-kind.ts";
 import { addsNothing, untraced } from "../request-kind.ts";
-
-/** Exceeds the number of revisions that other members may have seen beyond the proposer's. */
-const jumpRevisions = 1_000_000_000;
 
 /** The request's `revision` is the highest revision that the proposer had before the loss. */
 export const revisionJump = messageKind({

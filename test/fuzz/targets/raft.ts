@@ -24,11 +24,8 @@ const entry = (at: number, ofTerm: number): Entry => ({
   data: Uint8Array.of(at),
 });
 
-/**
- * Matches the assertions that fail when the leader relies on entries that this member lacks or that conflict
- * with its own. As in etcd, this is fatal by design.
- */
-const lostLog = /^raft: (?:commit \d+ is out of range|entry \d+ conflicts with a committed entry)/;
+/** Matches the assertions that fail when the leader's entries conflict with committed ones. As in etcd, this is fatal by design. */
+const lostLog = /^raft: (?:the leader's )?entry \d+ conflicts with a committed entry/;
 
 /** Five entries, of which three are committed. */
 const start: RaftStart = {

@@ -1,6 +1,7 @@
 /** Corrupts copies of a data directory, starts the server on each and checks its behaviour. */
 import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
+import { jumpRevisions } from "../../../src/mvcc/types.ts";
 import type { Random } from "../../support/random.ts";
 import type { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
@@ -25,8 +26,6 @@ interface Prepared {
   readonly quietRevision: number;
   /** End offset of the data in the last WAL segment while the server was idle. */
   readonly quietBytes: number;
-  /** Number of operations acknowledged after the idle point. */
-  readonly lateAcknowledged: number;
 }
 
 /** How the server handled corrupt data. */
@@ -59,13 +58,8 @@ const kinds: readonly Kind[] = [
       const offset = random.between(quietBytes, endOfData(file));
       return random.chance(0.5) ? truncateTo(file, offset) : zeroFrom(file, offset);
     },
-    violation: (outcome, corruption, { quietRevision, lateAcknowledged }) => {
-      // Acknowledged writes may already be in the store, in which case a WAL without them really is corrupt.
-      if (outcome.kind === "rejected") {
-        return lateAcknowledged > 0
-          ? checkLogNamesFile(outcome.log, corruption)
-          : `rejected although only the WAL tail is torn: ${outcome.log}`;
-      }
+    violation: (outcome, _, { quietRevision }) => {
+      if (outcome.kind === "rejected") return `rejected although only the WAL tail is torn: ${outcome.log}`;
       const lost = outcome.kind === "older" && outcome.revision < quietRevision;
       return lost
         ? `recovered revision ${outcome.revision}, but ${quietRevision} was acknowledged`
@@ -192,7 +186,11 @@ async function runOnCopy(options: Options, prepared: Prepared, copy: string): Pr
   }
   const api = new Api(server.url);
   try {
-    return await compare(api, prepared.model);
+    if ((await api.revision()) < jumpRevisions) return await compare(api, prepared.model);
+    // The server has continued from its database, and must have reported where its history ends.
+    const warning = /any writes after revision (\d+) are lost/;
+    await server.logged(warning);
+    return await compare(api, prepared.model, Number(warning.exec(server.log())![1]));
   } catch (error) {
     if (error instanceof WrongDataError) return { kind: "wrong", why: error.message };
     // A read has detected the corruption. The server must stay up and report it, and its log must name the file.
@@ -227,8 +225,8 @@ async function reportsCorruption(server: ServerProcess): Promise<boolean> {
  * Compares the server's data with the model.
  * @throws WrongDataError unless the data matches the model at its latest or an earlier revision.
  */
-export async function compare(api: Api, model: Model): Promise<Outcome> {
-  const revision = await api.revision();
+export async function compare(api: Api, model: Model, lastRevision?: number): Promise<Outcome> {
+  const revision = lastRevision ?? (await api.revision());
   const { compactRevision, history } = await readHistory(api, revision);
   const first = Math.max(compactRevision, 1) + 1;
   if (revision > model.revision) checkOnlyLeasesEnded(history, model, first);
@@ -300,11 +298,10 @@ async function prepareKilled(options: Options, name: string, kill: KillStrategy)
   await trial.check(journal);
   await trial.server?.kill();
   rmSync(dir, { recursive: true, force: true });
-  const lateAcknowledged = journal.acknowledged.length;
   if (kill === killAtFirstWrite && endOfData(lastSegment(pristine)) === quietBytes) {
     return prepareKilled(options, `${name}+`, kill); // killed before any write, so there is no tail to tear
   }
-  return { name, dir: pristine, model: trial.model, quietRevision, quietBytes, lateAcknowledged };
+  return { name, dir: pristine, model: trial.model, quietRevision, quietBytes };
 }
 
 async function prepareStopped(options: Options): Promise<Prepared> {
@@ -317,7 +314,6 @@ async function prepareStopped(options: Options): Promise<Prepared> {
     model: trial.model,
     quietRevision: trial.model.revision,
     quietBytes: endOfData(lastSegment(dir)),
-    lateAcknowledged: 0,
   };
 }
 

@@ -9,6 +9,7 @@ import { diskBudgetTrials } from "./disk-budget-trials.ts";
 import { fullDiskTrials } from "./full-disk-trials.ts";
 import { killTrials } from "./kill-trials.ts";
 import { readOnlyTrials } from "./read-only-trials.ts";
+import { recoveryTrials } from "./recovery-trials.ts";
 import { stallTrials } from "./stall-trials.ts";
 import { sweepStore } from "./sweep.ts";
 
@@ -25,8 +26,8 @@ const { options, binary, dir } = setUpSuite(
     "lease-restart": { type: "string", default: "bounded" },
     flag: { type: "string", multiple: true, default: [] },
   },
-  `  --only LIST     any of kill,damage,sweep,stall,full,budget,read-only (default: the first three; stall needs Linux and strace, and
-                  the last three need root on Linux, to mount disks)
+  `  --only LIST     any of kill,damage,sweep,recovery,stall,full,budget,read-only (default: the first three; stall needs Linux and strace,
+                  and the last three need root on Linux, to mount disks)
   --match REGEXP  only the checks with a matching name
   --kills N       number of kills (default 100)
   --damages N     trials per kind of corruption (default 60)
@@ -76,6 +77,7 @@ if (parts.includes("damage")) {
     report.fail("workload before corruption", error instanceof Error ? `${error.stack}` : String(error));
   }
 }
+if (parts.includes("recovery")) await recoveryTrials(report, common);
 if (parts.includes("stall")) await stallTrials({ ...common, random: random.fork(), report });
 if (parts.includes("full")) await fullDiskTrials(report, common);
 if (parts.includes("budget")) await diskBudgetTrials(report, common);

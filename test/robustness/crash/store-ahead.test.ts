@@ -55,9 +55,16 @@ async function withLog(name: string, change: (found: WalContents) => Partial<Wal
   return dataDir;
 }
 
-/** Asserts that startup fails, and fails the same way on a retry. */
-async function assertStartFails(dataDir: string, message: RegExp): Promise<void> {
-  for (let start = 1; start <= 2; start++) await assert.rejects(Etcd.start({ dataDir }), message);
+/** Asserts that the member has every key, also after a restart, and returns its revision. */
+async function assertStarts(dataDir: string): Promise<bigint> {
+  let revision = 0n;
+  for (let start = 1; start <= 2; start++) {
+    await using etcd = await Etcd.start({ dataDir });
+    const found = await etcd.client.kv.list("", { prefix: true });
+    assert.deepEqual(found.map(({ key }) => key).slice(0, keys.length), keys);
+    revision = await etcd.client.kv.put("e", "e");
+  }
+  return revision;
 }
 
 const commit = 1 as RaftIndex;
@@ -75,15 +82,12 @@ describe("a store that is ahead of its WAL", () => {
     );
   });
 
-  it("is rejected when the WAL lost its tail", async () => {
+  it("skips the revisions that clients may have seen when the WAL lost its tail", async () => {
     const dataDir = await withLog("short", ({ entries, hardState }) => ({
       entries: entries.slice(0, -1),
       hardState: { ...hardState!, commit },
     }));
-    await assertStartFails(
-      dataDir,
-      /the log ends with entry \d+, but entries up to \d+ were applied, in .*\.wal/,
-    );
+    assert.equal(await assertStarts(dataDir), 1_000_000_007n);
   });
 
   it("is rejected when the WAL has entries of an older term in place of the lost ones", async () => {
@@ -93,25 +97,23 @@ describe("a store that is ahead of its WAL", () => {
       const more = older.slice(-2).map((entry, i) => ({ ...entry, index: (lastIndex + i + 1) as RaftIndex }));
       return { entries: [...older, ...more], hardState: { ...hardState!, term, commit } };
     });
-    await assertStartFails(dataDir, /the log ends in term 2, but the store holds entries of term 3/);
+    const message = /has entries up to \d+, but those after \d+ cannot be applied.*revision 5.*utl repair/;
+    await assert.rejects(Etcd.start({ dataDir }), message);
     await assert.rejects(
       exportToEtcd({ dataDir, walDir: undefined, to: join(root, "exported") }, silentLogger),
-      /the log ends in term 2, but the store holds entries of term 3/,
+      message,
     );
   });
 });
 
 describe("a store that lost entries recorded as synced in the WAL", () => {
-  it("is rejected with its file name even though the WAL has all entries", async () => {
+  it("gets them from the WAL", async () => {
     const dataDir = await withLog("behind", ({ lastIndex, lastTerm }) => ({
       snapshot: { index: lastIndex, term: lastTerm, confState: emptyConfState },
     }));
     const store = join(dataDir, "member", "store");
     rmSync(store, { recursive: true });
     cpSync(olderStore, store, { recursive: true });
-    await assertStartFails(
-      dataDir,
-      /\S+store\.db contains entries only up to index \d+, but the WAL records/,
-    );
+    assert.equal(await assertStarts(dataDir), 7n);
   });
 });

@@ -1,4 +1,5 @@
 /** Verifies a restarted server against the model. See DESIGN.md for the checks. */
+import { jumpRevisions } from "../../../src/mvcc/types.ts";
 import { GrpcError } from "../../support/grpc-client.ts";
 import type { Random } from "../../support/random.ts";
 import { withTimeout } from "../../support/report.ts";
@@ -34,6 +35,7 @@ interface VerifyContext {
 export async function verify(context: VerifyContext, journal: Journal): Promise<Findings> {
   const { api, model, leases } = context;
   const revision = await api.revision();
+  if (revision >= jumpRevisions) throw new WrongDataError("the server found that its WAL had lost writes");
   if (journal.wrong) throw await withHistory(api, revision, journal, journal.wrong);
   const { compactRevision, history } = await readHistory(api, revision);
   checkCompaction(journal, context.before, compactRevision);

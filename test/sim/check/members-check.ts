@@ -23,6 +23,9 @@ export class MembersCheck {
   /** Hash of the metadata buckets by applied index. */
   readonly #rowsAt = new Map<number, { readonly hash: string; readonly who: string }>();
   readonly #hashKvAt = new Map<string, { readonly hash: number; readonly who: string }>();
+  readonly #recovering = new Set<RawNode>();
+  /** A crash may undo the end of their recovery. */
+  readonly #recovered = new Set<SimMember>();
   elections = 0;
   hashesCompared = 0;
   readonly #nowMs: () => number;
@@ -32,8 +35,16 @@ export class MembersCheck {
     this.#nowMs = nowMs;
   }
 
-  /** Checks that no term has two leaders. Called for each Ready of each member. */
-  onReady(node: RawNode, { softState }: Ready): void {
+  /** Checks that no term has two leaders, and that only a member with a loss recovers. Called for each Ready of each member. */
+  onReady(member: SimMember, node: RawNode, { softState }: Ready): void {
+    if (node.isRecovering) {
+      if (!member.hasLostWrites && !this.#recovered.has(member))
+        throw new Violation("log safety", `${member.name} reports a loss, but its disk had none`);
+      this.#recovering.add(node);
+    } else if (this.#recovering.delete(node)) {
+      member.hasLostWrites = false;
+      this.#recovered.add(member);
+    }
     if (softState?.role === "leader") {
       const known = this.#leaders.get(node.term);
       if (known !== undefined && known !== node.id) {

@@ -177,21 +177,22 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
     assert.equal(away!.server?.cluster.isRemoved(id!), false);
   });
 
-  it("treat a rolled-back disk as a lost one", async () => {
+  it("catch up under the same ID after a disk rollback", async () => {
     const cluster = await startCluster(7);
     const { member, id } = await startRolledBack(cluster);
-    await cluster.until("it to vote again", () => member.id !== id && isVoter(member));
-    assert.ok(cluster.leader!.server!.cluster.isRemoved(id!));
+    await cluster.until("it to recover", () => member.isUp && !member.node!.isRecovering);
+    assert.equal(member.id, id);
+    assert.equal(await new ClusterClient(cluster).get(member, "a", true), "1");
   });
 
-  it("do not participate with a rolled-back disk if stopped during startup", async () => {
+  it("remember a disk rollback after the leader that reported it is gone", async () => {
     const cluster = await startCluster(7);
-    const { member, id } = await startRolledBack(cluster);
-    void member.stop();
-    await cluster.until("its process to exit", () => !member.isRunning);
+    const { member } = await startRolledBack(cluster);
+    await cluster.until("it to start", () => member.isUp);
+    for (const one of [member, cluster.leader!]) one.crash("power");
     member.start();
-    await cluster.until("it to vote again", () => member.id !== id && isVoter(member));
-    assert.ok(cluster.leader!.server!.cluster.isRemoved(id!));
+    await cluster.run(10_000);
+    assert.equal(cluster.leader?.name, undefined);
   });
 
   it("do not evict a running member when another host has the same name", async () => {

@@ -253,7 +253,8 @@ export class NodeTracer {
       from: this.trace.nameOf(message.from),
       to: this.trace.nameOf(message.to),
       entries: entries.length,
-      logTerm,
+      // The term in a heartbeat is an extension that the specification does not know.
+      logTerm: type === MessageType.heartbeat ? 0 : logTerm,
       index,
       // A receiver commits no further than the message's last entry, and the specification's messages carry
       // that capped value.

@@ -107,6 +107,10 @@ export class SimMember implements Station {
   /** Set once the member serves clients. */
   routes: GrpcRoutes | undefined;
   stores: SimSlots | undefined;
+  /** The Raft core of the latest process that had one. */
+  node: RawNode | undefined;
+  /** Set when a fault makes the disk lose synced writes, until the member has recovered. */
+  hasLostWrites = false;
   id: MemberId | undefined;
   /** Used with `--initial-cluster-state auto`. */
   readonly auto: SimAutoHost;
@@ -261,6 +265,7 @@ export class SimMember implements Station {
     this.#disk = new FaultDisk();
     this.#slots = emptySlots();
     this.#image = undefined;
+    this.hasLostWrites = false;
     this.id = undefined;
   }
 
@@ -295,7 +300,14 @@ export class SimMember implements Station {
     this.#disk = disk.afterKill();
     this.#slots = slotsAfterKill(slots);
     this.id = undefined;
+    this.hasLostWrites = true;
     return true;
+  }
+
+  /** Restores the saved WAL, and keeps the stores. The member must be down. */
+  rollBackWal(): void {
+    this.#disk = this.#image!.disk.afterKill();
+    this.hasLostWrites = true;
   }
 
   /** Shuts down as on SIGTERM. A process without a server stops as soon as it has one. */
@@ -358,6 +370,7 @@ export class SimMember implements Station {
       metrics: createServerMetrics(new Metrics()),
       stores,
       hasWal: await walExists(walDir, disk),
+      walFiles: { disk, dir: walDir, clock },
       openWal: (metadata, from) => this.#openLog(disk, metadata, from, random),
       initialClusterState: initialClusterState === "existing" ? "existing" : "new",
       initialCluster: async () => this.initialCluster,
@@ -400,7 +413,10 @@ export class SimMember implements Station {
         events.after(0, () => this.crash("kill"));
         hooks.onRemoved(this);
       },
-      createNode: (config, start) => hooks.makeNode(config, start, this),
+      createNode: (config, start) => {
+        this.node = hooks.makeNode(config, start, this);
+        return this.node;
+      },
     };
   }
 

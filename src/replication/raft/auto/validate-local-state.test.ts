@@ -44,6 +44,7 @@ const own: LocalState = {
   isSingleMember: false,
   hasRemovedMembers: false,
   isUnusedRestore: false,
+  markRecovering: async () => {},
 };
 const header = { ...statusHeader({ ...flags, name: "a" }), decision: undefined };
 
@@ -104,16 +105,13 @@ it("a new cluster is not forced on a member that has newer data", async () => {
 
 it("a rejection of the data is remembered after the member that reported it is gone", async () => {
   const record = memoryRecord("nonce");
-  const start = (matchIndex: number | undefined, forceNewCluster = false) => {
-    const caller = { isRemoved: false, isConnected: false, matchIndex: matchIndex as RaftIndex };
-    return startBeside(matchIndex === undefined ? undefined : joined({ caller }), {
-      record,
-      forceNewCluster,
-    });
+  const start = (isRemoved: boolean | undefined, forceNewCluster = false) => {
+    const caller = { isRemoved: isRemoved === true, isConnected: false, matchIndex: 0 as RaftIndex };
+    return startBeside(isRemoved === undefined ? undefined : joined({ caller }), { record, forceNewCluster });
   };
-  await start(5);
-  await assert.rejects(start(9), /its disk was rolled back$/);
-  await assert.rejects(start(undefined), /its disk was rolled back$/);
+  await start(false);
+  await assert.rejects(start(true), /has removed member 2$/);
+  await assert.rejects(start(undefined), /has removed member 2$/);
   await start(undefined, true);
   await start(undefined);
 });

@@ -59,6 +59,8 @@ export interface LocalState extends LocalCluster {
   readonly hasRemovedMembers: boolean;
   /** Whether the data was restored and no server has run on it since, so that it holds no writes of its own. */
   readonly isUnusedRestore: boolean;
+  /** Durably records that the log lacks acknowledged entries (raft/recovery.ts). */
+  readonly markRecovering: () => Promise<void>;
 }
 
 /** `cluster` is as of `appliedIndex`. After a crash the WAL may hold later membership changes and writes, so it is consulted too. */
@@ -66,7 +68,7 @@ export function localStateOf(
   cluster: Cluster,
   wal: Pick<WalContents, "entries" | "hardState" | "lastTerm" | "lastIndex">,
   appliedIndex: RaftIndex,
-): LocalState {
+): Omit<LocalState, "markRecovering"> {
   const { localId } = cluster;
   const ids = new Set(cluster.members().map(({ id }) => id));
   let { hasRemovedMembers } = cluster;
@@ -143,6 +145,8 @@ export async function validateLocalState(local: LocalState, options: ValidateOpt
   while (!options.isStopped()) {
     const peers = await pollPeers(flags, client, local);
     if (forceNewCluster) checkForcedStart(local, peers);
+    if (!local.isSingleMember && acknowledgedIndex(local, peers) > local.last.index)
+      await local.markRecovering();
     const verdict = forceNewCluster
       ? checkHistory(local, peers)
       : decide(local, flags, peers, { claim: claimOf(local, flags, hasYielded), required });
@@ -228,11 +232,19 @@ function checkCopy(local: LocalState, flags: AutoFlags, peers: readonly PolledPe
     : undefined;
 }
 
+/** How far a leader among the peers knows this member's log to have reached. */
+function acknowledgedIndex({ localId, clusterId }: LocalState, peers: readonly PolledPeer[]): number {
+  // A leader's progress for its own ID says nothing about another host that has the same ID.
+  const followerViews = sameCluster(clusterId, peers).filter(({ status }) => status.memberId !== localId);
+  return Math.max(0, ...followerViews.map(({ status }) => status.caller.matchIndex));
+}
+
 /**
- * Checks that the cluster has not removed this member, that its log has every entry it has acknowledged, and
+ * Checks that the cluster has not removed this member, that it was not rolled back to a time without peers, and
  * that no other process uses its ID.
  */
-function checkHistory({ localId, clusterId, last }: LocalState, peers: readonly PolledPeer[]): Verdict {
+function checkHistory(local: LocalState, peers: readonly PolledPeer[]): Verdict {
+  const { localId, clusterId, last } = local;
   const views = sameCluster(clusterId, peers).map(({ status }) => status.caller);
   if (views.some(({ isRemoved }) => isRemoved)) {
     return {
@@ -241,10 +253,8 @@ function checkHistory({ localId, clusterId, last }: LocalState, peers: readonly 
       isPermanent: true,
     };
   }
-  // A leader's progress for its own ID says nothing about another host that has the same ID.
-  const followerViews = sameCluster(clusterId, peers).filter(({ status }) => status.memberId !== localId);
-  const match = Math.max(0, ...followerViews.map(({ status }) => status.caller.matchIndex));
-  if (match > last.index) {
+  const match = acknowledgedIndex(local, peers);
+  if (local.isSingleMember && match > last.index) {
     const reason = `the log ends at entry ${last.index}, but this member has acknowledged entries up to ${match}: its disk was rolled back`;
     return { kind: "replace", reason, isPermanent: true };
   }

@@ -1,0 +1,205 @@
+/**
+ * Decides how a member continues when its WAL and its database disagree, for the server and the offline tools alike.
+ * docs/corruption.md has the table of cases.
+ */
+import type { Backend, BackendPosition } from "../../backend/backend.ts";
+import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";
+import { emptyConfState, type HardState, type LogPosition } from "../../codec/raftpb/entry.ts";
+import { noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { LostDataError } from "../../lib/lost-data-error.ts";
+import { membershipBuckets } from "../../membership/cluster.ts";
+import { storedConfState } from "../../membership/conf-state-row.ts";
+import { computeClusterId, memberFromRow } from "../../membership/member.ts";
+import { jumpRevisions } from "../../mvcc/types.ts";
+import { bumpedTo } from "../../state/snapshot/file-rows.ts";
+import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
+import { type OpenedWal, walExists } from "../../wal/open.ts";
+import {
+  type ReplacementLog,
+  replaceWal,
+  type SalvagedLog,
+  salvageWal,
+  type WalFiles,
+} from "../../wal/salvage.ts";
+import { type WalContents, WalCorruptError } from "../../wal/wal.ts";
+import { sha1 } from "../initial-members.ts";
+import { membersAfter } from "./force-new-cluster.ts";
+
+export interface ReconcileOptions {
+  readonly stores: StoreSlots;
+  /** Undefined for a WAL in memory. */
+  readonly walFiles?: WalFiles | undefined;
+  readonly openWal: (metadata: Uint8Array, from: RaftIndex) => Promise<OpenedWal>;
+  readonly logger: Logger;
+  /** `--name`. It identifies the member if the WAL cannot. */
+  readonly name?: string;
+  /** `--force-new-cluster`: the operator accepts any loss. */
+  readonly forceNewCluster: boolean;
+  /** Called if a sole voter continues from its database. Raft reports the loss of any other member. */
+  readonly onLoss?: () => void;
+}
+
+const otherWaysOut = "restore a backup, or replace this member if its cluster has a quorum";
+const lastResort = "--force-new-cluster starts a single-member cluster with what is left";
+
+/**
+ * Opens the WAL of an existing member. Its entries continue `stores.current`, which may have been switched. A WAL that does not
+ * is replaced by what can be salvaged.
+ * @throws LostDataError if an operator or the peers must supply the data. The WAL is then unchanged.
+ */
+export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
+  const { stores, walFiles, logger } = options;
+  const open = () => options.openWal(new Uint8Array(0), stores.current.position.appliedIndex);
+  let opened: OpenedWal | undefined;
+  try {
+    if (walFiles === undefined || (await walExists(walFiles.dir, walFiles.disk))) opened = await open();
+    if (opened !== undefined && (await selectStore(options, opened.contents))) return opened;
+  } catch (error) {
+    if (opened !== undefined || !(error instanceof WalCorruptError)) {
+      await opened?.wal.close().catch(() => {});
+      throw error;
+    }
+    logger.warn("the WAL is corrupt or incomplete", { error: error.message });
+  }
+  await opened?.wal.close();
+  // The next store is complete and later, and the WAL may have lost its snapshot record.
+  if (stores.next !== undefined) await switchStores(options);
+  await salvage(options, walFiles!);
+  return open();
+}
+
+/**
+ * Finishes or discards an interrupted snapshot installation, and returns whether the WAL continues the resulting store. A
+ * snapshot counts as installed once its snapshot record is in the WAL.
+ */
+async function selectStore(options: ReconcileOptions, contents: WalContents): Promise<boolean> {
+  const { stores, logger } = options;
+  const snapshotIndex = contents.snapshot?.index ?? 0;
+  const isBehind = () => stores.current.position.appliedIndex < snapshotIndex;
+  if (isBehind() && (stores.next?.position.appliedIndex ?? -1) >= snapshotIndex) await switchStores(options);
+  const { appliedIndex, appliedTerm, revision } = stores.current.position;
+  const first = contents.entries.find(({ index }) => index > appliedIndex);
+  // If a leader's entries were lost, the ones that they had overwritten are back, with lower terms.
+  const isContinued = first
+    ? first.index === appliedIndex + 1 && first.term >= appliedTerm
+    : contents.lastIndex === appliedIndex && contents.lastTerm >= appliedTerm;
+  if (!isContinued) return false;
+  if (isBehind())
+    logger.warn("the database has lost synced writes; replaying them from the WAL", { revision });
+  await stores.dropNext();
+  return true;
+}
+
+async function switchStores({ stores, logger }: ReconcileOptions): Promise<void> {
+  const fields = { "snapshot-index": stores.next!.position.appliedIndex };
+  logger.info("completing interrupted snapshot installation", fields);
+  await stores.useNext().close();
+  await stores.removeOld();
+}
+
+async function salvage(options: ReconcileOptions, files: WalFiles): Promise<void> {
+  const { stores, logger, forceNewCluster } = options;
+  const backend = stores.current;
+  const { appliedIndex, revision } = backend.position;
+  const log = await salvageWal(files, appliedPosition(backend.position));
+  const metadata = log.metadata ?? deriveMetadata(backend, forceNewCluster ? options.name : undefined);
+  const { voters } = membersAfter(storedConfState(backend) ?? emptyConfState, log.entries);
+  const problem = `${describeLoss(log, files.dir)}; ${stores.displayName} has revision ${revision} (entry ${appliedIndex})`;
+  const reject = (remedy: string) => new LostDataError(`${problem}. ${remedy}`);
+  if (voters.size === 0) throw reject(`Neither has the cluster's membership: ${otherWaysOut}`);
+  if (metadata === undefined) throw reject(`The member's ID is unknown: ${otherWaysOut}. ${lastResort}`);
+  if (log.isComplete) {
+    await replaceWal(files, replacementOf(backend, log, metadata));
+    logger.warn("rewrote the WAL; the corrupt part held nothing that the database lacks", { revision });
+    return;
+  }
+  const isSoleVoter = voters.size === 1 && voters.has(decodeLogMetadata(metadata).nodeId);
+  // Discarding writes that are known to exist is the operator's decision, unless peers can supply them.
+  const lacksNothingKnown = log.endIndex < appliedIndex || (log.endIndex === appliedIndex && !log.corruption);
+  if (isSoleVoter && !lacksNothingKnown && !forceNewCluster)
+    throw reject(
+      `Restore a backup, or run \`etclite utl repair\` to continue without the lost writes. ${lastResort}`,
+    );
+  if (log.snapshotIndex > log.last.index && !forceNewCluster)
+    throw reject(`The database has lost synced writes: ${otherWaysOut}. ${lastResort}`);
+  if (isSoleVoter && log.entries.length === 0) {
+    await skipLostWrites(backend, termOf(log));
+    await replaceWal(files, replacementOf(backend, log, metadata));
+    logger.warn(`continuing from the database; any writes after revision ${revision} are lost`, {
+      problem,
+      "revision-before": revision,
+      "revision-after": backend.position.revision,
+    });
+    options.onLoss?.();
+  } else {
+    await replaceWal(files, replacementOf(backend, log, metadata, { isRecovering: true }));
+    const fields = { problem, revision, "last-index": log.last.index };
+    logger.warn("this member has lost the end of its log, and continues with what is left", fields);
+  }
+}
+
+export const appliedPosition = ({ appliedIndex, appliedTerm }: BackendPosition): LogPosition => ({
+  index: appliedIndex,
+  term: appliedTerm,
+});
+
+/** Describes why `log`, the WAL in `dir`, is not complete. */
+export function describeLoss({ metadata, corruption, endIndex, last }: SalvagedLog, dir: string): string {
+  if (metadata === undefined && corruption === undefined) return `the WAL is missing from ${dir}`;
+  const extent =
+    endIndex > last.index
+      ? `has entries up to ${endIndex}, but those after ${last.index} cannot be applied`
+      : `is readable up to entry ${endIndex}`;
+  return `the WAL in ${dir} ${extent}${corruption ? ` (${corruption.message})` : ""}`;
+}
+
+/** The highest term that the member is known to have reached. */
+export const termOf = ({ hardState, last }: SalvagedLog): Term =>
+  Math.max(hardState?.term ?? 0, last.term) as Term;
+
+/**
+ * Durably moves the revision and the index of a sole voter's database far ahead, so that neither is used twice. Clients may
+ * have seen later revisions, and learners and the backup later entries. Both then start again from a snapshot.
+ */
+export async function skipLostWrites(backend: Backend, term: Term): Promise<void> {
+  const { position } = backend;
+  const revision = (position.revision + jumpRevisions) as Revision;
+  const appliedIndex = (position.appliedIndex + jumpRevisions) as RaftIndex;
+  // As an import, the marker may follow one from an earlier jump or a restore.
+  const rows = { versions: [bumpedTo(revision)], meta: [], isImport: true };
+  await backend.write({ ...position, appliedIndex, appliedTerm: term, revision, ...rows });
+  await backend.sync();
+}
+
+/** The WAL that continues `backend` with what it lacks of `log`. */
+export function replacementOf(
+  backend: Backend,
+  log: SalvagedLog,
+  metadata: Uint8Array,
+  extra?: Pick<HardState, "isRecovering">,
+): ReplacementLog {
+  const applied = appliedPosition(backend.position);
+  const confState = storedConfState(backend);
+  const term = termOf(log);
+  const vote = log.hardState?.term === term ? log.hardState.vote : noMember;
+  const commit = Math.max(log.hardState?.commit ?? 0, applied.index) as RaftIndex;
+  return {
+    metadata,
+    snapshot: confState && { ...applied, confState },
+    entries: log.entries.filter(({ index }) => index > applied.index),
+    hardState: { ...log.hardState, term, vote, commit, ...extra },
+  };
+}
+
+/**
+ * Returns WAL metadata for the only member in `backend`, or else for the one called `name`. The cluster ID is derived from the
+ * members, so it changes if they have changed since the bootstrap.
+ */
+export function deriveMetadata(backend: Backend, name?: string): Uint8Array | undefined {
+  const rows = backend.meta(membershipBuckets.members, undefined, Number.MAX_SAFE_INTEGER);
+  const members = rows.map(({ key, value }) => memberFromRow(key, value));
+  const local = members.find((member) => members.length === 1 || member.name === name);
+  const ids = members.map(({ id }) => id);
+  return local && encodeLogMetadata({ nodeId: local.id, clusterId: computeClusterId(sha1, ids) });
+}
