@@ -59,7 +59,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   equivalent: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
-  firstSeed: 119,
+  firstSeed: 175,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {
