@@ -168,13 +168,13 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
 async function sharedLogHint(options: ClientOptions, endpoint: string): Promise<string | undefined> {
   const { Client } = await import("../client/client.ts");
   const { check } = await import("../client/methods/health.ts");
-  const { sharedLogService } = await import("../rpc/health/health-status.ts");
+  const { healthService: service } = (await import("../replication/shared/store-monitor.ts")).storeNames;
   const { HealthCheckResponse_ServingStatus: Status } = await import(
     "../gen/tables/grpc/health/v1/health.ts"
   );
   const client = new Client({ ...options, ...anonymous, endpoints: [endpoint], onFailedAttempt: undefined });
   try {
-    const { status } = await client.unary(check, { service: sharedLogService }, { timeoutMs: statusMs });
+    const { status } = await client.unary(check, { service }, { timeoutMs: statusMs });
     return status === Status.SERVING
       ? `${endpoint} reaches its shared log but has no leader: if this persists, check that the members reach each other's peer URLs`
       : `${endpoint} responds, but cannot use the database of its shared log: the member's log and its /readyz give the reason`;

@@ -147,16 +147,17 @@ function gaugesOf(server: EtcdServer) {
 
 const alarmName = (alarm: AlarmType): string => (alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT");
 
-function healthStatusOf({ log: { storeHealth } }: EtcdServer): HealthStatus {
+function healthStatusOf({ log: { dependency } }: EtcdServer): HealthStatus {
   const health = new HealthStatus(Status.UNKNOWN);
-  if (storeHealth === undefined) return health;
-  const update = () => health.setSharedLog(storeHealth.problem === undefined);
-  storeHealth.watch(update);
+  if (dependency === undefined) return health;
+  const update = () => health.setDependency(dependency.healthService, dependency.problem === undefined);
+  dependency.watch(update);
   update();
   return health;
 }
 
 function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
+  const { dependency } = server.log;
   return {
     alarms: () =>
       server
@@ -166,7 +167,7 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
     isCorrupt: () => server.corruption.alarm !== undefined,
     hasLeader: () => server.hasLeader,
     isLearner: () => server.cluster.isLearner,
-    isSharedLogDown: server.log.storeHealth && (() => server.sharedLogProblem !== undefined),
+    dependency: dependency && { name: dependency.name, isDown: () => dependency.problem !== undefined },
     tryRead: async (serializable) => {
       // A serializable check tests only that this member is alive, not that it has a quorum.
       if (serializable) return;

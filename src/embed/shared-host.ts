@@ -7,20 +7,21 @@ import { checkLogKind, type SharedLogMarker, writeMarker } from "../datadir/shar
 import type { ClusterId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
-import { createSharedLogMetrics, type SharedLogMetrics } from "../metrics/shared-log-metrics.ts";
 import { SnapshotDir } from "../peers/snapshot/snapshot-dir.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { findCluster, prepareMember } from "../replication/shared/bootstrap.ts";
 import type { LogStore } from "../replication/shared/log-store.ts";
+import { createSharedLogMetrics, type SharedLogMetrics } from "../replication/shared/metrics.ts";
 import { openLogStore } from "../replication/shared/open-store.ts";
 import { DivergedError, RestartError } from "../replication/shared/restart-error.ts";
+import { storeNames } from "../replication/shared/store-monitor.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { randomU64 } from "../runtime/random.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { RaftServerOptions } from "../server/raft-server.ts";
-import { createSharedServer, type SharedServer } from "../server/shared-server.ts";
 import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./auto/quarantine.ts";
 import { memoryBudgetOf, settingsOf } from "./settings.ts";
+import { createSharedServer, type SharedServer } from "./shared-server.ts";
 import { openStartupProbes } from "./startup-probes.ts";
 
 export interface SharedHostOptions {
@@ -58,7 +59,7 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
   const sharedMetrics = createSharedLogMetrics(options.lastingMetrics, store.displayName);
   const probes = await openStartupProbes(config, options.logger, {
     metrics: options.lastingMetrics,
-    isSharedLogDown: () => sharedMetrics.available.value !== 1,
+    dependency: { name: storeNames.name, isDown: () => sharedMetrics.available.value !== 1 },
   });
   // The clock's timers do not keep the process alive between two attempts to connect.
   const keepAlive = setInterval(() => {}, 60_000);

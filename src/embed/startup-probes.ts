@@ -18,23 +18,18 @@ const health: HealthSource = {
   },
 };
 
-/** What a member of a shared log adds to the probes. */
-export interface SharedLogProbes extends Pick<HealthSource, "isSharedLogDown"> {
-  readonly metrics: Metrics;
-}
-
 /** Reports live but not ready, so that a kubelet does not kill the member while it waits for its peers or its data. */
 export async function openStartupProbes(
   config: Config,
   logger: Logger,
-  shared?: SharedLogProbes,
+  { metrics, dependency }: Pick<HealthSource, "dependency"> & { readonly metrics?: Metrics } = {},
 ): Promise<Pick<Ports, "stop">> {
   const isSecure = config.listenMetricsUrls.some(({ scheme }) => scheme === "https" || scheme === "unixs");
   const fixturesDir = join(resolve(config.dataDir), "fixtures");
   const tls = isSecure ? (await openTls(config, logger, fixturesDir)).client : undefined;
   const fetchMetrics = createMetricsHandler({
-    metrics: shared ? new Metrics().include(shared.metrics) : new Metrics(),
-    health: { ...health, isSharedLogDown: shared?.isSharedLogDown },
+    metrics: metrics ? new Metrics().include(metrics) : new Metrics(),
+    health: { ...health, dependency },
     logger: logger.at("http"),
     hostWhitelist: config.hostWhitelist,
   });

@@ -19,8 +19,8 @@ export interface HealthSource {
   tryRead(serializable: boolean): Promise<void>;
   /** Describes a peer that serves a separate cluster, if there is one. Without this function `/readyz` has only etcd's checks. */
   readonly splitBrain?: (() => string | undefined) | undefined;
-  /** Set with `--shared-log`. The cause is not reported here, because these endpoints need no credentials. */
-  readonly isSharedLogDown?: (() => boolean) | undefined;
+  /** An external service that the member needs. These endpoints need no credentials, so they do not report why it is down. */
+  readonly dependency?: { readonly name: string; isDown(): boolean } | undefined;
 }
 
 type Check = () => Promise<void>;
@@ -43,6 +43,7 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
   });
   rejectOtherMethods(app, "/health");
 
+  const { dependency } = source;
   const serializableRead: Check = () => source.tryRead(true);
   addChecks(app, "livez", { serializable_read: serializableRead }, metrics);
   addChecks(
@@ -64,11 +65,11 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
           if (peer !== undefined) throw new Error(`split brain: ${peer}`);
         },
       }),
-      // On a shared log, a linearizable read succeeds without a leader, but a write does not.
-      ...(source.isSharedLogDown && {
-        shared_log: async () => {
-          if (source.isSharedLogDown?.())
-            throw new Error("the shared log is unavailable; see the server log");
+      ...(dependency && {
+        [dependency.name.replaceAll(" ", "_")]: async () => {
+          if (dependency.isDown())
+            throw new Error(`the ${dependency.name} is unavailable; see the server log`);
+          // The dependency may confirm a linearizable read without a leader, but not a write.
           if (!source.hasLeader()) throw new Error("no leader");
         },
       }),
@@ -84,7 +85,8 @@ async function healthReason(context: Context, source: HealthSource): Promise<str
   const alarm = source.alarms().find((name) => !excluded.has(name));
   if (alarm) return `ALARM ${alarm}`;
   if (!serializable && source.splitBrain?.() !== undefined) return "SPLIT BRAIN";
-  const outage = () => (source.isSharedLogDown?.() ? "SHARED LOG UNAVAILABLE" : undefined);
+  const { dependency } = source;
+  const outage = () => (dependency?.isDown() ? `${dependency.name.toUpperCase()} UNAVAILABLE` : undefined);
   if (!serializable && !source.hasLeader()) return outage() ?? "RAFT NO LEADER";
   try {
     await source.tryRead(serializable);

@@ -5,13 +5,15 @@
 
 import type { EntryRun } from "../codec/entry-record.ts";
 import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
-import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import type { EtcdError } from "../errors/etcd-error.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 
 /** One member's handle on the log. It delivers every committed entry to the member's state machine, in order. */
 export interface ReplicatedLog {
+  /** How messages refer to this log, as in "published through raft". */
+  readonly name: string;
   readonly term: Term;
   /** `noMember` if this member knows of no leader. */
   readonly leader: MemberId;
@@ -28,8 +30,7 @@ export interface ReplicatedLog {
   readonly reconfiguration: Reconfiguration | undefined;
   /** `problem` is set while this member cannot catch up, because the leader's snapshot does not fit on its disk. */
   readonly snapshotSpace?: { readonly problem: string | undefined };
-  /** Set only if the log is kept in an external store. */
-  readonly storeHealth?: StoreHealth;
+  readonly dependency?: Dependency;
 
   /** Starts replication and the calls to the listener. */
   start(): void;
@@ -75,9 +76,12 @@ export interface ReplicatedLog {
   /**
    * Keeps the entries after `after` readable when the log is trimmed, up to a size limit that is a setting of the
    * implementation. Replaces the previous value, which is initially 0. Entries that a snapshot replaces are not kept.
-   * Has no effect on a shared log, which keeps the entries since its second-newest snapshot.
+   * Has no effect on a log that this member does not own.
    */
   retain(after: RaftIndex): void;
+
+  /** @throws EtcdError if the members cannot be replaced with those of an older etcd. */
+  checkDowngrade?(): void;
 
   /** Returns the error for a proposal that started at `startMs` and timed out. It names the likely cause. */
   timeoutError(startMs: number): EtcdError;
@@ -89,9 +93,13 @@ export interface ReplicatedLog {
   close(): Promise<void>;
 }
 
-/** Whether a member can use the external store of its log. */
-export interface StoreHealth {
-  /** Undefined while calls to the store succeed. Names the store, without a password, and the cause. */
+/** An external service without which the log cannot work. Health checks report it separately. */
+export interface Dependency {
+  /** In lower case. The check in /readyz and the reason in /health are derived from it. */
+  readonly name: string;
+  /** Its name in the gRPC health service. */
+  readonly healthService: string;
+  /** Undefined while this member can use it. Names its address, without a password, and the cause. */
   readonly problem: string | undefined;
   /** Calls `listener` when a problem starts or ends. */
   watch(listener: () => void): void;
@@ -155,10 +163,6 @@ export interface Reconfiguration {
   /** `token` is the caller's auth token, which a follower forwards to the leader. */
   promote(id: MemberId, token?: string): Promise<Member[]>;
 }
-
-/** The error of an RPC that has no meaning on a shared log. */
-export const notOnSharedLog = (what: string, hint: string): EtcdError =>
-  new EtcdError(GrpcCode.failedPrecondition, `etclite: ${what} is not supported with --shared-log; ${hint}`);
 
 export interface Timing {
   /** `--heartbeat-interval`. */

@@ -152,7 +152,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       cluster,
       clock,
       logger: logger.at("corruption"),
-      isCache: settings.hasSharedLog,
+      isCache: settings.isStoreCache,
       replayedIndex: options.replayIndex,
       // Deferred, because corruption may be detected inside a constructor or during apply.
       halt: (error) => clock.nextTurn(() => this.failed(error)),
@@ -233,7 +233,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       "cluster-id": formatId(cluster.id),
       "cluster-version": cluster.version ?? "to_be_decided",
     });
-    const published = publish(this.#options, this);
+    const published = publish(this.#options, this, this.log.name);
     void published.then(this.#caughtUp.resolve);
     return published;
   }
@@ -402,7 +402,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     void safeToExit.then(() => {
       if (this.#isStopping) return;
       logger.warn("server error", { error: "the member has been permanently removed from the cluster" });
-      if (!settings.hasSharedLog) logger.warn("data-dir used by this member must be removed");
+      if (!settings.isStoreCache) logger.warn("data-dir used by this member must be removed");
       onRemoved();
     });
   }
@@ -501,16 +501,11 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   }
 
   /**
-   * Whether a WAL write or, on a shared log, a backend write has been pending for longer than the request
-   * timeout. No write can complete in that state.
+   * Whether the log has stored nothing for longer than the request timeout. No write
+   * can complete in that state.
    */
   get isWalStalled(): boolean {
     return this.log.stalledMs > this.requestTimeoutMs;
-  }
-
-  /** @see StoreHealth.problem */
-  get sharedLogProblem(): string | undefined {
-    return this.log.storeHealth?.problem;
   }
 
   /** Milliseconds since this member learned of the current leader, or since it lost the last one. */
@@ -520,12 +515,11 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
 
   /** Returns this member's own status report. */
   report(): MemberReport {
-    const writes = this.#options.settings.hasSharedLog ? "backend writes" : "WAL writes";
     const isCorrupt = this.alarms().some(
       ({ memberID, alarm }) => memberID === this.cluster.localId && alarm === AlarmType.CORRUPT,
     );
     const problem = this.isWalStalled
-      ? `${writes} are stalled`
+      ? "its writes are stalled"
       : isCorrupt
         ? "its data is corrupt or unreadable"
         : (this.log.snapshotSpace?.problem ?? "");

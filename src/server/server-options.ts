@@ -37,8 +37,8 @@ export interface EtcdServerSettings extends StateMachineSettings, Timing, LargeW
    * for overload.
    */
   readonly prioritizesRevokes?: boolean | undefined;
-  /** Set with `--shared-log`. The store is then only a cache. */
-  readonly hasSharedLog?: boolean | undefined;
+  /** Whether the data directory is disposable, because the member rebuilds it from the log by itself. */
+  readonly isStoreCache?: boolean | undefined;
   /** Set with `--initial-cluster-state auto`. */
   readonly auto?: { readonly replacesCorruptData: boolean } | undefined;
 }

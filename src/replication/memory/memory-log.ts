@@ -72,6 +72,7 @@ export class MemoryLog {
 }
 
 export class MemoryLogMember implements ReplicatedLog, EntrySource {
+  readonly name = "memory";
   readonly reconfiguration = undefined;
   readonly stalledMs = 0;
   readonly sizeBytes = 0;

@@ -47,6 +47,7 @@ export interface RaftLogOptions extends RaftEnvironment {
 }
 
 export class RaftLog implements ReplicatedLog, EntrySource {
+  readonly name = "raft";
   readonly reconfiguration: MemberChanges;
   /** Admits joining members. Undefined unless this member runs with `--initial-cluster-state auto`. */
   readonly admission: Admission | undefined;

@@ -6,7 +6,6 @@ import { type ClusterId, noMember, type RaftIndex, type Term } from "../../lib/i
 import type { Logger } from "../../lib/logger.ts";
 import { Cluster, membershipBuckets } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
-import type { SharedLogMetrics } from "../../metrics/shared-log-metrics.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 import { firstTerm } from "../initial-members.ts";
@@ -15,6 +14,7 @@ import { windowBytesMax } from "../proposal-window.ts";
 import { LogNode, type LogNodeConfig } from "./log-node.ts";
 import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
 import { foldMembers, type JoinPlan, planJoin } from "./members.ts";
+import type { SharedLogMetrics } from "./metrics.ts";
 import { decodeRecord, firstRecord } from "./record.ts";
 import { checkCluster, SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
 import { type DownloadOptions, downloadSnapshot, progressReporter } from "./snapshots.ts";

@@ -3,7 +3,7 @@
 import type { ConfChange } from "../../codec/conf-change.ts";
 import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
-import { EtcdError } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { type Cluster, ConfChangeType } from "../../membership/cluster.ts";
@@ -16,7 +16,7 @@ import {
   utf8,
 } from "../../membership/member.ts";
 import type { Proposals } from "../../state/apply/proposal.ts";
-import { notOnSharedLog, type Reconfiguration } from "../log.ts";
+import type { Reconfiguration } from "../log.ts";
 import { emptyEntry } from "./record.ts";
 
 /** How a process enters the member list. */
@@ -84,6 +84,10 @@ export function idsAfter(cluster: Cluster, { type, nodeId }: ConfChange): Member
   const isListed = nodeId !== noMember && type !== ConfChangeType.removeNode;
   return (isListed ? [...others, nodeId] : others).sort(compareIds);
 }
+
+/** The error of an RPC that has no meaning on a shared log. */
+export const notOnSharedLog = (what: string, hint: string): EtcdError =>
+  new EtcdError(GrpcCode.failedPrecondition, `etclite: ${what} is not supported with --shared-log; ${hint}`);
 
 export interface SharedMembersOptions {
   readonly proposals: Proposals;

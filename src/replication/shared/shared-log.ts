@@ -11,7 +11,6 @@ import type { Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { formatId } from "../../membership/member.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
-import { createSharedLogMetrics, type SharedLogMetrics } from "../../metrics/shared-log-metrics.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
 import {
   electionTimeoutMs,
@@ -29,7 +28,8 @@ import { problemOf } from "./forwarded-entries.ts";
 import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
 import { SharedLogReader } from "./log-reader.ts";
 import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
-import { idsAfter, SharedMembers, silentRemoval } from "./members.ts";
+import { idsAfter, notOnSharedLog, SharedMembers, silentRemoval } from "./members.ts";
+import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
 import { SnapshotUploader } from "./snapshots.ts";
 import { StoreMonitor } from "./store-monitor.ts";
@@ -66,8 +66,9 @@ export interface SharedLogOptions extends Pick<AdmissionOptions, "plan" | "lost"
 }
 
 export class SharedLog implements ReplicatedLog, EntrySource {
+  readonly name = "the shared log";
   readonly reconfiguration: SharedMembers;
-  readonly storeHealth: StoreMonitor;
+  readonly dependency: StoreMonitor;
   readonly sizeBytes = 0;
   readonly #options: SharedLogOptions;
   readonly #node: LogNode;
@@ -116,7 +117,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     const logBytesMin = settings.logBytesMax;
     const { bulkStore: store } = options;
     const metrics = options.sharedMetrics ?? createSharedLogMetrics(new Metrics(), store.displayName);
-    this.storeHealth = new StoreMonitor(store.displayName, metrics, clock);
+    this.dependency = new StoreMonitor(store.displayName, metrics, clock);
     this.#snapshots = new SnapshotUploader({ store, machine, clock, logger, metrics, logBytesMin });
     this.#peerSet = new PeerSet({ cluster, peers, clock, removalDelayMs: 2 * electionTimeoutMs(settings) });
     this.reconfiguration = new SharedMembers({ proposals, clock, propose: (entry) => this.propose(entry) });
@@ -217,6 +218,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   /** The log belongs to all members. It always keeps the entries between its two newest snapshots. */
   retain(): void {}
+
+  checkDowngrade(): void {
+    throw notOnSharedLog("a downgrade", "to move to etcd, save a snapshot and restore it with etcdutl");
+  }
 
   timeoutError(startMs: number): EtcdError {
     const { leader, sinceMs } = this.#status;
@@ -374,7 +379,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
         input();
       });
     if (call.kind === "read") {
-      this.storeHealth.measure(call, readAfter(store, call.after, readBytesMax)).then((read) => {
+      this.dependency.measure(call, readAfter(store, call.after, readBytesMax)).then((read) => {
         completed(() => {
           checkCluster(store, read.clusterId, this.#machine.cluster.id);
           node.readCompleted(read);
@@ -388,7 +393,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       const fields = { "last-index": record.lastIndex };
       this.#options.logger.warn("appending again the entries that the shared log has lost", fields);
     }
-    this.storeHealth
+    this.dependency
       .measure(call, store.append(record, previousTerm))
       .then((ok) => completed(() => node.appendCompleted(ok)), failed);
   }
@@ -423,7 +428,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 
   #reportStatus(): void {
-    this.storeHealth.setAvailable(this.#node.isConnected);
+    this.dependency.setAvailable(this.#node.isConnected);
     const { leader, term } = this;
     const before = this.#status;
     if (leader === before.leader && (leader === noMember || term === before.term)) return;

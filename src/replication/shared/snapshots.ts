@@ -7,12 +7,12 @@ import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
-import type { SharedLogMetrics } from "../../metrics/shared-log-metrics.ts";
 import type { CooperativeScheduler } from "../../state/cooperative-scheduler.ts";
 import { fillNextStore, type NextStoreOptions } from "../../state/snapshot/next-store.ts";
 import { nextBlock, type SnapshotChunks } from "../../state/snapshot/snapshot-spool.ts";
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { LogStore, StoredSnapshot } from "./log-store.ts";
+import type { SharedLogMetrics } from "./metrics.ts";
 import { addChecksum, checksumBytes, verifyChecksum } from "./record.ts";
 
 const dayMs = 24 * 60 * 60 * 1000;

@@ -1,11 +1,16 @@
 /** Reports the outcome of a member's calls to the store, for metrics, health checks and Status. */
 
 import type { Clock } from "../../lib/clock.ts";
-import type { SharedLogMetrics } from "../../metrics/shared-log-metrics.ts";
-import type { StoreHealth } from "../log.ts";
+import type { Dependency } from "../log.ts";
 import type { StoreCall } from "./log-node.ts";
+import type { SharedLogMetrics } from "./metrics.ts";
 
-export class StoreMonitor implements StoreHealth {
+/** How health checks name the store. */
+export const storeNames = { name: "shared log", healthService: "etclite.SharedLog" };
+
+export class StoreMonitor implements Dependency {
+  readonly name = storeNames.name;
+  readonly healthService = storeNames.healthService;
   readonly #displayName: string;
   readonly #metrics: SharedLogMetrics;
   readonly #clock: Clock;

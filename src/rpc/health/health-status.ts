@@ -1,12 +1,9 @@
 import { HealthCheckResponse_ServingStatus as Status } from "../../gen/tables/grpc/health/v1/health.ts";
 
-/** Exists only with `--shared-log`, and is SERVING while the member can use the log's store. */
-export const sharedLogService = "etclite.SharedLog";
-
 /** Whether client calls are being served. Shared by the gRPC health service, /health and /readyz. */
 export class HealthStatus {
   #status: Status;
-  #sharedLog: Status | undefined;
+  readonly #dependencies = new Map<string, Status>();
   readonly #watchers = new Set<() => void>();
 
   /** Pass UNKNOWN while the server is starting. */
@@ -19,20 +16,24 @@ export class HealthStatus {
     for (const check of this.#watchers) check();
   }
 
-  /** While the shared log is unavailable, the server as a whole is not serving either. */
-  setSharedLog(isAvailable: boolean): void {
-    this.#sharedLog = isAvailable ? Status.SERVING : Status.NOT_SERVING;
+  /** Reports an external service under its own name. While it is unavailable, the server as a whole is not serving either. */
+  setDependency(service: string, isAvailable: boolean): void {
+    this.#dependencies.set(service, isAvailable ? Status.SERVING : Status.NOT_SERVING);
     for (const check of this.#watchers) check();
   }
 
   get current(): Status {
-    return this.#sharedLog === Status.NOT_SERVING ? Status.NOT_SERVING : this.#status;
+    return [...this.#dependencies.values()].includes(Status.NOT_SERVING) ? Status.NOT_SERVING : this.#status;
   }
 
-  /** The empty name stands for the whole server. Returns undefined for an unknown service. */
+  /** The known services. The empty name stands for the whole server. */
+  get services(): string[] {
+    return ["", ...this.#dependencies.keys()];
+  }
+
+  /** Returns undefined for an unknown service. */
   of(service: string): Status | undefined {
-    if (service === "") return this.current;
-    return service === sharedLogService ? this.#sharedLog : undefined;
+    return service === "" ? this.current : this.#dependencies.get(service);
   }
 
   /** Calls `listener` on each change of a known service's status. Returns a function that unsubscribes it. */

@@ -24,24 +24,24 @@ it("lists the overall serving status", () => {
   assert.deepEqual(list(), [["", Status.SERVING]]);
   health.set(false);
   assert.deepEqual(list(), [["", Status.NOT_SERVING]]);
-  health.setSharedLog(true);
+  health.setDependency("etclite.SharedLog", true);
   assert.deepEqual(list(), [
     ["", Status.NOT_SERVING],
     ["etclite.SharedLog", Status.SERVING],
   ]);
 });
 
-it("notifies watchers when the shared log changes the status of their service", () => {
+it("notifies watchers when a dependency changes the status of their service", () => {
   const health = new HealthStatus();
-  health.setSharedLog(true);
+  health.setDependency("etclite.SharedLog", true);
   const overall: Status[] = [];
   const sharedLog: Status[] = [];
   health.watch((status) => overall.push(status));
   health.watch((status) => sharedLog.push(status), "etclite.SharedLog");
-  health.setSharedLog(false);
-  health.setSharedLog(true);
+  health.setDependency("etclite.SharedLog", false);
+  health.setDependency("etclite.SharedLog", true);
   health.set(false);
-  health.setSharedLog(true);
+  health.setDependency("etclite.SharedLog", true);
   assert.deepEqual(overall, [Status.NOT_SERVING, Status.SERVING, Status.NOT_SERVING]);
   assert.deepEqual(sharedLog, [Status.NOT_SERVING, Status.SERVING]);
 });

@@ -39,7 +39,7 @@ export interface CorruptionChecksOptions {
   readonly settings: Timing & {
     readonly corruption?: CorruptionSettings | undefined;
     readonly auto?: Pick<AutoSettings, "replacesCorruptData" | "prepareReplacement"> | undefined;
-    readonly hasSharedLog?: boolean | undefined;
+    readonly isStoreCache?: boolean | undefined;
   };
   readonly machine: StateMachine;
   readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "readIndex">;
@@ -116,7 +116,7 @@ export class CorruptionChecks {
       this.#every(checkMs, () => periodicCheck(this.#check), { firstMs });
     }
     if (auto) this.#scheduleScrub();
-    if (!this.#options.settings.hasSharedLog) this.#scheduleHealing();
+    if (!this.#options.settings.isStoreCache) this.#scheduleHealing();
     const compactions = new CompactHashCheck(this.#check);
     if (compactHashCheckMs > 0) this.#every(compactHashCheckMs, () => compactions.run());
   }

@@ -36,7 +36,7 @@ export interface CorruptionPolicyOptions {
   readonly cluster: Pick<Cluster, "localId" | "members">;
   readonly clock: Pick<Clock, "monotonicMs" | "after">;
   readonly logger: Logger;
-  /** Whether the store is the cache of a shared log. It is then always replaced, as if the member had peers. */
+  /** Whether the log can rebuild the store. It is then always replaced, as if the member had peers. */
   readonly isCache?: boolean | undefined;
   /** The last index of the WAL at startup. A previous process may have acknowledged the entries up to it. */
   readonly replayedIndex: RaftIndex;
@@ -265,9 +265,7 @@ export class CorruptionPolicy implements EntryRejections {
 
   get #remedy(): string {
     if (this.isSingleMember) return "stop the member and run `etclite utl repair`";
-    return this.#options.isCache
-      ? "none: the member rebuilds its data from the shared log"
-      : "replace the member";
+    return this.#options.isCache ? "none: the member rebuilds its data from the log" : "replace the member";
   }
 
   #log(event: "failed" | "recovered" | "corrupt", { message: error }: CorruptionError): void {

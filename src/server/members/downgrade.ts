@@ -9,7 +9,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { formatMinor, type MinorVersion, parseVersion } from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
-import { linearize, notOnSharedLog } from "../../replication/log.ts";
+import { linearize } from "../../replication/log.ts";
 import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
@@ -17,8 +17,7 @@ import type { ProposedRequest } from "../../requests/request-kind.ts";
 export interface DowngradesOptions {
   readonly cluster: Cluster;
   readonly logger: Logger;
-  readonly settings: { readonly hasSharedLog?: boolean | undefined };
-  readonly log: Pick<ReplicatedLog, "readIndex">;
+  readonly log: Pick<ReplicatedLog, "readIndex" | "checkDowngrade">;
   readonly server: { proposeAndWait(request: ProposedRequest): Promise<void> };
 }
 
@@ -50,7 +49,7 @@ export class Downgrades {
   /** Cancels the downgrade. As in etcd, the client gets no error if there is none or if cancelling fails. */
   async cancel(): Promise<void> {
     const { cluster, logger } = this.#options;
-    this.#checkSupported();
+    this.#options.log.checkDowngrade?.();
     try {
       await linearize(this.#options.log);
       if (!cluster.downgrade.enabled) throw errors.noInflightDowngrade();
@@ -62,7 +61,7 @@ export class Downgrades {
 
   async #validated(version: string): Promise<MinorVersion> {
     const { cluster } = this.#options;
-    this.#checkSupported();
+    this.#options.log.checkDowngrade?.();
     const target = parseVersion(version) ?? parseVersion(`${version}.0`);
     if (target === undefined) throw errors.wrongDowngradeVersionFormat();
     if (cluster.version === undefined) throw errors.clusterVersionUnavailable();
@@ -73,11 +72,6 @@ export class Downgrades {
     }
     if (cluster.downgrade.enabled) throw errors.downgradeInProcess();
     return target;
-  }
-
-  #checkSupported(): void {
-    if (!this.#options.settings.hasSharedLog) return;
-    throw notOnSharedLog("a downgrade", "to move to etcd, save a snapshot and restore it with etcdutl");
   }
 
   #set(info: { readonly enabled: boolean; readonly ver: string }): Promise<void> {

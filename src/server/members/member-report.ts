@@ -8,6 +8,7 @@ import { AlarmType, type StatusResponseSchema } from "../../gen/tables/etcdserve
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { MemberVersions } from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";
+import type { ReplicatedLog } from "../../replication/log.ts";
 
 export type StatusFields = MessageInit<typeof StatusResponseSchema>;
 
@@ -27,8 +28,7 @@ export interface StatusSource {
   readonly store: { readonly revision: number };
   readonly versions: Pick<MemberVersions, "server" | "storage">;
   readonly quotaBackendBytes: number;
-  /** Why the store of a shared log is unavailable, if it is. */
-  readonly sharedLogProblem?: string | undefined;
+  readonly log?: Pick<ReplicatedLog, "name" | "dependency">;
   raftStatus(): {
     readonly term: Term;
     readonly leader: MemberId;
@@ -45,7 +45,8 @@ export function statusFields(server: StatusSource): StatusFields {
   const sizes = server.backendSizes();
   const { id: clusterId, localId: memberId, downgrade, isLearner } = server.cluster;
   const statusErrors = raft.leader === noMember ? [errors.noLeader.text] : [];
-  if (server.sharedLogProblem !== undefined) statusErrors.push(server.sharedLogProblem);
+  const problem = server.log?.dependency?.problem;
+  if (problem !== undefined) statusErrors.push(problem);
   for (const { memberID, alarm } of server.alarms()) statusErrors.push(alarmText(memberID, alarm));
   const raftTerm = BigInt(raft.term);
   return {

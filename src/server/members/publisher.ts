@@ -11,10 +11,11 @@ export interface Publisher {
   propose(request: ProposedRequest, done: ProposalDone<unknown>): void;
 }
 
-/** Resolves when the attributes are applied; never resolves if the server stops first. */
+/** Resolves when the attributes are applied; never resolves if the server stops first. `through` names the log. */
 export function publish(
   { settings, state: { cluster }, clock, logger }: EtcdServerOptions,
   server: Publisher,
+  through: string,
 ): Promise<void> {
   const { name, advertiseClientUrls } = settings;
   const request = proposalOf(clusterMemberAttrSet, {
@@ -22,7 +23,6 @@ export function publish(
     memberAttributes: { name, clientUrls: [...advertiseClientUrls] },
   });
   const ids = { "local-member-id": formatId(cluster.localId), "cluster-id": formatId(cluster.id) };
-  const through = settings.hasSharedLog ? "the shared log" : "raft";
   return new Promise((resolve) => {
     let isDone = false;
     let retryDelayMs = electionTimeoutMs(settings);

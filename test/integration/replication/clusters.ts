@@ -1,6 +1,7 @@
 /** Three servers in one process on a fake clock, on each implementation of `ReplicatedLog`. */
 import assert from "node:assert/strict";
 import type { Message } from "../../../src/codec/raftpb/message.ts";
+import { createSharedServer } from "../../../src/embed/shared-server.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { FakeClock } from "../../../src/lib/testing/fake-clock.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
@@ -11,7 +12,6 @@ import { findCluster, prepareMember } from "../../../src/replication/shared/boot
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import { noPeers, type Peers } from "../../../src/server/peers.ts";
 import { createRaftServer, type RaftServerOptions } from "../../../src/server/raft-server.ts";
-import { createSharedServer } from "../../../src/server/shared-server.ts";
 import { openWal } from "../../../src/wal/open.ts";
 import { MemoryDatabase } from "../../support/memory-log-store.ts";
 import {

@@ -1,11 +1,12 @@
 /** Simulated members on a simulated shared log, with the checks of their state and the supervisor of their processes. */
+
+import type { SharedServer } from "../../../src/embed/shared-server.ts";
 import type { RaftIndex } from "../../../src/lib/ids.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { LogNode, type LogNodeConfig, type LogReady } from "../../../src/replication/shared/log-node.ts";
 import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
 import { DivergedError, RestartError } from "../../../src/replication/shared/restart-error.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
-import type { SharedServer } from "../../../src/server/shared-server.ts";
 import { Violation } from "../check/violation.ts";
 import { Runner } from "../runner.ts";
 import { SimCluster } from "../world/sim-cluster.ts";

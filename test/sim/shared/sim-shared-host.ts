@@ -1,6 +1,7 @@
 /** The steps of embed/shared-host.ts, on a simulated data directory. */
 import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
 import type { TemporaryDatabase } from "../../../src/bbolt/receive-database.ts";
+import { createSharedServer, type SharedServer } from "../../../src/embed/shared-server.ts";
 import type { ClusterId, Term } from "../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
@@ -11,7 +12,6 @@ import {
   type RestartError,
 } from "../../../src/replication/shared/restart-error.ts";
 import type { RaftServerOptions } from "../../../src/server/raft-server.ts";
-import { createSharedServer, type SharedServer } from "../../../src/server/shared-server.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import type { SimDatabase } from "./sim-database.ts";
 

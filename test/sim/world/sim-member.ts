@@ -5,6 +5,7 @@
 
 import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
 import type { Message } from "../../../src/codec/raftpb/message.ts";
+import type { SharedServer } from "../../../src/embed/shared-server.ts";
 import type { Disk } from "../../../src/lib/disk.ts";
 import type { ClusterId, MemberId, RaftIndex } from "../../../src/lib/ids.ts";
 import type { Logger } from "../../../src/lib/logger.ts";
@@ -20,7 +21,6 @@ import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes } from "../../../src/rpc/services.ts";
 import type { RaftServer, RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { createRaftServer } from "../../../src/server/raft-server.ts";
-import type { SharedServer } from "../../../src/server/shared-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { openWal, walExists } from "../../../src/wal/open.ts";
 import type { Wal } from "../../../src/wal/wal.ts";

@@ -1,11 +1,11 @@
 /** Creates a server that replicates through a shared log. */
 import { openSharedMember, type SharedMemberOptions } from "../replication/shared/bootstrap.ts";
 import type { SharedLog } from "../replication/shared/shared-log.ts";
+import { unknownStart } from "../server/audit/timelines.ts";
+import { EtcdServer } from "../server/etcd-server.ts";
+import type { RaftServerOptions } from "../server/raft-server.ts";
+import type { EtcdServerOptions } from "../server/server-options.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
-import { unknownStart } from "./audit/timelines.ts";
-import { EtcdServer } from "./etcd-server.ts";
-import type { RaftServerOptions } from "./raft-server.ts";
-import type { EtcdServerOptions } from "./server-options.ts";
 
 export type SharedServer = EtcdServer<SharedLog>;
 
@@ -22,7 +22,7 @@ export async function createSharedServer(options: SharedServerOptions): Promise<
   if (prepared.isNew) audit?.timelineStarts(unknownStart);
   else await audit?.timelineResumes(revision + Math.max(0, prepared.endIndex - appliedIndex));
   const peers = options.connect({ localId: state.cluster.localId, clusterId: state.cluster.id });
-  const settings = { ...options.settings, hasSharedLog: true };
+  const settings = { ...options.settings, isStoreCache: true };
   return new EtcdServer(
     { ...options, settings, diskSpace, state, replayIndex: prepared.endIndex, peers },
     connect(peers),

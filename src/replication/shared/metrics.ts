@@ -1,5 +1,5 @@
 /** The metrics of a member with `--shared-log`. See docs/metrics.md. */
-import { exponentialBounds, type Metrics } from "../lib/metrics.ts";
+import { exponentialBounds, type Metrics } from "../../lib/metrics.ts";
 
 export type SharedLogMetrics = ReturnType<typeof createSharedLogMetrics>;
 
