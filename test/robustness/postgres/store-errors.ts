@@ -6,12 +6,15 @@ import { join } from "node:path";
 import { type LogStore, LogStoreError } from "../../../src/replication/shared/log-store.ts";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
 import {
+  appendTo,
   createTestLog,
   firstIndexes,
   isTransient,
+  positionAt,
   readFrom,
   testClusterId,
   testRecord,
+  testSnapshot,
 } from "../../support/log-store-contract.ts";
 import { freePort } from "../../support/ports.ts";
 import { owner, ownerPassword, PostgresServer, postgresUrl, startPgBouncer } from "../../support/postgres.ts";
@@ -186,8 +189,36 @@ async function checkSchemas(report: Report, server: PostgresServer): Promise<voi
       await server.sql("DROP TABLE damaged.log");
       await assert.rejects(readFrom(store, 1), { isPermanent: true, message: /tables do not exist/ });
     });
-    await unusable(url, /does not hold a complete log/);
+    await withStore(url, "", (store) => assert.rejects(store.inspect(), /the table log is missing/));
   });
+}
+
+/** Changes after which a table no longer rejects a duplicate at once, or loses its rows in a crash. */
+const weakenings = [
+  ["log", "DROP CONSTRAINT log_pkey"],
+  ["log", "DROP CONSTRAINT log_pkey, ADD PRIMARY KEY (first_index, term)"],
+  ["log", "DROP CONSTRAINT log_pkey, ADD PRIMARY KEY (first_index) DEFERRABLE"],
+  ["log", "SET UNLOGGED"],
+  ["cluster", "DROP CONSTRAINT cluster_pkey"],
+  ["part", "DROP CONSTRAINT part_pkey"],
+  ["snapshot", "DROP CONSTRAINT snapshot_pkey"],
+] as const;
+
+async function checkKeys(report: Report, server: PostgresServer): Promise<void> {
+  for (const [table, change] of weakenings) {
+    await report.check(`ALTER TABLE ${table} ${change}`, async () => {
+      const schema = newSchema();
+      await withStore(server.url({ schema }), "", async (store) => {
+        await createTestLog(store);
+        const next = testRecord((await readFrom(store, 1)).end.index + 1);
+        await server.sql(`ALTER TABLE ${schema}.${table} ${change}`);
+        // The connection is still open, so only the statement itself can notice.
+        if (change.includes("log_pkey")) await assert.rejects(appendTo(store, next), LogStoreError);
+        if (/part|snapshot/.test(table)) await assert.rejects(store.putSnapshot(testSnapshot(positionAt(1))));
+        await assert.rejects(store.inspect(), new RegExp(`the table ${table} .* lacks PRIMARY KEY`));
+      });
+    });
+  }
 }
 
 async function checkOtherProtocol(): Promise<void> {
@@ -209,6 +240,8 @@ export const storeErrors: Part = async ({ report, dir }) => {
   const secure = await PostgresServer.start({ tls: true, hba: ["hostssl all certified all cert"] });
   await checkLogins(report, secure, write);
   await checkTls(report, secure, write);
-  await checkSchemas(report, await PostgresServer.start());
+  const plain = await PostgresServer.start();
+  await checkSchemas(report, plain);
+  await checkKeys(report, plain);
   await report.check("a server that is not PostgreSQL", checkOtherProtocol);
 };

@@ -1,8 +1,8 @@
 /** Determines what a schema holds and whether the user may use it, without changing anything. */
 
-import { permanent } from "./failures.ts";
+import { permanent, transient } from "./failures.ts";
 import type { Query } from "./primary-connection.ts";
-import { describeSchema, format, schemaStatements, tableNames } from "./statements.ts";
+import { describeSchema, format, primaryKeys, schemaStatements } from "./statements.ts";
 
 interface Description {
   /** `role` and `database` are quoted for SQL. */
@@ -15,6 +15,8 @@ interface Description {
   readonly tables: readonly string[];
   /** The tables on which a privilege is missing. */
   readonly denied: readonly string[];
+  /** As `primaryKeys`. It omits unlogged tables, which a crash empties, and keys that are not enforced at once. */
+  readonly keys: Readonly<Record<string, string>> | null;
   readonly has_log: boolean;
 }
 
@@ -23,7 +25,7 @@ export type SchemaState = "missing" | "empty" | "log";
 /**
  * Returns the state of a schema that the store can use. Other tables are tolerated only next to an existing log.
  * @param nameError Adds the store's name to an error.
- * @throws LogStoreError, permanent, for any other schema.
+ * @throws LogStoreError: transient if a restore may still be loading the schema, and permanent for any other schema.
  */
 export async function checkSchema(
   query: Query,
@@ -51,7 +53,7 @@ export async function checkSchema(
   }
   if (!found.may_use) throw needs(`USAGE ON SCHEMA "${schema}"`);
   // A row lock needs UPDATE.
-  if (found.denied.some((table) => tableNames.includes(table))) {
+  if (found.denied.some((table) => Object.hasOwn(primaryKeys, table))) {
     throw needs(`SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "${schema}"`);
   }
   const { rows } = await query<{ format: number }>(schemaStatements(schema).readFormat);
@@ -61,7 +63,13 @@ export async function checkSchema(
       `the log has format ${stored}, but this version supports only format ${format}; upgrade etclite`,
     );
   }
-  if (rows.length !== 1 || stored !== format || tableNames.some((table) => !found.tables.includes(table))) {
+  // pg_restore creates the keys last, so they also show that all rows have been loaded.
+  for (const [table, key] of Object.entries(primaryKeys)) {
+    if (found.keys?.[table] === key) continue;
+    const problem = `the table ${table} is missing, is unlogged or lacks PRIMARY KEY (${key})`;
+    throw nameError(transient(`${problem}; let the restore finish, or correct the table`));
+  }
+  if (rows.length !== 1 || stored !== format) {
     throw unusable(
       "the schema does not hold a complete log; restore the database, or choose an empty schema",
     );

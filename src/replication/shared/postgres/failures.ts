@@ -15,6 +15,7 @@ const remedies: Readonly<Record<string, string>> = {
   "3D000": "create the database, or correct --shared-log",
   "42501": "GRANT the missing privilege to the user",
   "42P01": "the log's tables do not exist; restore the database, or correct --shared-log",
+  "42P10": "a table of the log lacks its primary key; let the restore finish, or add the key",
   "42703": "the schema does not hold a log that this version can use",
 };
 

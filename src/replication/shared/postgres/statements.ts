@@ -2,7 +2,13 @@
 
 /** The version of the tables' layout. */
 export const format = 1;
-export const tableNames = ["cluster", "log", "part", "snapshot"];
+/** Each table, and the columns of its primary key in alphabetical order. */
+export const primaryKeys = {
+  cluster: "id",
+  log: "first_index",
+  part: "last_index, n, upload",
+  snapshot: "last_index",
+};
 
 /** Limits the time of a read of small records. */
 const readRecordsMax = 2_000;
@@ -30,6 +36,10 @@ export const describeSchema = `
       ORDER BY 1) AS tables,
     ARRAY(SELECT relname::text FROM pg_class c, unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege
       WHERE relnamespace = n.oid AND CASE WHEN relkind = 'r' THEN NOT has_table_privilege(c.oid, privilege) END) AS denied,
+    (SELECT json_object_agg(relname, (SELECT string_agg(attname, ', ' ORDER BY attname) FROM pg_attribute
+        WHERE attrelid = c.oid AND attnum = ANY (indkey)))
+      FROM pg_class c JOIN pg_index ON indrelid = c.oid
+      WHERE relnamespace = n.oid AND relpersistence = 'p' AND indisprimary AND indisvalid AND indimmediate) AS keys,
     (SELECT count(*) = 2 FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
       WHERE relnamespace = n.oid AND relname = 'cluster' AND attname IN ('id', 'format')) AS has_log
   FROM (SELECT) one LEFT JOIN pg_namespace n ON nspname = $1`;
@@ -46,7 +56,7 @@ export function logStatements(schema: string) {
     /** $1: first index, $2: last index, $3: term, $4: data, $5: previous term. */
     append: `
       WITH ${tail} INSERT INTO ${log} SELECT $1::bigint, $2::bigint, $3::bigint, $4::bytea FROM tail
-      WHERE last_index = $1::bigint - 1 AND term = $5::bigint ON CONFLICT DO NOTHING`,
+      WHERE last_index = $1::bigint - 1 AND term = $5::bigint ON CONFLICT (first_index) DO NOTHING`,
 
     /**
      * $1: index, $2: bytes, $3: whether to omit known data. Follows the records by primary key, so the cost does not depend on
@@ -81,7 +91,7 @@ export function snapshotStatements(schema: string) {
   const part = `"${schema}".part`;
   return {
     /** $3: number, from 0, $4: data. */
-    putPart: `INSERT INTO ${part} VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING`,
+    putPart: `INSERT INTO ${part} VALUES ($1, $2, $3, $4) ON CONFLICT (last_index, upload, n) DO NOTHING`,
     /** $3: number. */
     getPart: `SELECT data FROM ${part} WHERE last_index = $1 AND upload = $2 AND n = $3`,
     /** Deletes one chunk. */
@@ -93,7 +103,7 @@ export function snapshotStatements(schema: string) {
         stored AS (SELECT count(*) AS parts, sum(octet_length(data)) AS bytes FROM ${part}
           WHERE last_index = $1::bigint AND upload = $2::uuid)
       INSERT INTO "${schema}".snapshot SELECT $1::bigint, term, $2::uuid, parts, bytes, clock_timestamp() FROM holder, stored
-      WHERE last_index >= $1::bigint AND term = $3::bigint AND parts = $4::bigint ON CONFLICT DO NOTHING`,
+      WHERE last_index >= $1::bigint AND term = $3::bigint AND parts = $4::bigint ON CONFLICT (last_index) DO NOTHING`,
   };
 }
 
