@@ -66,7 +66,9 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
   signal?.addEventListener("abort", closeStores);
   try {
     const retry = { settings: settingsOf(config), clock: systemClock, logger, signal, random64: randomU64 };
-    const clusterId = await findCluster(store, marker?.clusterId, { ...retry, sharedMetrics });
+    // A member that restarts within its process may have no marker.
+    const mayCreate = config.initialClusterState === "new" && options.lost === undefined;
+    const clusterId = await findCluster(store, marker?.clusterId, { ...retry, sharedMetrics, mayCreate });
     const found = { store, bulkStore, clusterId, marker, sharedMetrics };
     const start = await prepareData(options, found).catch((error: Error) => {
       if (!isLostData(error)) throw error;

@@ -60,18 +60,25 @@ async function retrying<T>(
 
 /**
  * Returns the cluster ID of the log in `store`. `known` is the cluster that this member's data belongs to; a member without
- * data creates the log if there is none.
- * @throws LogStoreError; Error if the log does not belong to `known`; the signal's abort reason.
+ * data creates the log if there is none and `mayCreate` is set.
+ * @throws LogStoreError, also if the log does not belong to `known`; the signal's abort reason.
  */
 export function findCluster(
   store: LogStore,
   known: ClusterId | undefined,
-  options: RetryOptions & { readonly random64: () => bigint },
+  options: RetryOptions & { readonly random64: () => bigint; readonly mayCreate: boolean },
 ): Promise<ClusterId> {
   const find = async (): Promise<ClusterId> => {
     const found = (await store.inspect())?.clusterId;
     if (known !== undefined) checkCluster(store, found, known);
     if (found !== undefined) return found;
+    if (!options.mayCreate) {
+      throw new LogStoreError(
+        `${store.displayName} has no log, but --initial-cluster-state is existing: check --shared-log, or restore the database. ` +
+          "To create an empty cluster, use --initial-cluster-state new",
+        { isPermanent: true },
+      );
+    }
     const id = (options.random64() || 1n) as ClusterId;
     if (!(await store.create(id, firstRecord({ index: 1 as RaftIndex, term: firstTerm })))) return find();
     options.logger.info("created the shared log", {

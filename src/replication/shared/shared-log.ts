@@ -27,7 +27,7 @@ import { ConfirmedReads } from "./confirmed-reads.ts";
 import { problemOf } from "./forwarded-entries.ts";
 import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
 import { SharedLogReader } from "./log-reader.ts";
-import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
+import { type LogRead, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
 import { idsAfter, notOnSharedLog, SharedMembers, silentRemoval } from "./members.ts";
 import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
@@ -369,7 +369,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 
   #start(call: StoreCall): void {
-    const { store, readBytesMax } = this.#options;
+    const { store } = this.#options;
     const node = this.#node;
     const failed = (error: Error) => this.#run(() => this.#callFailed(error));
     const completed = (input: () => void) =>
@@ -379,12 +379,9 @@ export class SharedLog implements ReplicatedLog, EntrySource {
         input();
       });
     if (call.kind === "read") {
-      this.dependency.measure(call, readAfter(store, call.after, readBytesMax)).then((read) => {
-        completed(() => {
-          checkCluster(store, read.clusterId, this.#machine.cluster.id);
-          node.readCompleted(read);
-        });
-      }, failed);
+      this.dependency
+        .measure(call, this.#read(call.after))
+        .then((read) => completed(() => node.readCompleted(read)), failed);
       return;
     }
     const { kind, record, previousTerm } = call;
@@ -396,6 +393,14 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     this.dependency
       .measure(call, store.append(record, previousTerm))
       .then((ok) => completed(() => node.appendCompleted(ok)), failed);
+  }
+
+  /** Another cluster's log counts as an outage: it may have been created by accident, and this member may hold the only data. */
+  async #read(after: RaftIndex): Promise<LogRead> {
+    const { store, readBytesMax } = this.#options;
+    const read = await readAfter(store, after, readBytesMax);
+    checkCluster(store, read.clusterId, this.#machine.cluster.id);
+    return read;
   }
 
   /** Even a permanent error is retried: an operator may fix a password or a privilege while the member serves stale reads. */
@@ -471,13 +476,14 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 }
 
-/** @throws Error unless the log that was found in `store` belongs to the same cluster as this member's data. */
+/** @throws LogStoreError, permanent, unless the log that was found in `store` belongs to the same cluster as this member's data. */
 export function checkCluster(store: LogStore, found: bigint | undefined, expected: bigint): void {
   if (found === expected) return;
   const contents = found === undefined ? "no log" : `the log of cluster ${formatId(found)}`;
-  throw new Error(
-    `${store.displayName} has ${contents}, but this member's data belongs to cluster ${formatId(expected)}: check --shared-log. ` +
-      "To join the cluster at that URL, start with an empty data directory. To keep this member's data, " +
+  throw new LogStoreError(
+    `${store.displayName} has ${contents}, but this member's data belongs to cluster ${formatId(expected)}: check --shared-log, ` +
+      "or restore the database. To join the cluster at that URL, start with an empty data directory. To keep this member's data, " +
       "start it with --force-new-cluster and without --shared-log",
+    { isPermanent: true },
   );
 }

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
 import { ownerPassword, PostgresServer, postgresBinDir } from "../../support/postgres.ts";
 import { eventually, type Report } from "../../support/report.ts";
-import { find, type Helm, type Values } from "./helm.ts";
+import { chartDir, find, type Helm, type Values } from "./helm.ts";
 import { gateway, workloadOf } from "./node.ts";
 import { assertOnlyMembersReachPeerPort } from "./peer-port.ts";
 import { type PodSuite, runNotesCommands } from "./pods.ts";
@@ -26,7 +26,7 @@ export async function sharedLogRenderingChecks(helm: Helm, report: Report): Prom
       const linted = await helm.lint(values);
       assert.equal(linted.status, 0, linted.stdout + linted.stderr);
       const objects = await helm.objects(values);
-      assert.doesNotMatch(JSON.stringify(objects), /StatefulSet|ConfigMap|VolumeClaim|INITIAL_CLUSTER/i);
+      assert.doesNotMatch(JSON.stringify(objects), /StatefulSet|VolumeClaim|INITIAL_CLUSTER(?!_STATE)/i);
       assert.deepEqual(Object.keys(find(objects, "Deployment", "etclite")["spec"]), [
         "replicas",
         "strategy",
@@ -37,6 +37,22 @@ export async function sharedLogRenderingChecks(helm: Helm, report: Report): Prom
         find(objects, "PodDisruptionBudget", "etclite")["spec"].unhealthyPodEvictionPolicy,
         "AlwaysAllow",
       );
+    },
+  );
+  await report.check(
+    "Pods may create the log only at the installation, and no Pod restarts for that",
+    async () => {
+      const render = async (values: Values, ...flags: string[]) => {
+        const all = { image, sharedLog: { url }, ...values };
+        const objects = await helm.objects(all, ["etclite", chartDir, ...flags]);
+        const { template } = workloadOf({ objects })["spec"];
+        return [find(objects, "ConfigMap", "etclite-cluster")["data"].ETCD_INITIAL_CLUSTER_STATE, template];
+      };
+      const [state, template] = await render({});
+      assert.equal(state, "new");
+      assert.deepEqual(await render({}, "--is-upgrade"), ["existing", template]);
+      assert.deepEqual(await render({ initialClusterState: "existing" }), ["existing", template]);
+      assert.deepEqual(await render({ initialClusterState: "new" }, "--is-upgrade"), ["new", template]);
     },
   );
   await report.check("the URLs of a shared log's member follow the CA, client TLS and IPv6", async () => {

@@ -135,7 +135,7 @@ export function sharedLog(
   const create: CreateServer = async (defaults, firstRandom) => {
     let random: bigint = firstRandom;
     const options = { ...defaults, logger, store: database.connect(), random64: () => random++ };
-    const clusterId = await findCluster(options.store, undefined, options);
+    const clusterId = await findCluster(options.store, undefined, { ...options, mayCreate: true });
     const prepared = await prepareMember({
       ...options,
       clusterId,

@@ -79,7 +79,7 @@ export class SimSharedHost {
     const lost = this.#withOmissions(cause?.lost ?? this.#marker?.lost);
     if (cause instanceof DivergedError) await mark({ ...this.#marker!, lost });
     let defaults = await open();
-    const clusterId = await findCluster(store, this.#marker?.clusterId, defaults);
+    const clusterId = await findCluster(store, this.#marker?.clusterId, { ...defaults, mayCreate: true });
     if (cause instanceof DivergedError) {
       await sync();
       member.replaceDisk();

@@ -89,9 +89,7 @@ env:
   {{- end }}
   {{- with .Values.extraEnv }}{{ toYaml . | nindent 2 }}{{ end }}
 envFrom:
-  {{- if not .Values.sharedLog.url }}
   - configMapRef: {name: {{ include "etclite.name" . }}-cluster}
-  {{- end }}
   {{- with .Values.backup.s3.credentialsSecret }}
   - secretRef: {name: {{ . | quote }}}
   {{- end }}

@@ -1,8 +1,7 @@
 {{/* Bootstrap settings. They are not in the Pod template, so that adding a member does not restart its peers. */}}
-{{- if not .Values.sharedLog.url }}
 {{- $name := printf "%s-cluster" (include "etclite.name" .) }}
 {{- $members := include "etclite.initialCluster" . }}
-{{- with (lookup "v1" "ConfigMap" (include "etclite.namespace" .) $name) }}
+{{- with (and (not .Values.sharedLog.url) (lookup "v1" "ConfigMap" (include "etclite.namespace" .) $name)) }}
 {{- $old := .data.ETCD_INITIAL_CLUSTER }}
 {{- $before := len (splitList "," $old) }}
 {{- $after := int $.Values.replicas }}
@@ -29,6 +28,10 @@ metadata:
   name: {{ $name }}
   {{- include "etclite.metadata" . | nindent 2 }}
 data:
+{{- if .Values.sharedLog.url }}
+  # After the installation, a missing log means that the data is lost, and a new Pod must not serve an empty store.
+  ETCD_INITIAL_CLUSTER_STATE: {{ .Values.initialClusterState | replace "auto" (ternary "existing" "new" .Release.IsUpgrade) }}
+{{- else }}
   ETCD_INITIAL_CLUSTER: {{ $members | quote }}
   {{- if ne .Values.initialClusterState "auto" }}
   ETCD_INITIAL_CLUSTER_STATE: {{ .Values.initialClusterState }}

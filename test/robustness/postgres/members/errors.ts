@@ -35,12 +35,13 @@ async function assertRejected(
   expected: RegExp,
   settings: Settings = {},
   member?: ClusterMember,
+  clusterState: "new" | "existing" = "new",
 ): Promise<void> {
   const started = member ?? (await scene.cluster.newMember());
   const state = async () => ({ files: filesIn(started.dataDir), tables: await contentsOf(scene) });
   const before = await state();
   const own = await scene.database.settingsFor(started.name);
-  await started.start(`${started.name}=${started.peerUrl}`, "new", { ...own, ...settings });
+  await started.start(`${started.name}=${started.peerUrl}`, clusterState, { ...own, ...settings });
   const server = started.server!;
   started.server = undefined;
   const { status } = await withTimeout(server.exited, 60_000, "the exit").finally(() => server.kill());
@@ -170,29 +171,39 @@ const droppedTables: Check = {
     await member.server!.stop();
     assert.deepEqual(await contentsOf(scene), before);
     await assertRejected(scene, /has no log, .* --force-new-cluster and without --shared-log/, {}, member);
-    // That advice works.
+    await assertRejected(
+      scene,
+      /has no log, but --initial-cluster-state is existing/,
+      {},
+      undefined,
+      "existing",
+    );
+    // The first advice works.
     await scene.start(member, { "shared-log": "", "force-new-cluster": true });
     assert.deepEqual(await scene.agreedKeys(), { key: "1" });
   },
 };
 
 const replacedLog: Check = {
-  name: "a log that is replaced under a running member",
+  name: "a running member keeps its data while an empty log replaces its own, and continues when that returns",
   size: 1,
   async run(scene) {
     const [member] = await scene.roles();
     await put(member, "key", "1");
     member.pause();
-    await scene.database.primary.sql("DROP SCHEMA etclite CASCADE");
-    await put(await scene.start(), "other", "1");
-    const server = member.server!;
+    await scene.database.primary.sql("ALTER SCHEMA etclite RENAME TO aside");
+    const other = await scene.start();
+    await put(other, "other", "1");
     const write = outcomeOf(put(member, "key", "2"));
     member.resume();
-    assert.equal((await withTimeout(server.exited, 60_000, "the exit")).status, 1);
-    member.server = undefined;
     assert.ok((await write) instanceof GrpcError);
-    assert.match(server.log(), /has the log of cluster \w+, but this member's data belongs to cluster/);
-    assert.deepEqual(await scene.agreedKeys(), { other: "1" });
+    await member.server!.logged(/has the log of cluster \w+, but this member's data belongs to cluster/);
+    assert.equal(await isHealthy(member), false);
+    assert.equal(await get(member, "key", { serializable: true }), "1");
+    assert.equal(await get(other, "key"), undefined);
+    await other.server!.stop();
+    await scene.database.primary.sql("DROP SCHEMA etclite CASCADE; ALTER SCHEMA aside RENAME TO etclite");
+    assert.deepEqual(await scene.agreedKeys(), { key: "1" });
   },
 };
 
