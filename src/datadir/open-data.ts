@@ -8,7 +8,7 @@ import { join, resolve } from "node:path";
 import { openBackend } from "../backend/open.ts";
 import type { Config } from "../config/config.ts";
 import { memoryBudget } from "../config/memory-budget.ts";
-import { type ClusterId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
+import type { ClusterId, RaftIndex, Term } from "../lib/ids.ts";
 import type { LogFields, Logger } from "../lib/logger.ts";
 import { type DirLock, lockDir } from "../runtime/dir-lock.ts";
 import { nodeDisk } from "../runtime/disk.ts";
@@ -87,8 +87,7 @@ export async function openData(
   try {
     const memberDir = join(dir, "member");
     await writeGuardFileOrWarn(memberDir, logger);
-    if (cacheOf !== undefined && !marker)
-      await writeMarker(memberDir, { clusterId: cacheOf, memberId: noMember });
+    if (cacheOf !== undefined && !marker) await writeMarker(memberDir, { clusterId: cacheOf });
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
     const diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("datadir"), disks);
@@ -96,7 +95,7 @@ export async function openData(
     await diskMonitor.start();
     const stores = await openStores(config, paths.stores, disks[0]!.reserveBytes, logger);
     if (marker && config.sharedLog === "") {
-      await convertToRaft({ memberDir, walDir: paths.log }, marker, stores.current).catch(async (error) => {
+      await convertToRaft({ memberDir, walDir: paths.log }, config, stores.current).catch(async (error) => {
         await closeStores(stores);
         throw error;
       });

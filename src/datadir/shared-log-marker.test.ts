@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
+import { decodeConfChange } from "../codec/conf-change-wire.ts";
 import { decodeLogMetadata } from "../codec/log-metadata.ts";
 import { emptyConfState } from "../codec/raftpb/entry.ts";
 import { configFromObject } from "../config/from-object.ts";
@@ -10,7 +11,7 @@ import type { ClusterId, MemberId, RaftIndex, Revision, Term } from "../lib/ids.
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { confStateRow } from "../membership/conf-state-row.ts";
 import { openData } from "./open-data.ts";
-import { checkLogKind, writeMarker } from "./shared-log-marker.ts";
+import { checkLogKind } from "./shared-log-marker.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-marker-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -58,14 +59,16 @@ describe("the marker of a shared log's cache", () => {
       revision: 1 as Revision,
       compactRevision: 0 as Revision,
     });
-    await writeMarker(cache.memberDir!, { clusterId, memberId });
     await cache.close();
     const forced = await openData(configFromObject({ dataDir, forceNewCluster: true }), silentLogger);
     const { wal, contents } = await forced.openWal(noMetadata, 3 as RaftIndex);
     await wal.close();
     await forced.close();
     const ids = decodeLogMetadata(contents.metadata);
-    assert.equal(ids.nodeId, memberId);
+    assert.deepEqual(
+      contents.entries.map(({ data }) => decodeConfChange(data).nodeId),
+      [ids.nodeId],
+    );
     assert.notEqual(ids.clusterId, clusterId);
   });
 });

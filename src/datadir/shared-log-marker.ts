@@ -8,9 +8,10 @@ import type { Backend } from "../backend/backend.ts";
 import { encodeLogMetadata } from "../codec/log-metadata.ts";
 import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
-import { type ClusterId, type MemberId, noMember } from "../lib/ids.ts";
+import { type ClusterId, noMember, type RaftIndex } from "../lib/ids.ts";
 import { storedConfState } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
+import { planJoin, storedMembers } from "../replication/shared/members.ts";
 import type { LostState } from "../replication/shared/restart-error.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
@@ -22,8 +23,6 @@ import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
 
 export interface SharedLogMarker {
   readonly clusterId: ClusterId;
-  /** The ID with which the member last joined; `noMember` until it has chosen one. */
-  readonly memberId: MemberId;
   /** Set from the discovery that the log has lost entries until the cluster has moved past them. */
   readonly lost?: LostState | undefined;
 }
@@ -38,10 +37,9 @@ const pathIn = (memberDir: string): string => join(memberDir, fileName);
 export async function readMarker(memberDir: string): Promise<SharedLogMarker | undefined> {
   const path = pathIn(memberDir);
   try {
-    const { clusterId, memberId, lost } = JSON.parse(await readFile(path, "utf8"));
+    const { clusterId, lost } = JSON.parse(await readFile(path, "utf8"));
     return {
       clusterId: BigInt(`0x${clusterId}`) as ClusterId,
-      memberId: BigInt(`0x${memberId}`) as MemberId,
       lost,
     };
   } catch (error) {
@@ -54,11 +52,9 @@ export async function readMarker(memberDir: string): Promise<SharedLogMarker | u
 }
 
 /** Replaces the marker atomically. The result is durable when this resolves. */
-export async function writeMarker(
-  memberDir: string,
-  { clusterId, memberId, lost }: SharedLogMarker,
-): Promise<void> {
-  const stored = { clusterId: formatId(clusterId), memberId: formatId(memberId), lost };
+export async function writeMarker(memberDir: string, { clusterId, lost }: SharedLogMarker): Promise<void> {
+  // Earlier versions require `memberId`.
+  const stored = { clusterId: formatId(clusterId), memberId: "0", lost };
   await replaceFile(nodeDisk, memberDir, fileName, `${JSON.stringify(stored)}\n`);
 }
 
@@ -91,23 +87,25 @@ export async function checkLogKind(
 
 /**
  * Turns a marked data directory into that of a Raft member, by adding a WAL that starts at the store's position. It gets a new
- * cluster ID: the shared log still lists this member, and the heartbeats of its leader would depose the Raft leader.
+ * cluster ID: the shared log may still list this member, and the heartbeats of its leader would depose the Raft leader.
  */
 export async function convertToRaft(
   { memberDir, walDir }: { readonly memberDir: string; readonly walDir: string },
-  { memberId }: SharedLogMarker,
+  { name, initialAdvertisePeerUrls }: Pick<Config, "name" | "initialAdvertisePeerUrls">,
   backend: Backend,
 ): Promise<void> {
   const { appliedIndex: index, appliedTerm: term } = backend.position;
   const confState = storedConfState(backend);
-  if (confState === undefined || memberId === noMember)
-    throw new Error(`${memberDir} has not cached any data of its shared log yet`);
+  if (confState === undefined) throw new Error(`${memberDir} has not cached any data of its shared log yet`);
+  // A member leaves the list when it stops.
+  const peerUrls = initialAdvertisePeerUrls.map(({ href }) => href);
+  const plan = planJoin(storedMembers(backend).members(), { name, peerUrls }, randomU64);
   await backend.sync();
   if (!(await walExists(walDir))) {
     await createWal(walDir, {
-      metadata: encodeLogMetadata({ nodeId: memberId, clusterId: (randomU64() || 1n) as ClusterId }),
+      metadata: encodeLogMetadata({ nodeId: plan.id, clusterId: (randomU64() || 1n) as ClusterId }),
       snapshot: { index, term, confState },
-      entries: [],
+      entries: plan.entries.map((entry, n) => ({ ...entry, term, index: (index + 1 + n) as RaftIndex })),
       hardState: { term, vote: noMember, commit: index },
     });
   }

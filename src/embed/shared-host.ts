@@ -121,7 +121,7 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
       logger,
       signal,
     });
-    const marker = { clusterId: found.clusterId, memberId: prepared.plan.id };
+    const marker = { clusterId: found.clusterId };
     const mark = async (changed: SharedLogMarker) => data.memberDir && writeMarker(data.memberDir, changed);
     await mark({ ...marker, lost });
     // If the marker stays, the next start repeats a request that has no further effect.

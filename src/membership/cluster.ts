@@ -29,6 +29,9 @@ export interface MemberChange {
   readonly context: string;
 }
 
+/** The context of a removal from a shared log's member list that no operator requested. That list may become empty. */
+export const departureContext = "silent";
+
 /** etcd's bucket and key names for membership. */
 export const membershipBuckets = {
   members: "members",
@@ -157,7 +160,8 @@ export class Cluster {
           throw errors.memberNotFound();
         // Without voters nothing can be committed again. (etcd exits here when run without
         // --strict-reconfig-check.)
-        if (this.#isLastVoter(nodeId)) throw errors.memberNotEnoughStarted();
+        if (this.#isLastVoter(nodeId) && change.context !== departureContext)
+          throw errors.memberNotEnoughStarted();
         return;
       case ConfChangeType.updateNode: {
         if (!this.#members.has(nodeId)) throw errors.memberNotFound();

@@ -67,6 +67,9 @@ export interface ReplicatedLog {
    */
   transferLeadership(target?: MemberId): Promise<void>;
 
+  /** Set if a member that stops gives up its membership. Call before `stop`. Never rejects. */
+  leave?(): Promise<void>;
+
   /**
    * Opens a reader of the committed entries after `after`. Rejects if this member's log no longer has them. Pass `tail`
    * for the one reader that follows the end of the log: the log may then buffer new entries in memory for it.

@@ -253,7 +253,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   async stop({ stepsDown = true } = {}): Promise<void> {
     this.#hashChecks.stop();
     if (this.#isStopping) return;
-    if (stepsDown && !this.#hasFailed && !this.#isRemoved) await this.#withinOneSecond(this.#stepDown());
+    if (stepsDown && !this.#hasFailed && !this.#isRemoved) {
+      await this.#withinOneSecond(this.#stepDown());
+      if (this.log.leave) await this.#withinOneSecond(this.log.leave());
+    }
     this.#isStopping = true;
     this.corruption.stop();
     this.leases.stop();

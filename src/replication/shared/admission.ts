@@ -13,7 +13,7 @@ import { proposalOf } from "../../requests/message-kind.ts";
 import type { Proposals } from "../../state/apply/proposal.ts";
 import type { LogListener } from "../log.ts";
 import type { LogNode } from "./log-node.ts";
-import { isSilentRemoval, type JoinPlan } from "./members.ts";
+import { isDeparture, type JoinPlan } from "./members.ts";
 import { type LostState, RestartError } from "./restart-error.ts";
 
 /** Time for a removed leader to transfer leadership, and for the response to MemberRemove to be sent. */
@@ -36,6 +36,8 @@ export class Admission {
   #lost: LostState | undefined;
   #isJumpPending = false;
   #isComplete = false;
+  /** Set once this member has proposed its own removal. */
+  isLeaving = false;
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
@@ -83,9 +85,9 @@ export class Admission {
       this.#hasJoined = change.nodeId !== noMember;
       if (this.#hasJoined) node.joined();
       else restart("the member list changed while this member was joining");
-    } else if (change.nodeId !== plan.id || !this.#hasJoined) return;
+    } else if (change.nodeId !== plan.id || !this.#hasJoined || this.isLeaving) return;
     else if (change.type !== ConfChangeType.removeNode) listener.failed(takenOver(change));
-    else if (isSilentRemoval(change)) restart("the leader removed this member because it did not respond");
+    else if (isDeparture(change)) restart("the leader removed this member because it did not respond");
     else listener.memberRemoved(new Promise((resolve) => clock.after(exitDelayMs, resolve)));
   }
 }

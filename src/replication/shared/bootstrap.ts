@@ -1,10 +1,8 @@
 /** Starts a member of a shared log: finds or creates the log, brings the store within its reach, and chooses a member ID. */
 
-import type { Backend } from "../../backend/backend.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { type ClusterId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
+import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { Cluster, membershipBuckets } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
@@ -13,7 +11,7 @@ import { electionTimeoutMs, type LogFactory, type Timing } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { LogNode, type LogNodeConfig } from "./log-node.ts";
 import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
-import { foldMembers, type JoinPlan, planJoin } from "./members.ts";
+import { foldMembers, type JoinPlan, planJoin, storedMembers } from "./members.ts";
 import type { SharedLogMetrics } from "./metrics.ts";
 import { decodeRecord, firstRecord } from "./record.ts";
 import { checkCluster, SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
@@ -217,12 +215,4 @@ async function useNextStore(stores: StoreSlots): Promise<void> {
   if (stores.next === undefined) return stores.dropNext();
   await stores.useNext().close();
   await stores.removeOld();
-}
-
-function storedMembers(backend: Backend): Cluster {
-  const rows = (bucket: string) =>
-    new Map(backend.meta(bucket, undefined, Number.MAX_SAFE_INTEGER).map(({ key, value }) => [key, value]));
-  const cluster = new Cluster(0n as ClusterId, noMember, 0);
-  cluster.load(rows(membershipBuckets.members), rows(membershipBuckets.removed), new Map(), undefined);
-  return cluster;
 }

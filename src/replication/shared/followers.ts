@@ -2,7 +2,7 @@
 import type { Message } from "../../codec/raftpb/message.ts";
 import type { MemberId } from "../../lib/ids.ts";
 
-/** The first byte of a heartbeat's context, which its response repeats. */
+/** The first byte of a heartbeat's context. A response repeats it. */
 export const HeartbeatKind = {
   /** Announces a new record. It gets no response. */
   appended: 0,
@@ -14,6 +14,7 @@ export type HeartbeatKind = (typeof HeartbeatKind)[keyof typeof HeartbeatKind];
 
 /** A member counts as responsive for this many ticks after a response. */
 const responsiveTicks = 3;
+const silenceBytes = 12;
 
 interface Follower {
   silentTicks: number;
@@ -33,10 +34,33 @@ export class Followers {
     this.#followers = new Map(ids.map((id) => [id, follower(id)]));
   }
 
-  /** Sets the members, and discards what is known about them. */
-  reset(ids: readonly MemberId[]): void {
-    this.#followers.clear();
-    this.set(ids);
+  /** Discards the responses of an earlier term. Silence keeps counting, or frequent elections would keep a dead member listed. */
+  startTerm(): void {
+    for (const follower of this.#followers.values()) follower.index = undefined;
+  }
+
+  /** Returns the context of a heartbeat. A periodic one continues with the ID and the ticks of each silent member. */
+  context(kind: HeartbeatKind): Uint8Array {
+    if (kind !== HeartbeatKind.periodic) return Uint8Array.of(kind);
+    const silent = this.where((silentTicks) => silentTicks > responsiveTicks);
+    const view = new DataView(new ArrayBuffer(1 + silent.length * silenceBytes));
+    view.setUint8(0, kind);
+    for (const [n, id] of silent.entries()) {
+      view.setBigUint64(1 + n * silenceBytes, id);
+      view.setUint32(9 + n * silenceBytes, this.#followers.get(id)!.silentTicks);
+    }
+    return new Uint8Array(view.buffer);
+  }
+
+  /** On a follower: takes over the leader's counts from a heartbeat's context, to continue them as the next leader. */
+  inherit(context: Uint8Array): void {
+    if (context[0] !== HeartbeatKind.periodic) return;
+    for (const follower of this.#followers.values()) follower.silentTicks = 0;
+    const view = new DataView(context.buffer, context.byteOffset);
+    for (let at = 1; at + silenceBytes <= context.length; at += silenceBytes) {
+      const follower = this.#followers.get(view.getBigUint64(at) as MemberId);
+      if (follower) follower.silentTicks = view.getUint32(at + 8);
+    }
   }
 
   tick(): void {

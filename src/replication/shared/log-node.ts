@@ -147,10 +147,12 @@ export class LogNode {
     return this.leader !== noMember && this.#heartbeat!.message.context[0] !== HeartbeatKind.drain;
   }
 
-  /** On a leader: the members whose silence has reached a multiple of `ticks` with the latest tick. */
+  /** On a leader: the members that have been silent for at least `ticks`, once per election timeout. */
   silentMembers(ticks: number): MemberId[] {
     return this.#isLeader
-      ? this.#followers.where((silentTicks) => silentTicks > 0 && silentTicks % ticks === 0)
+      ? this.#followers.where(
+          (silentTicks) => silentTicks >= ticks && silentTicks % this.config.electionTicks === 0,
+        )
       : [];
   }
 
@@ -164,6 +166,7 @@ export class LogNode {
   setMembers(ids: readonly MemberId[]): void {
     this.#members = ids;
     this.#followers.set(this.#others);
+    if (this.#transfer && !ids.includes(this.#transfer.to)) this.#transfer = undefined;
   }
 
   /** Call when this process's `join` entries are applied. */
@@ -281,10 +284,17 @@ export class LogNode {
     if (known === undefined || term >= known.term || !this.#hasHeartbeat)
       this.#heartbeat = { message, ticks: 0 };
     this.#announcedIndex = Math.max(this.#announcedIndex, index);
-    if (this.isCurrentHeartbeat(term)) this.#restartClaimTimer();
-    else this.#wantsRead = true;
+    if (this.isCurrentHeartbeat(term)) {
+      this.#restartClaimTimer();
+      this.#followers.inherit(context);
+    } else this.#wantsRead = true;
     if (context[0] === HeartbeatKind.appended) return;
-    this.#send({ type: MessageType.heartbeatResp, to, context, reject: this.leader !== to });
+    this.#send({
+      type: MessageType.heartbeatResp,
+      to,
+      context: context.slice(0, 1),
+      reject: this.leader !== to,
+    });
     // A claim would hardly ever win against a busy leader's appends.
     if (this.#needsHigherTerm && this.#hasJoined) this.#send({ type: MessageType.transferLeader, to });
   }
@@ -454,6 +464,8 @@ export class LogNode {
 
   #completeTransfer(): void {
     if (this.#transfer === undefined || this.#call !== undefined) return;
+    // An entry that is not applied yet may remove the successor. A leader whose state machine is stalled cannot wait for it.
+    if (this.#appliedIndex < this.#last.index && !this.#isPaused) return;
     const { to, ticks } = this.#transfer;
     const isDrained = this.#queue.length === 0 && this.#followers.areDrained;
     if (!this.#followers.canLead(to) || (!isDrained && ticks < this.config.electionTicks / 2)) return;
@@ -466,7 +478,7 @@ export class LogNode {
     this.#isLeader = true;
     this.#heartbeat = undefined;
     this.#joinIndexes.clear();
-    this.#followers.reset(this.#others);
+    this.#followers.startTerm();
   }
 
   #stepDown(): void {
@@ -486,7 +498,7 @@ export class LogNode {
 
   /** Every heartbeat during a transfer announces it, because followers act on the latest one. */
   #broadcast(kind: HeartbeatKind): void {
-    const context = Uint8Array.of(this.#transfer ? HeartbeatKind.drain : kind);
+    const context = this.#followers.context(this.#transfer ? HeartbeatKind.drain : kind);
     for (const to of this.#others) this.#send({ type: MessageType.heartbeat, to, context });
   }
 

@@ -1,12 +1,13 @@
 /** Membership on a shared log. The member list only holds the addresses of peers, so no change needs a quorum. */
 
+import type { Backend } from "../../backend/backend.ts";
 import type { ConfChange } from "../../codec/conf-change.ts";
 import { decodeConfChange, encodeConfChange } from "../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { type MemberId, noMember } from "../../lib/ids.ts";
-import { type Cluster, ConfChangeType } from "../../membership/cluster.ts";
+import { type ClusterId, type MemberId, noMember } from "../../lib/ids.ts";
+import { Cluster, ConfChangeType, departureContext, membershipBuckets } from "../../membership/cluster.ts";
 import {
   compareIds,
   fromUtf8,
@@ -27,9 +28,6 @@ export interface JoinPlan {
   readonly entries: readonly Entry[];
 }
 
-/** The context of a removal that no operator requested. The member rejoins if it returns. */
-const silentContext = "silent";
-
 const entryOf = (change: ConfChange): Entry => ({
   ...emptyEntry(),
   type: EntryType.confChange,
@@ -39,9 +37,10 @@ const entryOf = (change: ConfChange): Entry => ({
 const removal = (nodeId: MemberId, context: string, id = 0n): Entry =>
   entryOf({ id, type: ConfChangeType.removeNode, nodeId, context: utf8(context) });
 
-export const silentRemoval = (id: MemberId): Entry => removal(id, silentContext);
+/** Removes a member that has stopped or is silent. A process that still runs with that ID joins again. */
+export const departure = (id: MemberId): Entry => removal(id, departureContext);
 
-export const isSilentRemoval = ({ context }: ConfChange): boolean => fromUtf8(context) === silentContext;
+export const isDeparture = ({ context }: ConfChange): boolean => fromUtf8(context) === departureContext;
 
 /** Takes over the ID of the listed member with one of `peerUrls` or, failing that, with `name`. Otherwise draws an ID. */
 export function planJoin(
@@ -59,6 +58,15 @@ export function planJoin(
   const context = utf8(memberToJson({ id, name, peerUrls, isLearner: false, clientUrls: [] }));
   const join = entryOf({ id: changeId, type, nodeId: id, context });
   return { id, changeId, entries: [...conflicts.map((member) => removal(member.id, "")), join] };
+}
+
+/** Returns the member list that `backend` holds. */
+export function storedMembers(backend: Backend): Cluster {
+  const rows = (bucket: string) =>
+    new Map(backend.meta(bucket, undefined, Number.MAX_SAFE_INTEGER).map(({ key, value }) => [key, value]));
+  const cluster = new Cluster(0n as ClusterId, noMember, 0);
+  cluster.load(rows(membershipBuckets.members), rows(membershipBuckets.removed), new Map(), undefined);
+  return cluster;
 }
 
 /** Applies an entry to `cluster` if it is a valid membership change. Other entries are ignored. */
@@ -102,13 +110,13 @@ export class SharedMembers implements Reconfiguration {
     this.#options = options;
   }
 
-  remove(id: MemberId): Promise<Member[]> {
+  remove(id: MemberId, context = ""): Promise<Member[]> {
     const { proposals, clock, propose } = this.#options;
     return new Promise((resolve, reject) => {
       const done = (error: EtcdError | undefined, members: unknown) =>
         error ? reject(error) : resolve(members as Member[]);
       const registered = proposals.register(clock.monotonicMs(), done);
-      propose({ ...removal(id, "", registered.id), decoded: registered.proposal });
+      propose({ ...removal(id, context, registered.id), decoded: registered.proposal });
     });
   }
 

@@ -9,6 +9,7 @@ import type { Clock, Timer } from "../../lib/clock.ts";
 import { type MemberId, noMember, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
+import { departureContext } from "../../membership/cluster.ts";
 import { formatId } from "../../membership/member.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
@@ -28,7 +29,7 @@ import { problemOf } from "./forwarded-entries.ts";
 import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
 import { SharedLogReader } from "./log-reader.ts";
 import { type LogRead, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
-import { idsAfter, notOnSharedLog, SharedMembers, silentRemoval } from "./members.ts";
+import { departure, idsAfter, notOnSharedLog, SharedMembers } from "./members.ts";
 import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
 import { SnapshotUploader } from "./snapshots.ts";
@@ -89,7 +90,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #nextWarningMs = Number.NEGATIVE_INFINITY;
   /** Whether the current outage of the store has been logged. */
   #hasWarned = false;
-  /** Called on each change of the leader. */
+  /** Called on each change of the leader or the members. */
   readonly #leaderWatchers = new Set<() => void>();
   #tickTimer: Timer | undefined;
   #isScheduled = false;
@@ -195,15 +196,29 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     if (!(await this.#transfer(target, requestTimeoutMs(settings)))) throw errors.timeoutLeaderTransfer();
   }
 
+  async leave(): Promise<void> {
+    const { cluster } = this.#machine;
+    if (!this.#admission.isComplete) return;
+    this.#admission.isLeaving = true;
+    // The proposal is lost if the leader changes, as it does when several members stop at once.
+    while (!this.#isStopped && this.#node.isConnected && !cluster.isRemoved(cluster.localId))
+      await this.reconfiguration.remove(cluster.localId, departureContext).catch(() => {});
+    await this.transferLeadership();
+  }
+
   /** Resolves to whether `target` became the leader in time. */
   #transfer(target: MemberId, timeoutMs: number): Promise<boolean> {
+    const { cluster } = this.#machine;
     return new Promise((resolve) => {
       const end = () => {
         timer.cancel();
         this.#leaderWatchers.delete(check);
         resolve(this.leader === target);
       };
-      const check = () => (this.leader === target || this.#isStopped) && end();
+      // A member that has left gets no heartbeat from its successor.
+      const isFutile = () =>
+        cluster.isRemoved(target) || (cluster.isRemoved(cluster.localId) && !this.isLeader);
+      const check = () => (this.leader === target || this.#isStopped || isFutile()) && end();
       const timer = this.#options.clock.after(timeoutMs, end);
       this.#leaderWatchers.add(check);
       this.#node.transferLeadership(target);
@@ -304,6 +319,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     this.#node.setMembers(this.#machine.cluster.members().map(({ id }) => id));
     this.#peerSet.sync();
     this.#listener.statusChanged();
+    for (const check of this.#leaderWatchers) check();
   }
 
   setBackpressure(isOn: boolean): void {
@@ -471,7 +487,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       node.transferLeadership(successor);
     for (const id of node.silentMembers(Math.ceil(silentMemberMs / settings.tickMs))) {
       logger.warn("removing a member that has not responded for five minutes", { "member-id": formatId(id) });
-      node.propose([silentRemoval(id)]);
+      node.propose([departure(id)]);
     }
   }
 }

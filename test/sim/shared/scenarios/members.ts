@@ -66,6 +66,57 @@ export const members: readonly Scenario[] = [
     },
   },
   {
+    name: "removes a silent member after five minutes although the term and the leader keep changing",
+    options: { settings: { tickMs: 1_000 } },
+    async run(stage, first, second, silent) {
+      const startMs = stage.nowMs;
+      silent.crash("kill");
+      for (const [from, to] of [
+        [first, second],
+        [second, first],
+        [first, second],
+      ] as const) {
+        await stage.run(90_000);
+        await stage.interruptTerm(from);
+        await stage.run(2_000);
+        await stage.client.call(from, "moveLeader", { targetID: to.id! });
+      }
+      assert.deepEqual(await stage.listed(second), ["m1", "m2", "m3"]);
+      await stage.run(startMs + 320_000 - stage.nowMs);
+      assert.deepEqual(await stage.listed(second), ["m1", "m2"]);
+    },
+  },
+  {
+    name: "removes a follower, the leader and the last member from the list as each stops",
+    async run(stage, leader, follower, last) {
+      await stage.client.wait(follower.stop());
+      assert.deepEqual(await stage.listed(last), ["m1", "m3"]);
+      await stage.client.wait(leader.stop());
+      assert.deepEqual(await stage.listed(last), ["m3"]);
+      await stage.client.wait(last.stop());
+      const startMs = stage.nowMs;
+      follower.start();
+      assert.deepEqual(await stage.listed(await stage.serving(follower)), ["m2"]);
+      assert.ok(stage.nowMs - startMs < 500);
+    },
+  },
+  ...[0, 1, 3].map(
+    (gapMs): Scenario => ({
+      name: `lists none of three members that stop at intervals of ${gapMs} ms`,
+      async run(stage, ...members) {
+        const startMs = stage.nowMs;
+        const stops: Promise<void>[] = [];
+        for (const member of members) {
+          stops.push(member.stop());
+          await stage.run(gapMs);
+        }
+        await stage.client.wait(Promise.all(stops));
+        assert.ok(stage.nowMs - startMs < 500);
+        assert.deepEqual(await stage.listed(await stage.serving(stage.add())), ["m4"]);
+      },
+    }),
+  ),
+  {
     name: "stops a follower that MemberRemove removes",
     async run(stage, leader, follower) {
       await stage.client.call(follower, "memberRemove", { ID: follower.id! });
