@@ -54,7 +54,7 @@ jobs:
           - suite: package
           - suite: peers
           - suite: postgres
-            apt: postgresql pgbouncer
+            apt: postgresql pgbouncer pgpool2
           - suite: power
             apt: fuse3
           - suite: readme

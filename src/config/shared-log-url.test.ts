@@ -5,6 +5,7 @@ import { parseSharedLogUrl } from "./shared-log-url.ts";
 import { load, loadInvalid, loadInvalidYaml, loadValid } from "./testing/load.ts";
 
 const flag = "--shared-log=postgres://db/etcd";
+const defaultSession = { channelBinding: "disable", connectTimeoutMs: 0, applicationName: "", options: "" };
 
 describe("--shared-log", () => {
   it("defaults to port 5432, the schema etclite and verified TLS", () => {
@@ -18,6 +19,7 @@ describe("--shared-log", () => {
       caFile: "",
       certFile: "",
       keyFile: "",
+      ...defaultSession,
     });
   });
 
@@ -37,6 +39,20 @@ describe("--shared-log", () => {
       caFile: "/c a+.pem",
       certFile: "c",
       keyFile: "k",
+      ...defaultSession,
+    });
+  });
+
+  it("takes the parameters that providers put in their URLs", () => {
+    const query =
+      "channel_binding=require&target_session_attrs=read-write&connect_timeout=10&application_name=a%20b" +
+      "&options=endpoint%3Dep-1&keepalives=1&pgbouncer=true";
+    assert.deepEqual(parseSharedLogUrl(`postgres://db/etcd?${query}`), {
+      ...parseSharedLogUrl("postgres://db/etcd"),
+      channelBinding: "require",
+      connectTimeoutMs: 10_000,
+      applicationName: "a b",
+      options: "endpoint=ep-1",
     });
   });
 
@@ -61,6 +77,9 @@ describe("--shared-log", () => {
       ["postgres://db/etcd?host=/run", /without another host/],
       ["postgres://db/etcd?sslmode=prefer", /prefer lets an attacker .* one of: disable, require/],
       ["postgres://db/etcd?sslmode=verify-ca", /set sslrootcert/],
+      ["postgres://db/etcd?target_session_attrs=standby", /must be one of: any, read-write/],
+      ["postgres://db/etcd?channel_binding=yes", /must be one of: disable, prefer, require/],
+      ["postgres://db/etcd?connect_timeout=5s", /connect_timeout must be/],
       ["postgres://db/etcd?sslcert=c", /must be given together/],
       ["postgres://db/etcd?sslmode=disable&sslrootcert=c", /cannot be combined with sslmode=disable/],
     ];

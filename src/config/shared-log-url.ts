@@ -1,7 +1,12 @@
 /** Parses `--shared-log`. The syntax is a subset of libpq's connection URIs, plus the parameter `schema`. */
 
 const sslModes = ["disable", "require", "verify-ca", "verify-full"] as const;
-const parameterNames = ["schema", "host", "sslmode", "sslrootcert", "sslcert", "sslkey"];
+const parameterNames = [
+  ...["schema", "host", "sslmode", "sslrootcert", "sslcert", "sslkey", "channel_binding"],
+  ...["target_session_attrs", "connect_timeout", "application_name", "options"],
+];
+/** These tune other drivers, and weaken nothing if they are ignored. */
+const ignoredParameters = /^(?:keepalives(?:_idle|_interval|_count)?|tcp_user_timeout|pgbouncer|supa)$/;
 const syntax = "postgres://[USER[:PASSWORD]@]HOST[:PORT][,HOST[:PORT]...]/DATABASE[?schema=NAME]";
 const defaultPort = 5432;
 
@@ -26,6 +31,13 @@ export interface PostgresUrl {
   readonly caFile: string;
   readonly certFile: string;
   readonly keyFile: string;
+  /** Whether SCRAM authentication also proves that the TLS connection ends at the server. */
+  readonly channelBinding: "disable" | "prefer" | "require";
+  /** 0 selects the default. */
+  readonly connectTimeoutMs: number;
+  readonly applicationName: string;
+  /** Command-line options for the server's session, such as `-c search_path=a`. */
+  readonly options: string;
 }
 
 /** @throws Error if the URL is invalid. The message quotes nothing that could be part of a password. */
@@ -53,6 +65,7 @@ export function parseSharedLogUrl(text: string): PostgresUrl {
     database: decode(path, "the database"),
     schema,
     ...parseTls(parameters),
+    ...parseSession(parameters),
   };
 }
 
@@ -82,6 +95,7 @@ function parseParameters(query: string): Map<string, string> {
     if (name === "password") {
       throw new Error("the password belongs before the host, or in --shared-log-password-file");
     }
+    if (ignoredParameters.test(name)) continue;
     if (!parameterNames.includes(name)) {
       const quoted = /^[a-z_]+=/.test(pair) ? ` "${name}"` : "";
       throw new Error(`unknown parameter${quoted} (supported: ${parameterNames.join(", ")})`);
@@ -110,6 +124,26 @@ function parseHosts(list: string, socketDir: string | undefined): PostgresHost[]
     if (port < 1 || port > 65_535) throw new Error(`the port of ${what} must be between 1 and 65535`);
     return { host, port };
   });
+}
+
+/** The first choice is the default. */
+function choice<const T>(parameters: ReadonlyMap<string, string>, name: string, choices: readonly T[]): T {
+  const found = choices.find((known) => known === (parameters.get(name) ?? choices[0]));
+  if (found === undefined) throw new Error(`${name} must be one of: ${choices.join(", ")}`);
+  return found;
+}
+
+function parseSession(parameters: ReadonlyMap<string, string>) {
+  // Each of these admits the primary, which is the server that a member selects.
+  choice(parameters, "target_session_attrs", ["any", "read-write", "primary", "prefer-standby"]);
+  const seconds = parameters.get("connect_timeout") ?? "0";
+  if (!/^\d{1,5}$/.test(seconds)) throw new Error("connect_timeout must be 0 to 99999 seconds");
+  return {
+    channelBinding: choice(parameters, "channel_binding", ["disable", "prefer", "require"]),
+    connectTimeoutMs: 1000 * Number(seconds),
+    applicationName: parameters.get("application_name") ?? "",
+    options: parameters.get("options") ?? "",
+  };
 }
 
 function parseTls(

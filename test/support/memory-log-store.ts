@@ -82,6 +82,7 @@ const readRecordsMax = 1000;
 
 export class MemoryLogStore implements LogStore {
   readonly displayName = "the test database";
+  readonly receivedBytes = 0;
   readonly #session: Session;
   readonly #omitted: string | undefined;
   #queue: Promise<unknown> = Promise.resolve();

@@ -1,5 +1,6 @@
 /** A fault-injecting TCP proxy in front of a PostgreSQL server. */
 import { connect, createServer, type Socket } from "node:net";
+import { setTimeout } from "node:timers/promises";
 import { freePort } from "./ports.ts";
 
 /**
@@ -11,6 +12,44 @@ export type LinkFault = "hold" | "holdCommit" | "loseResponse";
 
 const syncMessage = Buffer.from([0x53, 0, 0, 0, 4]);
 
+/** The properties of a link in each direction, and its traffic. */
+export class LinkShape {
+  delayMs = 0;
+  bytesPerSecond = Number.POSITIVE_INFINITY;
+  /** Both directions together. */
+  bytes = 0;
+  connections = 0;
+}
+
+const packetBytes = 16 * 1024;
+
+/** Calls `deliver` with each packet from `socket`, and `onClose` after the last, as late as `shape` requires. */
+function carry(
+  socket: Socket,
+  shape: LinkShape,
+  deliver: (chunk: Buffer) => void,
+  onClose: () => void,
+): void {
+  let idleAtMs = 0;
+  let queue: Promise<unknown> = Promise.resolve();
+  const later = (bytes: number, action: () => void) => {
+    idleAtMs = Math.max(idleAtMs, performance.now()) + (1000 * bytes) / shape.bytesPerSecond;
+    const dueMs = idleAtMs + shape.delayMs;
+    queue = queue
+      .then(() => (dueMs > performance.now() ? setTimeout(dueMs - performance.now()) : undefined))
+      .then(action);
+  };
+  socket.on("data", (chunk: Buffer) => {
+    shape.bytes += chunk.length;
+    const step = Number.isFinite(shape.bytesPerSecond) ? packetBytes : chunk.length;
+    for (let at = 0; at < chunk.length; at += step) {
+      const packet = chunk.subarray(at, at + step);
+      later(packet.length, () => deliver(packet));
+    }
+  });
+  socket.on("error", () => {}).on("close", () => later(0, onClose));
+}
+
 class Relay {
   fault: LinkFault | undefined;
   readonly serverClosed: Promise<unknown>;
@@ -18,19 +57,23 @@ class Relay {
   readonly #server: Socket;
   #held: Buffer[] = [];
 
-  constructor(client: Socket, serverPort: number, fault: LinkFault | undefined) {
+  constructor(client: Socket, serverPort: number, fault: LinkFault | undefined, shape: LinkShape) {
     const server = connect(serverPort, "127.0.0.1").setNoDelay(true);
     this.#client = client.setNoDelay(true);
     this.#server = server;
     this.fault = fault;
     this.serverClosed = new Promise((resolve) => server.once("close", resolve));
-    client.on("data", (chunk: Buffer) => this.#request(chunk));
-    server.on("data", (chunk: Buffer) => {
+    const respond = (chunk: Buffer) => {
       if (this.fault === "loseResponse") this.destroy();
       else if (client.writable) client.write(chunk);
-    });
-    client.on("error", () => {}).on("close", () => this.fault === undefined && server.end());
-    server.on("error", () => {}).on("close", () => client.end());
+    };
+    carry(
+      client,
+      shape,
+      (chunk) => this.#request(chunk),
+      () => this.fault === undefined && server.end(),
+    );
+    carry(server, shape, respond, () => client.end());
   }
 
   #request(chunk: Buffer): void {
@@ -61,6 +104,7 @@ class Relay {
 
 export class PostgresLink {
   readonly port: number;
+  readonly shape = new LinkShape();
   readonly #relays = new Set<Relay>();
   readonly #listener = createServer();
   #isCut = false;
@@ -68,7 +112,8 @@ export class PostgresLink {
   private constructor(port: number, serverPort: number) {
     this.port = port;
     this.#listener.on("connection", (client) => {
-      const relay = new Relay(client, serverPort, this.#isCut ? "hold" : undefined);
+      const relay = new Relay(client, serverPort, this.#isCut ? "hold" : undefined, this.shape);
+      this.shape.connections++;
       this.#relays.add(relay);
       void relay.serverClosed.then(() => this.#relays.delete(relay));
     });

@@ -1,4 +1,4 @@
-/** Runs temporary PostgreSQL servers, standbys and PgBouncer on Linux. */
+/** Runs temporary PostgreSQL servers, standbys, PgBouncer and Pgpool-II on Linux. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import {
   appendFileSync,
@@ -424,4 +424,40 @@ export async function startPgBouncer(server: PostgresServer): Promise<PgBouncer>
   const daemon = new Daemon(dir, binary, "pgbouncer.ini");
   await daemon.ready(() => queryOnce(connectTo(port, owner, owner), "SELECT"));
   return { port, kill: () => daemon.kill() };
+}
+
+/**
+ * Starts Pgpool-II, which sends every statement that it takes for a read to `standby`. Returns its port.
+ * @throws Error that names the package to install if Pgpool-II is missing.
+ */
+export async function startPgpool(
+  primary: PostgresServer,
+  standby: PostgresServer,
+): Promise<{ port: number }> {
+  const binary = findBinary("pgpool", "/usr/sbin");
+  if (binary === undefined) throw new Error("pgpool was not found: install the package pgpool2");
+  const dir = newDir();
+  const port = await freePort();
+  const settings = {
+    backend_clustering_mode: "streaming_replication",
+    listen_addresses: "127.0.0.1",
+    port,
+    pcp_port: await freePort(),
+    ...Object.fromEntries(["socket_dir", "pcp_socket_dir", "logdir"].map((name) => [name, dir])),
+    pid_file_name: join(dir, "pid"),
+    pool_passwd: "",
+    num_init_children: 8,
+    sr_check_user: "postgres",
+    // With a list, Pgpool-II takes all other functions for reads, even volatile ones.
+    write_function_list: "nextval,setval",
+    failover_on_backend_shutdown: "on",
+    ...{ backend_hostname0: "127.0.0.1", backend_port0: primary.port, backend_weight0: 0 },
+    ...{ backend_hostname1: "127.0.0.1", backend_port1: standby.port, backend_weight1: 1 },
+  };
+  const lines = Object.entries(settings).map(([name, value]) => `${name} = '${value}'\n`);
+  writePrivate(join(dir, "pgpool.conf"), lines.join(""));
+  writePrivate(join(dir, "pcp.conf"), "");
+  const daemon = new Daemon(dir, binary, "-n", "-f", join(dir, "pgpool.conf"), "-F", join(dir, "pcp.conf"));
+  await daemon.ready(() => queryOnce(connectTo(port, owner, owner), "SELECT"));
+  return { port };
 }

@@ -51,12 +51,14 @@ export interface LogSummary {
 
 /**
  * One connection to the store. Calls may overlap; the store then runs their statements one at a time, in order. Every method
- * settles within a bounded time per statement, and rejects with LogStoreError. After a rejection the outcome of a write is
+ * fails once the store has been silent for a bounded time, and rejects with LogStoreError. After a rejection the outcome of a write is
  * unknown: it may even take effect later. The next call reconnects.
  */
 export interface LogStore {
   /** Identifies the store in messages. Contains no password. */
   readonly displayName: string;
+  /** Grows while a response arrives. */
+  readonly receivedBytes: number;
 
   /**
    * Resolves to undefined if no log exists. Changes nothing.
@@ -97,6 +99,12 @@ export interface LogStore {
   /** Closes the connection and rejects pending and later calls. Never rejects. */
   close(): Promise<void>;
 }
+
+/**
+ * How many times the usual silence is tolerated after a request of this size. Socket buffers hide the progress of an upload,
+ * and a link of 1 Mbit/s carries 128 KiB in the default election timeout.
+ */
+export const silenceFactor = (requestBytes: number): number => 1 + Math.floor(requestBytes / (128 * 1024));
 
 /** Reads for a caller that has all entries up to `after`, which may be 0. */
 export const readAfter = (store: LogStore, after: RaftIndex, bytesMax: number): Promise<LogRead> =>

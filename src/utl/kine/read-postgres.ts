@@ -23,7 +23,7 @@ export function postgresSource(endpoint: string, passwordFile: string, logger: L
   const { url, searchPath } = parseEndpoint(endpoint);
   const location = `postgres://${url.hosts.map(formatPostgresHost).join(",")}/${url.database}`;
   return async (use) => {
-    const connection = new PrimaryConnection({ url, passwordFile, timeoutMs, logger });
+    const connection = new PrimaryConnection({ url, passwordFile, timeoutMs, logger, onlyReads: true });
     try {
       return await connection.transaction(
         "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY",

@@ -264,5 +264,6 @@ async function postgresErrors(world: World, postgres: PostgresServer, url: strin
   const password = `--password-file=${postgres.passwordFile}`;
   assert.match(await importFrom(url, password), /has no table named kine/);
   assert.ok(!existsSync(to));
+  await postgres.sql("ALTER ROLE etclite SET default_transaction_read_only = on");
   assert.match(await importFrom(`${url}&search_path=other`, password), /imported kine database/);
 }

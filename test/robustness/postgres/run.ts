@@ -17,7 +17,12 @@ import { migrationByBackup } from "./migration/backups.ts";
 import { migrationBySnapshot } from "./migration/snapshots.ts";
 import { operations } from "./operations.ts";
 import type { Part } from "./part.ts";
-import { contractOverTls, contractThroughPgBouncer, plainContract } from "./store-contract.ts";
+import {
+  contractOverTls,
+  contractThroughPgBouncer,
+  contractThroughPgpool,
+  plainContract,
+} from "./store-contract.ts";
 import { storeErrors } from "./store-errors.ts";
 import { storeFailovers, storeRaces, storeWithStandby } from "./store-failures.ts";
 
@@ -27,6 +32,7 @@ const parts: Readonly<Record<string, Part>> = {
   "store/contract": plainContract,
   "store/tls": contractOverTls,
   "store/pgbouncer": contractThroughPgBouncer,
+  "store/pgpool": contractThroughPgpool,
   "store/errors": storeErrors,
   "store/races": storeRaces,
   "store/standby": storeWithStandby,

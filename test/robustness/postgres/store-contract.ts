@@ -1,7 +1,15 @@
 /** The contract of `LogStore` on each kind of connection. */
-import { logStoreContract } from "../../support/log-store-contract.ts";
-import { PostgresServer, postgresUrl, startPgBouncer } from "../../support/postgres.ts";
-import type { Report } from "../../support/report.ts";
+import assert from "node:assert/strict";
+import {
+  appendTo,
+  createTestLog,
+  isTransient,
+  logStoreContract,
+  testRecord,
+} from "../../support/log-store-contract.ts";
+import { PostgresServer, postgresUrl, startPgBouncer, startPgpool } from "../../support/postgres.ts";
+import { PostgresLink } from "../../support/postgres-link.ts";
+import { eventually, type Report } from "../../support/report.ts";
 import type { Part } from "./part.ts";
 import { newSchema, openStore } from "./stores.ts";
 
@@ -31,4 +39,25 @@ export const contractThroughPgBouncer: Part = async ({ report }) => {
   const server = await PostgresServer.start();
   const bouncer = await startPgBouncer(server);
   await runContract(report, (schema) => postgresUrl([bouncer], { schema }), server.passwordFile);
+};
+
+export const contractThroughPgpool: Part = async ({ report }) => {
+  const primary = await PostgresServer.start();
+  const pgpool = await startPgpool(primary, await primary.addStandby({ synchronous: false }));
+  await runContract(report, (schema) => postgresUrl([pgpool], { schema }));
+  await report.check(
+    "terminating a stuck transaction does not make Pgpool-II detach the primary",
+    async () => {
+      const link = await PostgresLink.open(pgpool);
+      const open = (server: { port: number }) => openStore(postgresUrl([server]), { timeoutMs: 1_500 });
+      const [stuck, successor] = [await open(link), await open(pgpool)];
+      await createTestLog(stuck);
+      link.inject("holdCommit");
+      await assert.rejects(appendTo(stuck, testRecord(14)), isTransient);
+      await eventually("a claim succeeds", () =>
+        appendTo(successor, testRecord(14, 14, 2)).catch(() => false),
+      );
+      link.close();
+    },
+  );
 };

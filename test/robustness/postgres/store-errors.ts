@@ -18,6 +18,7 @@ import {
 } from "../../support/log-store-contract.ts";
 import { freePort } from "../../support/ports.ts";
 import { owner, ownerPassword, PostgresServer, postgresUrl, startPgBouncer } from "../../support/postgres.ts";
+import { PostgresLink } from "../../support/postgres-link.ts";
 import type { Report } from "../../support/report.ts";
 import type { Part } from "./part.ts";
 import { newSchema, openStore } from "./stores.ts";
@@ -132,6 +133,44 @@ async function checkTls(report: Report, server: PostgresServer, write: WriteFile
   });
 }
 
+async function checkParameters(report: Report, server: PostgresServer): Promise<void> {
+  const { passwordFile } = server;
+  await report.check("a provider's parameters reach the server", async () => {
+    const url = server.url({
+      schema: newSchema(),
+      channel_binding: "require",
+      target_session_attrs: "read-write",
+      application_name: "mine",
+    });
+    await withStore(`${url}&options=-c%20lock_timeout%3D1`, passwordFile, async (store) => {
+      await createTestLog(store);
+      assert.equal(
+        (await server.sql("SELECT FROM pg_stat_activity WHERE application_name = 'mine'")).length,
+        1,
+      );
+      const holder = await server.connect();
+      await holder.query(`BEGIN; LOCK ${new URL(url).searchParams.get("schema")}.log`);
+      await assert.rejects(readFrom(store, 1), /lock timeout/).finally(() => holder.end());
+    });
+  });
+  await report.check("channel_binding=require rejects every other way to log in", async () => {
+    await server.sql(`CREATE ROLE plain LOGIN PASSWORD '${ownerPassword}' IN ROLE ${owner}`);
+    const url = server.url({ schema: newSchema(), channel_binding: "require" });
+    for (const user of ["plain", "postgres"]) await refused(asUser(url, user), passwordFile, /SHA-256-PLUS/);
+    const unencrypted = postgresUrl([await startPgBouncer(server)], { channel_binding: "require" });
+    await refused(unencrypted, passwordFile, /SHA-256-PLUS/);
+    await works(asUser(url.replace("=require", "=prefer"), "plain"), passwordFile);
+  });
+  await report.check("connect_timeout limits the wait for a host", async () => {
+    const link = await PostgresLink.open(server);
+    link.cut();
+    const inspecting = withStore(postgresUrl([link], { connect_timeout: "1" }), "", (store) =>
+      store.inspect(),
+    );
+    await assert.rejects(inspecting, /no response within 1000 ms/).finally(() => link.close());
+  });
+}
+
 async function checkSchemas(report: Report, server: PostgresServer): Promise<void> {
   const catalog = () =>
     server.sql("SELECT (SELECT count(*) FROM pg_class) a, (SELECT count(*) FROM pg_namespace) b");
@@ -237,11 +276,15 @@ export const storeErrors: Part = async ({ report, dir }) => {
     writeFileSync(join(dir, name), text);
     return join(dir, name);
   };
-  const secure = await PostgresServer.start({ tls: true, hba: ["hostssl all certified all cert"] });
+  const secure = await PostgresServer.start({
+    tls: true,
+    hba: ["hostssl all certified all cert", "hostssl all plain all password"],
+  });
   await checkLogins(report, secure, write);
   await checkTls(report, secure, write);
   const plain = await PostgresServer.start();
   await checkSchemas(report, plain);
   await checkKeys(report, plain);
+  await checkParameters(report, secure);
   await report.check("a server that is not PostgreSQL", checkOtherProtocol);
 };

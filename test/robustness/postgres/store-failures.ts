@@ -143,6 +143,13 @@ const races: Checks = {
     assert.deepEqual(await reading, [14]);
   },
 
+  async "a warning that is not about replication voids no result"(scene) {
+    await scene.primary.sql(`SET search_path = ${scene.schema};
+      CREATE FUNCTION warn() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE WARNING ''audited''; RETURN NEW; END';
+      CREATE TRIGGER warn BEFORE INSERT ON log FOR EACH ROW EXECUTE FUNCTION warn()`);
+    assert.equal(await appendTo(await scene.open(), testRecord(14)), true);
+  },
+
   async "a failed upload's parts are deleted before the next upload"(scene) {
     const store = await scene.open();
     await assert.rejects(store.putSnapshot(testSnapshot(positionAt(6), [testBytes(1), () => assert.fail()])));
@@ -242,6 +249,18 @@ const lostConnections: Checks = {
     // Here the store learns of the loss only after it has sent its statement.
     link.inject("loseResponse");
     assert.deepEqual(await firstIndexes(store, 14), [14]);
+  },
+
+  async "a slow link fails no call while data moves"(scene) {
+    const link = await scene.link();
+    // Logging in takes two round trips and the first call a third.
+    link.shape.delayMs = 450;
+    const store = await scene.open([link], shortTimeoutMs);
+    await readFrom(store, 1);
+    Object.assign(link.shape, { delayMs: 0, bytesPerSecond: 200_000 });
+    const record = testRecord(14, 14, 1, testBytes(600_000));
+    assert.equal(await appendTo(store, record), true);
+    assert.deepEqual((await readFrom(store, 14)).records, [record]);
   },
 
   async "a host that does not respond costs one call"(scene) {

@@ -54,6 +54,10 @@ export class PostgresLogStore implements LogStore {
     this.#snapshots = snapshotStatements(this.#schema);
   }
 
+  get receivedBytes(): number {
+    return this.#connection.receivedBytes;
+  }
+
   async inspect(): Promise<LogSummary | undefined> {
     const query = this.#connection.bulkQuery;
     if ((await this.#checkSchema(query)) !== "log") return undefined;

@@ -1,21 +1,23 @@
-/** A connection to whichever of the URL's hosts is the primary. It runs one statement at a time, each with a time limit. */
+/** A connection to whichever of the URL's hosts is the primary. It runs one statement at a time, and limits the silence during each. */
 
 import { userInfo } from "node:os";
 import { formatPostgresHost, type PostgresHost, type PostgresUrl } from "../../../config/shared-log-url.ts";
 import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { lookupHost } from "../../../runtime/lookup-host.ts";
-import { LogStoreError } from "../log-store.ts";
+import { LogStoreError, silenceFactor } from "../log-store.ts";
 import { dial, type Endpoint, readSettingFile } from "./dial.ts";
 import { classify, isDisconnect, permanent, transient } from "./failures.ts";
 import { type Login, type Result, Session } from "./session.ts";
-import { isReadOnly, terminateStuck } from "./statements.ts";
+import { commentFor, describeServer, findStuck, terminate } from "./statements.ts";
 
 export interface ConnectionOptions {
   readonly url: PostgresUrl;
   readonly passwordFile: string;
   readonly timeoutMs: number;
   readonly logger: Logger;
+  /** Admits a read-only primary, and also a standby if the URL has no other host. */
+  readonly onlyReads?: boolean;
 }
 
 export interface Outcome<Row> extends Result<Row> {
@@ -34,6 +36,7 @@ const pendingMax = 1_024;
 
 export class PrimaryConnection {
   readonly displayName: string;
+  receivedBytes = 0;
   readonly #options: ConnectionOptions;
   /** The first is the current host. `failures` selects which of a host's addresses is tried first. */
   readonly #hosts: (PostgresHost & { failures: number })[];
@@ -41,6 +44,9 @@ export class PrimaryConnection {
   #hasFailed = false;
   #isClosed = false;
   #running: AbortController | undefined;
+  /** Aborts the running statement. */
+  #silence: { readonly limitMs: number; readonly timer: IoAwareTimer } | undefined;
+  #lastWarning = "";
   #queue: Promise<unknown> = Promise.resolve();
   #pending = 0;
 
@@ -100,22 +106,25 @@ export class PrimaryConnection {
     const running = new AbortController();
     this.#running = running;
     const { signal } = running;
-    const { timeoutMs } = this.#options;
-    const limitMs = mode === "quick" ? timeoutMs : timeoutMs * bulkTimeoutFactor;
-    const timer = this.#abortAfter(limitMs, running);
+    const bytes = values?.find((value) => value instanceof Uint8Array)?.length ?? 0;
+    const limitMs =
+      this.#options.timeoutMs * (mode === "quick" ? 1 : bulkTimeoutFactor) * silenceFactor(bytes);
+    const send = (session: Session) => {
+      this.#limitSilence(limitMs);
+      return abortable(session.query<Row>(text, values), signal);
+    };
     try {
       let wasRepeated = false;
       if (this.#session?.isOpen || mode === "transaction") {
         try {
-          return { ...(await abortable(this.#session!.query<Row>(text, values), signal)), wasRepeated };
+          return { ...(await send(this.#session!)), wasRepeated };
         } catch (cause) {
           // The connection may have been lost while it was idle.
           if (mode === "transaction" || !isDisconnect(cause)) throw cause;
           wasRepeated = true;
         }
       }
-      const session = await this.#connect(running);
-      return { ...(await abortable(session.query<Row>(text, values), signal)), wasRepeated };
+      return { ...(await send(await this.#connect(signal))), wasRepeated };
     } catch (cause) {
       if (this.#session !== undefined) {
         this.#hosts[0]!.failures++;
@@ -125,13 +134,18 @@ export class PrimaryConnection {
       this.#hasFailed = true;
       throw this.error(cause);
     } finally {
-      timer.cancel();
+      this.#silence?.timer.cancel();
+      this.#silence = undefined;
       this.#running = undefined;
     }
   }
 
-  #abortAfter(limitMs: number, running: AbortController): IoAwareTimer {
-    return new IoAwareTimer(limitMs, () => running.abort(transient(`no response within ${limitMs} ms`)));
+  /** Starts the timer again. By default, the limit stays the same. */
+  #limitSilence(limitMs = this.#silence?.limitMs): void {
+    if (limitMs === undefined) return;
+    this.#silence?.timer.cancel();
+    const abort = () => this.#running?.abort(transient(`no response within ${limitMs} ms`));
+    this.#silence = { limitMs, timer: new IoAwareTimer(limitMs, abort) };
   }
 
   #disconnect(): void {
@@ -144,30 +158,26 @@ export class PrimaryConnection {
   }
 
   /** Tries each host once. The error is permanent only if it is for every host. */
-  async #connect(running: AbortController): Promise<Session> {
+  async #connect(signal: AbortSignal): Promise<Session> {
+    const { url, timeoutMs } = this.#options;
     this.#disconnect();
-    const { signal } = running;
-    const timer = this.#abortAfter(this.#options.timeoutMs, running);
-    try {
-      const login = await abortable(this.#readLogin(), signal);
-      const problems: string[] = [];
-      let isPermanent = true;
-      while (problems.length < this.#hosts.length && !signal.aborted) {
-        const name = formatPostgresHost(this.#hosts[0]!);
-        try {
-          return await this.#connectToHost(login, signal);
-        } catch (cause) {
-          const error = classify(signal.aborted ? signal.reason : cause);
-          problems.push(`cannot connect to ${name}: ${error.message}`);
-          isPermanent &&= error.isPermanent;
-          this.#nextHost();
-        }
+    this.#limitSilence(url.connectTimeoutMs || timeoutMs);
+    const login = await abortable(this.#readLogin(), signal);
+    const problems: string[] = [];
+    let isPermanent = true;
+    while (problems.length < this.#hosts.length && !signal.aborted) {
+      const name = formatPostgresHost(this.#hosts[0]!);
+      try {
+        return await this.#connectToHost(login, signal);
+      } catch (cause) {
+        const error = classify(signal.aborted ? signal.reason : cause);
+        problems.push(`cannot connect to ${name}: ${error.message}`);
+        isPermanent &&= error.isPermanent;
+        this.#nextHost();
       }
-      if (problems.length === 0) signal.throwIfAborted();
-      throw new LogStoreError(problems.join("; "), { isPermanent: isPermanent && !signal.aborted });
-    } finally {
-      timer.cancel();
     }
+    if (problems.length === 0) signal.throwIfAborted();
+    throw new LogStoreError(problems.join("; "), { isPermanent: isPermanent && !signal.aborted });
   }
 
   async #readLogin(): Promise<Login> {
@@ -175,8 +185,14 @@ export class PrimaryConnection {
     const text = passwordFile && (await readSettingFile("--shared-log-password-file", passwordFile));
     // Strip the trailing newline that editors and `echo` add.
     const password = text.replace(/\r?\n$/, "") || url.password;
-    const applicationName = `etclite:${url.schema}`;
-    return { user: url.user || systemUser(), password, database: url.database, applicationName };
+    const applicationName = url.applicationName || `etclite:${url.schema}`;
+    return {
+      ...url,
+      user: url.user || systemUser(),
+      password,
+      applicationName,
+      comment: commentFor(url.schema),
+    };
   }
 
   /** Tries each address of the current host, since one name may stand for the primary and its standbys. */
@@ -205,26 +221,50 @@ export class PrimaryConnection {
       dialing.then((late) => late.destroy(), ignore);
       throw cause;
     });
-    const session = new Session(socket, login);
+    const session = new Session(socket, login, (message) => this.#warn(message));
     this.#session = session;
-    await abortable(session.logIn(), signal);
-    const { rows } = await abortable(session.query<{ read_only: boolean }>(isReadOnly), signal);
-    if (rows[0]!.read_only) throw transient("the server is a standby or read-only");
+    this.#limitSilence();
+    const loggingIn = session.logIn();
+    socket.on("data", ({ length }) => {
+      this.receivedBytes += length;
+      this.#limitSilence();
+    });
+    await abortable(loggingIn, signal);
+    await abortable(this.#checkRole(session), signal);
     if (this.#hasFailed) await abortable(this.#terminateStuck(session, login), signal);
     this.#hasFailed = false;
     return session;
+  }
+
+  async #checkRole(session: Session): Promise<void> {
+    const { rows } = await session.query<{ is_standby: boolean; is_read_only: boolean }>(describeServer);
+    const { onlyReads } = this.#options;
+    if (rows[0]!.is_standby) {
+      if (!onlyReads || this.#hosts.length > 1) throw transient("the server is a standby");
+      this.#warn("the server is a standby, and may lack the latest writes");
+    } else if (rows[0]!.is_read_only && !onlyReads) {
+      throw transient("the database is read-only; check its free space and default_transaction_read_only");
+    }
+  }
+
+  /** A server may repeat a warning, with other numbers, for each statement. */
+  #warn(warning: string): void {
+    const kind = warning.replace(/\d+/g, "");
+    if (kind !== this.#lastWarning) this.#options.logger.warn("warning from PostgreSQL", { warning });
+    this.#lastWarning = kind;
   }
 
   /**
    * Ends the transactions of this cluster that no client waits for any more. PostgreSQL does not notice a closed connection
    * while it waits for a lock or a standby, or a dead link at all, so they would hold their locks and connection slots.
    */
-  async #terminateStuck(session: Session, { applicationName }: Login): Promise<void> {
+  async #terminateStuck(session: Session, { comment }: Login): Promise<void> {
     const { timeoutMs, logger } = this.#options;
     const fields = { "shared-log": this.displayName };
     try {
       // The statement that has just timed out reached the server after its timer started, so it is younger than the limit.
-      const { count } = await session.query(terminateStuck, [applicationName, timeoutMs / 2]);
+      const { rows, count } = await session.query<{ pid: number }>(findStuck, [comment, timeoutMs / 2]);
+      for (const { pid } of rows) await session.query(terminate(pid));
       if (count > 0) logger.info("terminated stuck PostgreSQL transactions", { ...fields, count });
     } catch (cause) {
       if (isDisconnect(cause)) throw cause;

@@ -3,15 +3,18 @@
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import type { TLSSocket } from "node:tls";
 import pg from "pg";
+import type { PostgresUrl } from "../../../config/shared-log-url.ts";
 import { permanent, transient } from "./failures.ts";
 
-export interface Login {
+export interface Login
+  extends Pick<PostgresUrl, "database" | "channelBinding" | "applicationName" | "options"> {
   readonly user: string;
   /** Empty if there is none. */
   readonly password: string;
-  readonly database: string;
-  readonly applicationName: string;
+  /** Precedes each statement. */
+  readonly comment: string;
 }
 
 export interface Result<Row> {
@@ -24,19 +27,25 @@ export interface Result<Row> {
 export class Session {
   readonly #socket: Socket;
   readonly #client: pg.Client;
+  readonly #comment: string;
   #isOpen = true;
-  #warning: string | undefined;
+  /** Set once a commit has stopped waiting for the synchronous standby. */
+  #unreplicated: string | undefined;
 
-  /** Takes ownership of `socket`. */
-  constructor(socket: Socket, { user, password, database, applicationName }: Login) {
+  /** Takes ownership of `socket`. `onWarning` receives the warnings that do not affect a result. */
+  constructor(socket: Socket, login: Login, onWarning: (message: string) => void) {
+    const { user, password, database, applicationName, options, channelBinding } = login;
     this.#socket = socket;
+    this.#comment = login.comment;
     this.#client = new pg.Client({
       stream: () => new DriverStream(socket) as unknown as Duplex,
       // Without these two, pg would follow PGSSLMODE and PGSSLNEGOTIATION and start a second handshake.
       ssl: false,
       sslnegotiation: "postgres",
+      enableChannelBinding: channelBinding !== "disable" && "getPeerCertificate" in socket,
       user,
       database,
+      options,
       application_name: applicationName,
       // A function keeps pg from consulting PGPASSWORD and ~/.pgpass.
       password: () => {
@@ -45,10 +54,28 @@ export class Session {
       },
     });
     this.#client.on("error", () => this.destroy());
-    this.#client.on("notice", ({ code, message }) => {
-      // The severity is translated to the server's language. Class 00 has the messages below WARNING.
-      if (!code?.startsWith("00")) this.#warning = message ?? "";
+    this.#client.on("notice", ({ code, routine, message = "" }) => {
+      // The text and the severity are translated to the server's language. Class 00 has the messages below WARNING.
+      if (routine === "SyncRepWaitForLSN") this.#unreplicated = message;
+      else if (!code?.startsWith("00")) onWarning(message);
     });
+    if (channelBinding === "require") this.#requireChannelBinding();
+  }
+
+  /** `pg` only prefers it. These listeners precede its own, so that it sends no password by another method. */
+  #requireChannelBinding(): void {
+    const { connection } = this.#client;
+    const problem = "channel_binding=require needs TLS and SCRAM-SHA-256-PLUS, which the server did not use";
+    const reject = () => this.#socket.destroy(permanent(`${problem}; check pg_hba.conf and sslmode`));
+    let isBound = false;
+    connection.on("authenticationCleartextPassword", reject).on("authenticationMD5Password", reject);
+    connection.on("authenticationSASL", ({ mechanisms }: { mechanisms: string[] }) => {
+      if (!mechanisms.includes("SCRAM-SHA-256-PLUS") || !("getPeerCertificate" in this.#socket)) reject();
+    });
+    connection.on("authenticationSASLFinal", () => {
+      isBound = true;
+    });
+    connection.once("readyForQuery", () => isBound || reject());
   }
 
   /** False once the connection is known to be lost. */
@@ -62,21 +89,15 @@ export class Session {
 
   /**
    * Runs one unnamed statement or, without `values`, a script.
-   * @throws LogStoreError if the server sent a warning. That is all it does when a commit stops waiting for the synchronous
-   *   standby, and the statement's result may then be lost in a failover.
+   * @throws LogStoreError if the commit has stopped waiting for the synchronous standby. The server then only sends a
+   *   warning, although the statement's result may be lost in a failover.
    */
   async query<Row>(text: string, values: unknown[] = []): Promise<Result<Row>> {
-    this.#takeWarning();
-    const { rows, rowCount } = await this.#client.query(text, values);
-    const warning = this.#takeWarning();
-    if (warning !== undefined) throw transient(`the result may not be durable: ${warning}`);
+    if (this.#socket.errored) throw this.#socket.errored;
+    const { rows, rowCount } = await this.#client.query(this.#comment + text, values);
+    if (this.#unreplicated !== undefined)
+      throw transient(`the result may not be durable: ${this.#unreplicated}`);
     return { rows, count: rowCount ?? 0 };
-  }
-
-  #takeWarning(): string | undefined {
-    const warning = this.#warning;
-    this.#warning = undefined;
-    return warning;
   }
 
   /** Closes the connection at once, and rejects a pending `logIn` or `query`. */
@@ -145,4 +166,8 @@ class DriverStream extends EventEmitter {
   }
 
   setNoDelay(): void {}
+
+  getPeerCertificate(): unknown {
+    return (this.#socket as TLSSocket).getPeerCertificate();
+  }
 }

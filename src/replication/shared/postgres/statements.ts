@@ -18,14 +18,21 @@ const trimPartsMax = 16;
 /** A row's header, fixed columns and index entry. */
 const rowOverheadBytes = 80;
 
-export const isReadOnly = "SELECT current_setting('transaction_read_only')::boolean AS read_only";
+/** Pgpool-II sends a statement that starts like this to the primary. The rest identifies it to `findStuck`. */
+export const commentFor = (schema: string): string => `/*NO LOAD BALANCE*/ /*etclite:${schema}*/`;
 
-/** $1: application_name, $2: milliseconds. A long transaction that keeps sending statements is not stuck. */
-export const terminateStuck = `
-  SELECT pg_terminate_backend(pid) FROM pg_stat_activity
-  WHERE application_name = $1 AND datname = current_database() AND pg_has_role(usesysid, 'USAGE')
+export const describeServer =
+  "SELECT pg_is_in_recovery() AS is_standby, current_setting('transaction_read_only')::boolean AS is_read_only";
+
+/** $1: the comment, $2: milliseconds. A long transaction that keeps sending statements is not stuck. */
+export const findStuck = `
+  SELECT pid FROM pg_stat_activity
+  WHERE starts_with(query, $1) AND datname = current_database() AND pg_has_role(usesysid, 'USAGE')
     AND pid <> pg_backend_pid() AND xact_start IS NOT NULL
     AND query_start < clock_timestamp() - $2::float8 * interval '1 millisecond'`;
+
+/** Unless the argument is a constant, Pgpool-II takes the end of the backend for a failure of the server. */
+export const terminate = (pid: number): string => `SELECT pg_terminate_backend(${pid})`;
 
 /** $1: schema. Needs no privileges. Returns one row. */
 export const describeSchema = `
