@@ -51,6 +51,11 @@ export interface RequestKind<Request, Result, State = ApplyState> {
    */
   authorize(state: ApplyState, request: Request, caller: Caller | undefined): Steps<void> | undefined;
   /**
+   * Further keys that the caller must be permitted to read. They are checked before the request is proposed, because a new rule
+   * in `authorize` would change the outcome of entries that are already in a log.
+   */
+  keysRead?(request: Request): readonly Uint8Array[];
+  /**
    * Applies the request. `isAwaited` is true on at most one member, and only while the client is waiting. If
    * it is false, work that is needed only for the response may be skipped.
    * @throws EtcdError if the request is rejected; it then has no effect.

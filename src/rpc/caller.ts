@@ -4,6 +4,7 @@
  */
 
 import type { Caller } from "../auth/caller.ts";
+import { checkRange, isAdmin } from "../auth/permission.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { hasReason } from "../errors/etcd-error.ts";
 import type { ErrorReason } from "../errors/reasons.ts";
@@ -176,6 +177,7 @@ interface Proposer extends AuthSource {
     done: ProposalDone<Result>,
     sender?: GrpcCall,
   ): void;
+  linearizable(ready: () => void, failed: Failed): void;
 }
 
 /** Proposes a request on behalf of the caller of `call`. */
@@ -195,8 +197,24 @@ export function proposeFor<Request, Result>(
       (error, result) => (error ? failed(error) : done(undefined, result)),
       call,
     );
-  withCaller(server, call, propose, done);
+  const { state } = server.auth;
+  const proposeIfReadable = (caller: Caller | undefined, failed: Failed) => {
+    const keys = isAdmin(state, caller) ? [] : (request.kind.keysRead?.(request.request) ?? []);
+    if (keys.length === 0) return propose(caller, failed);
+    // This member may lag. If the roles change after the check, apply rejects the caller's auth revision.
+    server.linearizable(() => {
+      try {
+        for (const key of keys) checkRange(state, caller, key, oneKey);
+      } catch (error) {
+        return failed(statusOf(error));
+      }
+      propose(caller, failed);
+    }, failed);
+  };
+  withCaller(server, call, proposeIfReadable, done);
 }
+
+const oneKey = new Uint8Array(0);
 
 /** Promise version of `proposeFor`. */
 export function proposedFor<Request, Result>(

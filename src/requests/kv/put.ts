@@ -20,6 +20,7 @@ export const put: RequestKind<PutRequest, PutResponse> = {
     checkPut(state.auth.state, caller, request);
     return request.lease === noLease ? undefined : authorizeLeaseKeys(state, caller, [request.lease]);
   },
+  keysRead: keysReadByPut,
   apply(state, request, { index, term }, isAwaited) {
     // A member that is over its quota applies the entry like its peers, but returns ErrNoSpace to the client.
     const hasSpace = state.hasSpaceFor(putBytes(request));
@@ -44,6 +45,11 @@ export function putBytes({ key, value }: PutRequest): number {
 /** Whether etcd reads the current version of the key for this put, which it counts as a range. */
 export const readsPrevious = ({ prevKv, ignoreValue, ignoreLease }: PutRequest): boolean =>
   prevKv || ignoreValue || ignoreLease;
+
+/** A put that keeps a part of the current version also reads its key. */
+export function keysReadByPut(request: PutRequest): Uint8Array[] {
+  return request.ignoreValue || request.ignoreLease ? [request.key] : [];
+}
 
 /** Counts a put, and returns the number of MVCC operations that etcd performs for it. */
 export function countPut({ puts, putBytes, ranges }: OperationCounts, request: PutRequest): number {

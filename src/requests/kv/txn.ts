@@ -7,7 +7,7 @@ import { enumName, fieldsText, listText } from "../describe.ts";
 import type { OperationCounts } from "../operation-counts.ts";
 import type { RequestKind } from "../request-kind.ts";
 import { countDeleteRange, deleteRangeText } from "./delete-range.ts";
-import { countPut, putBytes, putText, readsPrevious } from "./put.ts";
+import { countPut, keysReadByPut, putBytes, putText, readsPrevious } from "./put.ts";
 import { rangeText } from "./range.ts";
 
 export const txn: RequestKind<TxnRequest, TxnResponse> = {
@@ -20,6 +20,14 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
   authorize(state, request, caller) {
     checkTxn(state.auth.state, caller, request);
     return authorizeLeaseKeys(state, caller, leasesOfPuts(request));
+  },
+  keysRead(request) {
+    const keys: Uint8Array[] = [];
+    everyOp(request, (op) => {
+      if (op.kind === "put") keys.push(...keysReadByPut(op.put));
+      return true;
+    });
+    return keys;
   },
   apply(state, request, { index, term }, isAwaited) {
     const bytes = txnBytes(request);
