@@ -2,7 +2,7 @@
  * Constructs the authentication dependencies: the `--auth-token` provider, password hashing threads, and
  * token fingerprints for logs.
  */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { type Config, ConfigError } from "../config/config.ts";
@@ -33,6 +33,7 @@ export async function openAuthentication(
     clock: systemClock,
     logger: logger.at("auth"),
     randomU32,
+    digest: config.sharedLog === "" ? undefined : (prefix) => hash("sha256", prefix, "base64url"),
     files: { read: readFile, watch: watchFiles },
     environment: process.env,
   }).catch((cause) => {
@@ -51,7 +52,7 @@ export async function openAuthentication(
     createTokenProvider: makeTokens,
     hasher,
     trustCertificates: config.clientCertAuth,
-    fingerprint: (token) => createHash("sha256").update(token).digest("hex").slice(0, 12),
+    fingerprint: (token) => hash("sha256", token, "hex").slice(0, 12),
     startsEnabled: config.enableAuthorization,
     isPasswordOnly: takesOnlyPasswords(config),
     onEnabled,

@@ -24,6 +24,8 @@ export interface ReplicatedLog {
   readonly commitIndex: RaftIndex;
   /** How long this member has had entries to store without completing a write. */
   readonly stalledMs: number;
+  /** An upper bound of the time since the entries that are being applied were committed. Infinite while it is unknown. */
+  readonly lagMs: number;
   /** Local storage that the log occupies. */
   readonly sizeBytes: number;
   /** Undefined if members cannot be added or removed. */

@@ -1,20 +1,18 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { newWal, startTestServer, testSettings } from "../../test/support/test-server.ts";
+import { newWal, recordingWal, startTestServer, testSettings } from "../../test/support/test-server.ts";
 import type { Generation } from "../backend/backend.ts";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { HistoryBuilder } from "../backend/testing/history-builder.ts";
 import type { RequestOp } from "../codec/kv.ts";
 import { emptyPutRequest } from "../codec/put.ts";
-import type { Entry, HardState } from "../codec/raftpb/entry.ts";
+import type { Entry } from "../codec/raftpb/entry.ts";
 import { errors } from "../errors/table.ts";
 import type { LeaseId, RaftIndex } from "../lib/ids.ts";
 import { settle } from "../lib/testing/fake-clock.ts";
 import { RawNode } from "../raft/raw-node.ts";
 import { requestKinds } from "../requests/all-kinds.ts";
 import { MemoryWal } from "../wal/memory-wal.ts";
-import type { Wal, WalContents } from "../wal/wal.ts";
-import type { RaftServerOptions } from "./raft-server.ts";
 
 /** A WAL whose writes stall while `isHeld` is set. */
 class HeldWal {
@@ -68,27 +66,7 @@ describe("single-member server", () => {
   });
 
   it("resolves caughtUp after a restart only when all acknowledged writes are reapplied", async () => {
-    const entries: Entry[] = [];
-    const last: { metadata: Uint8Array; hardState: HardState | undefined } = {
-      metadata: new Uint8Array(),
-      hardState: undefined,
-    };
-    const wal: Wal = {
-      sizeBytes: 0,
-      save(batch, done) {
-        entries.push(...batch.entries);
-        last.hardState = batch.hardState ?? last.hardState;
-        setImmediate(done);
-      },
-      release() {},
-      close: async () => {},
-    };
-    const openWal: RaftServerOptions["openWal"] = async (metadata) => {
-      if (entries.length === 0) last.metadata = metadata;
-      const { index = 0, term = 0 } = entries.at(-1) ?? {};
-      const heldWal = { ...last, entries: [...entries], lastIndex: index, lastTerm: term };
-      return { wal, contents: { ...heldWal, snapshot: undefined, created: false } as WalContents };
-    };
+    const { openWal, entries, last } = recordingWal();
     const before = await startTestServer({ openWal });
     for (let i = 0; i < 20; i++) await before.put("k", `${i}`);
     // The commit index is persisted only with later entries, so it may lag.

@@ -137,6 +137,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   #isStopping = false;
   #isRemoved = false;
   #lastTickMs = 0;
+  /** The wall-clock time of `start`. Set once this member has applied every entry that is older. */
+  #startedMs: number | undefined;
 
   constructor(options: EtcdServerOptions, createLog: LogFactory<Log>) {
     const { state, settings, clock, logger, metrics, peers } = options;
@@ -233,8 +235,12 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       "cluster-id": formatId(cluster.id),
       "cluster-version": cluster.version ?? "to_be_decided",
     });
+    const startedMs = this.#options.clock.wallMs();
     const published = publish(this.#options, this, this.log.name);
-    void published.then(this.#caughtUp.resolve);
+    void published.then(() => {
+      this.#startedMs = startedMs;
+      this.#caughtUp.resolve();
+    });
     return published;
   }
 
@@ -361,6 +367,12 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     return this.machine.appliedIndex;
   }
 
+  /** @see ReplicatedLog.lagMs */
+  lagMs(): number {
+    const uptimeMs = this.#options.clock.wallMs() - (this.#startedMs ?? Number.NEGATIVE_INFINITY);
+    return Math.min(this.log.lagMs, Math.abs(uptimeMs));
+  }
+
   // Implementation of `LogListener`.
 
   tick(nowMs: number): void {
@@ -376,7 +388,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
 
   statusChanged(): void {
     this.#isLearner = this.cluster.isLearner;
-    this.servesAll = !this.#isLearner && this.hasLeader && !this.auth.isPendingEnable;
+    this.servesAll = !this.#isLearner && this.hasLeader && this.auth.isStarted;
     if (!this.isLeader) this.leases.demote();
     this.#leaderCalls.leaderChanged();
   }
@@ -460,7 +472,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   }
 
   hasSpaceFor(bytes: number): boolean {
-    return this.#quota.hasSpaceFor(bytes);
+    // A replayed entry must not raise an alarm that the cluster has resolved since.
+    return this.#startedMs === undefined || this.#quota.hasSpaceFor(bytes);
   }
 
   raiseNoSpace(then: () => void): void {

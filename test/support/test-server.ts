@@ -6,6 +6,7 @@ import { MemoryBackend } from "../../src/backend/memory/memory-backend.ts";
 import type { PutRequest, PutResponse } from "../../src/codec/kv.ts";
 import type { LeaseGrantRequest } from "../../src/codec/lease.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../src/codec/lease.ts";
+import type { Entry, HardState } from "../../src/codec/raftpb/entry.ts";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { Clock } from "../../src/lib/clock.ts";
 import type { LeaseId, MemberId, RaftIndex, Term } from "../../src/lib/ids.ts";
@@ -27,7 +28,7 @@ import { openState } from "../../src/state/load-state.ts";
 import { MemorySlots } from "../../src/state/snapshot/store-slots.ts";
 import { DiskSpaceMonitor } from "../../src/state/store/disk-space-monitor.ts";
 import { MemoryWal } from "../../src/wal/memory-wal.ts";
-import type { Wal } from "../../src/wal/wal.ts";
+import type { Wal, WalContents } from "../../src/wal/wal.ts";
 
 export interface TestServer {
   readonly server: EtcdServer;
@@ -84,6 +85,32 @@ export function newWal(wal: Wal): RaftServerOptions["openWal"] {
   const empty = { hardState: undefined, snapshot: undefined, entries: [], created: true };
   const contents = { ...empty, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term };
   return async (metadata) => ({ wal, contents: { ...contents, metadata } });
+}
+
+/** A WAL that keeps its entries in memory, so that a second server with `hasWal` replays them. */
+export function recordingWal() {
+  const entries: Entry[] = [];
+  const last: { metadata: Uint8Array; hardState: HardState | undefined } = {
+    metadata: new Uint8Array(),
+    hardState: undefined,
+  };
+  const wal: Wal = {
+    sizeBytes: 0,
+    save(batch, done) {
+      entries.push(...batch.entries);
+      last.hardState = batch.hardState ?? last.hardState;
+      setImmediate(done);
+    },
+    release() {},
+    close: async () => {},
+  };
+  const openWal: RaftServerOptions["openWal"] = async (metadata) => {
+    if (entries.length === 0) last.metadata = metadata;
+    const { index = 0, term = 0 } = entries.at(-1) ?? {};
+    const heldWal = { ...last, entries: [...entries], lastIndex: index, lastTerm: term };
+    return { wal, contents: { ...heldWal, snapshot: undefined, created: false } as WalContents };
+  };
+  return { openWal, entries, last };
 }
 
 export interface TestServerOptions extends Partial<RaftServerOptions> {

@@ -75,6 +75,7 @@ export class MemoryLogMember implements ReplicatedLog, EntrySource {
   readonly name = "memory";
   readonly reconfiguration = undefined;
   readonly stalledMs = 0;
+  readonly lagMs = 0;
   readonly sizeBytes = 0;
   readonly #log: MemoryLog;
   readonly #machine: StateMachine;

@@ -201,6 +201,10 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     return this.#options.node.commitIndex;
   }
 
+  get lagMs(): number {
+    return this.#loop.staleness.lagMs;
+  }
+
   get stalledMs(): number {
     return this.#walStall.stalledMs(this.#options.clock.monotonicMs());
   }

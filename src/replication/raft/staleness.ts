@@ -33,6 +33,11 @@ export class Staleness {
     this.#options = options;
   }
 
+  /** @see ReplicatedLog.lagMs */
+  get lagMs(): number {
+    return Math.abs(this.#options.clock.wallMs() - this.#caughtUpMs);
+  }
+
   /** Whether the entries being applied now may have been committed more than a second ago. */
   isBehind(): boolean {
     const { node, clock } = this.#options;

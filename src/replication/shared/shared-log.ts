@@ -39,8 +39,6 @@ import { StoreMonitor } from "./store-monitor.ts";
 const silentMemberMs = 5 * 60_000;
 /** Minimum interval between two warnings about failing calls. */
 const warnIntervalMs = 5000;
-/** A member that is this many entries behind may be applying old ones. */
-const behindEntries = 10_000;
 
 export interface SharedLogSettings extends Timing {
   /** The log grows by at least this much between two snapshots. */
@@ -84,6 +82,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #status: { readonly leader: MemberId; readonly term: Term; readonly sinceMs: number };
   /** The latest term whose first entry is applied. */
   #appliedTerm = 0 as Term;
+  /** All entries that were committed at this time are applied. Wall-clock time, which continues while the host is suspended. */
+  #caughtUpMs = Number.NEGATIVE_INFINITY;
+  /** When the latest completed call to the store started. */
+  #completedCallMs = 0;
   /** Since when the state machine has applied backpressure. */
   #pausedSinceMs: number | undefined;
   /** A success does not reset this time: on a full disk, reads succeed between the failing appends. */
@@ -145,6 +147,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   get commitIndex(): RaftIndex {
     return this.#node.commitIndex;
+  }
+
+  get lagMs(): number {
+    return Math.abs(this.#options.clock.wallMs() - this.#caughtUpMs);
   }
 
   /** There is no WAL, so this is the time for which the backend has held up new entries. */
@@ -329,8 +335,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 
   isBehind(): boolean {
-    const backlog = this.commitIndex - this.#machine.appliedIndex;
-    return !this.#admission.isComplete || this.leader === noMember || backlog > behindEntries;
+    return this.lagMs > 1000;
   }
 
   // The loop.
@@ -381,15 +386,22 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     if (messages.length > 0) this.#options.peers.send(messages);
     this.#reportStatus();
     this.#machine.apply(entries);
-    if (confirmed) this.#reads.confirm(confirmed.round, confirmed.index);
+    if (!confirmed) return;
+    const callMs = this.#completedCallMs;
+    this.#machine.whenApplied(confirmed.index, () => {
+      this.#caughtUpMs = callMs;
+    });
+    this.#reads.confirm(confirmed.round, confirmed.index);
   }
 
   #start(call: StoreCall): void {
     const { store } = this.#options;
     const node = this.#node;
     const failed = (error: Error) => this.#run(() => this.#callFailed(error));
+    const startMs = this.#options.clock.wallMs();
     const completed = (input: () => void) =>
       this.#run(() => {
+        this.#completedCallMs = startMs;
         if (this.#hasWarned) this.#options.logger.info("the shared log is available again");
         this.#hasWarned = false;
         input();
@@ -479,6 +491,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     const nowMs = clock.monotonicMs();
     node.tick();
     this.#reportStatus();
+    // While the log is idle, the leader's heartbeats show that this member misses nothing.
+    const isIdle = this.#machine.appliedIndex >= this.commitIndex && this.#pausedSinceMs === undefined;
+    if (isIdle && this.leader !== noMember && this.lagMs < electionTimeoutMs(settings))
+      this.#caughtUpMs = clock.wallMs();
     this.#reads.tick(requestTimeoutMs(settings) / settings.tickMs, errors.timeout);
     this.#listener.tick(nowMs);
     this.#snapshots.tick(this.isLeader && this.#appliedTerm === this.term, nowMs);

@@ -1,6 +1,6 @@
 /**
  * Auth.Authenticate: exchanges a user name and password for a token. The password is verified here and never
- * replicated. The entry contains only the user name and the token prefix, so that every member accepts the
+ * replicated. The entry contains only the user name and the token prefix or its digest, so that every member accepts the
  * token.
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
@@ -44,11 +44,13 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
           if (hashOf(server, call, name) !== hash) continue;
         }
         const { revision } = auth.state;
-        const proposal = proposalOf(authenticate, { name, simpleToken: auth.tokens.newPrefix() });
+        const prefix = auth.tokens.newPrefix();
+        const simpleToken = auth.tokens.replicatedPrefix?.(prefix) ?? prefix;
+        const proposal = proposalOf(authenticate, { name, simpleToken });
         const grant = await proposed(server, proposal);
         // After a revision change, the user may have been recreated or the password changed.
         if (grant.authRevision === revision && auth.state.revision === revision) {
-          return { header: responseHeader(server), token: await auth.tokens.issue(grant) };
+          return { header: responseHeader(server), token: await auth.tokens.issue({ ...grant, prefix }) };
         }
         auth.logger.info("revision when password checked became stale; retrying");
       }

@@ -28,7 +28,7 @@ export interface AuthenticationOptions {
 
 /** The server interface that `Authentication` needs. */
 export interface AuthenticationHost extends TokenHost {
-  /** Called when `isPendingEnable` becomes false. */
+  /** Called when `isStarted` becomes true. */
   statusChanged(): void;
 }
 
@@ -57,7 +57,8 @@ export class Authentication {
   readonly #options: AuthenticationOptions;
   readonly #host: AuthenticationHost;
   readonly #clock: Clock;
-  #isReady: boolean;
+  /** False until `enable-authorization` has done its work. Replayed entries may enable and disable authentication before that. */
+  isStarted: boolean;
 
   constructor(dependencies: AuthenticationDependencies, host: AuthenticationHost) {
     const { auth: state, authentication: options, logger } = dependencies;
@@ -69,7 +70,7 @@ export class Authentication {
     this.tokens = options.createTokenProvider(host, state);
     this.#options = options;
     this.#host = host;
-    this.#isReady = !options.startsEnabled || state.enabled;
+    this.isStarted = !options.startsEnabled;
     if (state.enabled) this.onEnabled();
   }
 
@@ -84,7 +85,7 @@ export class Authentication {
 
   /** True while clients must be rejected because authentication is about to be enabled. */
   get isPendingEnable(): boolean {
-    return !this.#isReady;
+    return !this.isStarted && !this.state.enabled;
   }
 
   get isPasswordOnly(): boolean {
@@ -104,8 +105,11 @@ export class Authentication {
   onEnabled(): void {
     this.tokens.enable();
     this.#options.onEnabled?.();
-    if (this.#isReady) return;
-    this.#isReady = true;
+  }
+
+  /** Called when `enable-authorization` has found authentication enabled in the latest state, or has enabled it. */
+  started(): void {
+    this.isStarted = true;
     this.#host.statusChanged();
   }
 

@@ -40,7 +40,7 @@ export async function enableAuthAtStartup(
 ): Promise<void> {
   const { auth } = server;
   await new Promise<void>((resolve, reject) => server.linearizable(resolve, reject));
-  if (auth.enabled) return;
+  if (auth.enabled) return auth.started();
   const root = auth.state.user(rootName);
   if (!root) await addRoot(server, await newPassword(), onPassword);
   else if (root.password.length === 0 && auth.isPasswordOnly) throw new RootWithoutPasswordError();
@@ -49,6 +49,7 @@ export async function enableAuthAtStartup(
     role: rootName,
   });
   await propose(server, authEnable, {});
+  auth.started();
 }
 
 async function addRoot(

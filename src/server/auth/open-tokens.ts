@@ -5,7 +5,7 @@ import { SimpleTokens, type SimpleTokensOptions, ttlMsOf } from "./simple-tokens
 import { type KeyFiles, parseTokenOptions, TokenOptionsError } from "./token-options.ts";
 import type { TokenHost, TokenProvider, TokenProviderFactory } from "./token-provider.ts";
 
-export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "appliedIndex"> {
+export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "host"> {
   /** `--auth-token`. */
   readonly authToken: string;
   /** `--auth-token-persistent`. */
@@ -20,8 +20,7 @@ export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "appliedInd
  */
 export async function openTokens(options: OpenTokensOptions): Promise<TokenProviderFactory> {
   const { authToken, authTokenPersistent = false, logger } = options;
-  const simple = (host: Pick<TokenHost, "appliedIndex">) =>
-    new SimpleTokens({ ...options, appliedIndex: () => host.appliedIndex() });
+  const simple = (host: TokenHost) => new SimpleTokens({ ...options, host });
   const kind = authToken.split(",", 1)[0];
   if (authTokenPersistent && kind !== "jwt") throw new TokenOptionsError(needsKey);
   if (authToken === "") return () => noTokens;

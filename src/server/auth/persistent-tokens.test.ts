@@ -41,6 +41,7 @@ async function member(options: MemberOptions = {}) {
   const tokens = createProvider(
     {
       appliedIndex: () => 100,
+      lagMs: () => 0,
       linearizable(ready: () => void) {
         apply();
         ready();

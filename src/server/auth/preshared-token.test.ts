@@ -19,7 +19,10 @@ async function openProvider(authToken: string, files = new MemoryFiles(), enviro
     randomU32: () => 1,
     ttlSeconds: 300,
   });
-  const provider = createProvider({ appliedIndex: () => 100, linearizable: assert.fail }, new AuthState());
+  const provider = createProvider(
+    { appliedIndex: () => 100, lagMs: () => 0, linearizable: assert.fail },
+    new AuthState(),
+  );
   provider.enable();
   return { provider, logger };
 }

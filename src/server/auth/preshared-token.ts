@@ -108,6 +108,9 @@ export class PresharedToken implements TokenProvider {
   newPrefix(): string {
     return this.#fallback.newPrefix();
   }
+  replicatedPrefix(prefix: string): string {
+    return this.#fallback.replicatedPrefix?.(prefix) ?? prefix;
+  }
   assign(grant: TokenGrant): void {
     this.#fallback.assign(grant);
   }

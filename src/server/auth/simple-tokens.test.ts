@@ -16,7 +16,7 @@ function setUp(ttlSeconds = 10) {
     logger: silentLogger,
     randomU32: () => prng.below(2 ** 32),
     ttlSeconds,
-    appliedIndex: () => state.applied,
+    host: { appliedIndex: () => state.applied, lagMs: () => 0 },
   });
   tokens.enable();
   const grant = (username: string, index: number) => {

@@ -6,7 +6,7 @@
 import type { TokenGrant, TokenIdentity } from "../../auth/caller.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { TokenProvider } from "./token-provider.ts";
+import type { TokenHost, TokenProvider } from "./token-provider.ts";
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const prefixLetters = 16;
@@ -25,6 +25,8 @@ const sweepMs = 1_000;
 const waitersMax = 8_192;
 const waitMs = 5_000;
 const pollIntervalMs = 100;
+/** A member that lags by no more than this gives a new token its full lifetime. */
+const normalLagMs = 1_000;
 
 export interface SimpleTokensOptions {
   readonly clock: Clock;
@@ -33,8 +35,9 @@ export interface SimpleTokensOptions {
   readonly randomU32: () => number;
   /** `--auth-token-ttl`; 0 selects the default. */
   readonly ttlSeconds: number;
-  /** Index of the last entry applied on this member. */
-  readonly appliedIndex: () => number;
+  /** If set, the log holds only this digest of each token's secret part. etcd members need the secret itself. */
+  readonly digest?: ((prefix: string) => string) | undefined;
+  readonly host: Pick<TokenHost, "appliedIndex" | "lagMs">;
 }
 
 interface Token {
@@ -99,11 +102,21 @@ export class SimpleTokens implements TokenProvider {
     }
   }
 
+  replicatedPrefix(prefix: string): string {
+    return this.#options.digest?.(prefix) ?? prefix;
+  }
+
+  /** The lifetime starts when the entry may have been committed, so that replaying it does not revive an expired token. */
   assign(grant: TokenGrant): void {
-    if (!this.#enabled || grant.prefix === "") return;
+    const lagMs = this.#options.host.lagMs();
+    this.#store(grant, this.#ttlMs - (lagMs > normalLagMs ? lagMs : 0));
+  }
+
+  #store(grant: TokenGrant, lifetimeMs: number): void {
+    if (!this.#enabled || grant.prefix === "" || lifetimeMs <= 0) return;
     const name = tokenOf(grant);
     const nowMs = this.#options.clock.monotonicMs();
-    const token = { username: grant.username, expiresMs: nowMs + this.#ttlMs, movedMs: nowMs };
+    const token = { username: grant.username, expiresMs: nowMs + lifetimeMs, movedMs: nowMs };
     this.#delete(name);
     if (this.#tokens.size >= tokensMax) this.#evictOne();
     this.#tokens.set(name, token);
@@ -115,13 +128,17 @@ export class SimpleTokens implements TokenProvider {
   }
 
   issue(grant: TokenGrant): string {
+    // This member knows that the token is new, however much it lags.
+    this.#store({ ...grant, prefix: this.replicatedPrefix(grant.prefix) }, this.#ttlMs);
     return tokenOf(grant);
   }
 
   identify(
-    name: string,
+    token: string,
     authRevision: number,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
+    const { digest } = this.#options;
+    const name = digest === undefined ? token : token.replace(/^[^.]*/, (prefix) => digest(prefix));
     return this.#lookUp(name, authRevision) ?? this.#whenApplied(name, authRevision);
   }
 
@@ -205,7 +222,7 @@ export class SimpleTokens implements TokenProvider {
     const [, digits] = /^[^.]*\.(\d{1,20})$/.exec(name) ?? [];
     if (digits === undefined || !this.#enabled) return undefined;
     const index = Number(digits) + 1;
-    if (index <= this.#options.appliedIndex() || this.#waiterCount >= waitersMax) return undefined;
+    if (index <= this.#options.host.appliedIndex() || this.#waiterCount >= waitersMax) return undefined;
     const { clock } = this.#options;
     this.#pollTimer ??= clock.after(pollIntervalMs, () => this.#poll());
     return new Promise((resolve) => {
@@ -231,7 +248,7 @@ export class SimpleTokens implements TokenProvider {
     const waiters = this.#waiters.get(name);
     if (!waiters) return;
     const nowMs = this.#options.clock.monotonicMs();
-    const applied = this.#options.appliedIndex();
+    const applied = this.#options.host.appliedIndex();
     const remaining = waiters.filter(({ index, authRevision, untilMs, resolve }) => {
       const identity = this.#lookUp(name, authRevision);
       const isDone = identity !== undefined || index <= applied || nowMs >= untilMs;

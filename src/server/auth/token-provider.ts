@@ -15,11 +15,13 @@ export interface TokenProvider {
   disable(): void;
   /** Generates the random part of a new token, on the member that proposes it. */
   newPrefix(): string;
+  /** Returns what the log stores of a prefix. Default: the prefix itself. */
+  replicatedPrefix?(prefix: string): string;
   /** Called on every member when the grant is applied. */
   assign(grant: TokenGrant): void;
   /**
-   * Returns the token for the client. Called after apply, on the member that received the call. Rejects with
-   * etcd's errors.
+   * Returns the token for the client. Called after apply, on the member that received the call, with the prefix from
+   * `newPrefix`. Rejects with etcd's errors.
    */
   issue(grant: TokenGrant): string | Promise<string>;
   /**
@@ -48,6 +50,8 @@ export interface TokenHost {
    * peers issued.
    */
   appliedIndex(): number;
+  /** An upper bound of the time since the entry that is being applied was committed. May be infinite. */
+  lagMs(): number;
   /**
    * Calls `ready` once this member has applied every entry that was committed at the time of the call.
    * `failed` receives etcd's errors.

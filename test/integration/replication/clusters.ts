@@ -9,6 +9,8 @@ import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { initialMembers } from "../../../src/replication/initial-members.ts";
 import { MemoryLog } from "../../../src/replication/memory/memory-log.ts";
 import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
+import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
+import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import { noPeers, type Peers } from "../../../src/server/peers.ts";
 import { createRaftServer, type RaftServerOptions } from "../../../src/server/raft-server.ts";
@@ -36,12 +38,19 @@ const members = initialMembers(urlsByName, "token");
 /** The maximum number of bytes that `ReplicatedLog.retain` may hold back. Logs are trimmed every 20 kB. */
 export const retainedBytesMax = 300_000;
 
+export interface Conditions {
+  readonly authentication?: (clock: FakeClock) => AuthenticationOptions;
+  /** The members that reach neither their peers nor a shared log. */
+  readonly isolated?: ReadonlySet<MemberId>;
+}
+
 type CreateServer = (options: RaftServerOptions, id: MemberId) => Promise<EtcdServer>;
 
 async function startCluster(
   clock: FakeClock,
   create: CreateServer,
   transport: Partial<Peers>,
+  { authentication }: Conditions = {},
 ): Promise<TestCluster> {
   const fatal: Error[] = [];
   const servers = new Map<MemberId, EtcdServer>();
@@ -82,6 +91,7 @@ async function startCluster(
       connect: () => peers,
       // Distinct election timeouts avoid split votes.
       raft: { randomBelow: () => 3 * at, keepEntries: 0 },
+      ...(authentication && { authentication: authentication(clock) }),
     };
     const server = await until(create(options, id));
     servers.set(server.cluster.localId, server);
@@ -93,10 +103,11 @@ async function startCluster(
 }
 
 /** Delivers messages in order, in the next event-loop iteration. */
-function createNetwork(clock: FakeClock) {
+function createNetwork(clock: FakeClock, { isolated }: Conditions = {}) {
   const logs = new Map<MemberId, { receive(message: Message): void }>();
   const send: Peers["send"] = (messages) => {
     for (const message of messages) {
+      if (isolated?.has(message.from) || isolated?.has(message.to)) continue;
       const entries = message.entries.map(({ type, term, index, data }) => ({ type, term, index, data }));
       clock.nextTurn(() => logs.get(message.to)?.receive({ ...message, entries }));
     }
@@ -105,10 +116,10 @@ function createNetwork(clock: FakeClock) {
 }
 
 /** The logs of which each member keeps and trims its own copy. */
-export const localLogs: Readonly<Record<string, () => Promise<TestCluster>>> = {
-  Raft() {
+export const localLogs: Readonly<Record<string, (conditions?: Conditions) => Promise<TestCluster>>> = {
+  Raft(conditions) {
     const clock = new FakeClock();
-    const { logs, send } = createNetwork(clock);
+    const { logs, send } = createNetwork(clock, conditions);
     const create: CreateServer = async (options, id) => {
       const files = { dir: "/wal", disk: new FaultDisk(), clock, segmentBytes: 16_384 };
       const open: RaftServerOptions["openWal"] = (metadata, from) => openWal({ ...files, metadata }, from);
@@ -116,7 +127,7 @@ export const localLogs: Readonly<Record<string, () => Promise<TestCluster>>> = {
       logs.set(id, server.log);
       return server;
     };
-    return startCluster(clock, create, { send });
+    return startCluster(clock, create, { send }, conditions);
   },
   memory() {
     const clock = new FakeClock();
@@ -129,9 +140,10 @@ export const localLogs: Readonly<Record<string, () => Promise<TestCluster>>> = {
 export function sharedLog(
   database: Pick<MemoryDatabase, "connect"> = new MemoryDatabase(),
   logger = silentLogger,
+  conditions?: Conditions,
 ): Promise<TestCluster> {
   const clock = new FakeClock();
-  const { logs, send } = createNetwork(clock);
+  const { logs, send } = createNetwork(clock, conditions);
   const create: CreateServer = async (defaults, firstRandom) => {
     let random: bigint = firstRandom;
     const options = { ...defaults, logger, store: database.connect(), random64: () => random++ };
@@ -142,6 +154,10 @@ export function sharedLog(
       peerUrls: urlsByName.get(options.settings.name)!,
       createFile: () => assert.fail("the log has no snapshot yet"),
     });
+    const read = options.store.read.bind(options.store);
+    const lost = new LogStoreError("unreachable", { isPermanent: false });
+    options.store.read = (...args) =>
+      conditions?.isolated?.has(prepared.plan.id) ? Promise.reject(lost) : read(...args);
     const server = await createSharedServer({
       ...options,
       clusterId,
@@ -155,7 +171,7 @@ export function sharedLog(
     logs.set(prepared.plan.id, server.log);
     return server;
   };
-  return startCluster(clock, create, { send });
+  return startCluster(clock, create, { send }, conditions);
 }
 
 export const clusters = { ...localLogs, "a shared log": sharedLog };

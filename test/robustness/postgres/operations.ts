@@ -79,12 +79,35 @@ export const operations: Part = async ({ report, binary, dir }) => {
   };
   try {
     for (const one of world.members) await (await world.start(one)).ready();
+    await checkTokens(world);
     await checkOutage(world);
     await checkLosses(world, () => Promise.all([...running.values()].map((server) => server.stop())));
   } finally {
     for (const server of running.values()) await server.kill();
   }
 };
+
+async function checkTokens({ report, postgres, members, ctl }: World): Promise<void> {
+  await report.check(
+    "every member accepts a token, and the database holds nothing that works as one",
+    async () => {
+      const [first] = members;
+      for (const command of ["user add root:secret", "auth enable"]) await ctl(first, ...command.split(" "));
+      const login = { name: "root", password: "secret" };
+      const { token } = await postJson<{ token: string }>(first.clientPort, "/v3/auth/authenticate", login);
+      const accepts = async (member: Member, text: string) =>
+        (await ctl(member, `--auth-jwt-token=${text}`, "user", "list")) === "root\n";
+      for (const member of members) assert.ok(await accepts(member, token));
+      const rows = await postgres.sql<{ data: Buffer }>("SELECT data FROM etclite.log ORDER BY first_index");
+      const [secret, index] = token.split(".");
+      assert.ok(!rows.some(({ data }) => data.includes(secret!)));
+      // "+" is the length of the field, 43.
+      const [, digest] = /root.\+([\w-]{43})/.exec(rows.map(({ data }) => data.toString("latin1")).join())!;
+      for (const member of members) assert.ok(!(await accepts(member, `${digest}.${index}`)));
+      await ctl(first, "--user=root:secret", "auth", "disable");
+    },
+  );
+}
 
 async function checkOutage({ report, postgres, members, ctl }: World): Promise<void> {
   const store = `postgres://127.0.0.1:${postgres.port}/etclite?schema=etclite`;
