@@ -12,6 +12,9 @@ import { dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { buildConsole } from "./scripts/console.ts";
+import { bun, bundledPackages } from "./scripts/release/components.ts";
+import { licences } from "./scripts/release/documents.ts";
+import { withoutBuildPath } from "./scripts/release/paths.ts";
 import { signAdHoc } from "./scripts/sign-ad-hoc.ts";
 
 const root = dirname(fileURLToPath(import.meta.url));
@@ -25,6 +28,8 @@ const { values } = parseArgs({
     outfile: { type: "string" },
     /** Writes the list of bundled files as JSON. */
     metafile: { type: "string" },
+    /** Writes the licences of everything in the executable. Requires `--metafile`. */
+    licences: { type: "string" },
     /** These disable one optimization each, for benchmarking. */
     "no-bytecode": { type: "boolean", default: false },
     "no-minify": { type: "boolean", default: false },
@@ -68,6 +73,7 @@ function buildArguments(): string[] {
     // The server must not pick up .env or bunfig.toml from its working directory.
     "--no-compile-autoload-dotenv",
     "--no-compile-autoload-bunfig",
+    ...withoutBuildPath,
     ...(sha === undefined ? [] : ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha)}`]),
     join(src, "cmd", "main.ts"),
     ...workers(),
@@ -82,4 +88,6 @@ const build = spawnSync(process.execPath, buildArguments(), {
 });
 if (build.status !== 0) process.exit(build.status ?? 1);
 if (platform.includes("darwin-x64")) writeFileSync(outfile, signAdHoc(readFileSync(outfile)));
+if (values.licences !== undefined)
+  writeFileSync(values.licences, licences([bun(), ...bundledPackages(values.metafile!)]));
 console.log(relative(process.cwd(), outfile) || outfile);

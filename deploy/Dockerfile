@@ -9,11 +9,12 @@ ARG BASE_IMAGE=gcr.io/distroless/base-nossl-debian13:nonroot
 FROM ${BUILD_IMAGE} AS build
 WORKDIR /etclite
 COPY . .
-RUN npm run compile -- --outfile /rootfs/usr/local/bin/etcd
+RUN install -D -m 644 LICENSE /rootfs/usr/share/doc/etclite/LICENSE \
+  && npm run compile -- --outfile /rootfs/usr/local/bin/etcd --metafile /tmp/meta.json \
+    --licences /rootfs/usr/share/doc/etclite/THIRD-PARTY-LICENSES.txt
 WORKDIR /rootfs
 # A new volume inherits the mode of its mount point, so any user can write to the data directories commonly used with etcd's image.
 RUN for name in etclite etcdctl etcdutl; do ln -s etcd "usr/local/bin/$name"; done \
-  && install -D -m 644 /etclite/LICENSE usr/share/doc/etclite/LICENSE \
   && install -d -m 1777 var/lib/etcd var/etcd etcd etcd-data data
 
 FROM ${BASE_IMAGE}

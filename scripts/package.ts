@@ -10,7 +10,7 @@ import { protoFiles } from "../src/gen/descriptors.ts";
 import { keepReachable } from "./package-types.ts";
 import { bundledPackages } from "./release/components.ts";
 import { licences } from "./release/documents.ts";
-import { root } from "./release/paths.ts";
+import { root, withoutBuildPath } from "./release/paths.ts";
 
 const out = join(root, "dist", "npm");
 
@@ -38,6 +38,7 @@ run(
   // Keep line breaks, because Node prints the entire source line of an uncaught error.
   "--minify-syntax",
   "--external=bun:*",
+  ...withoutBuildPath,
   ...(sha.status === 0 ? ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha.stdout.trim())}`] : []),
   "src/cmd/main.ts",
   "src/library/index.ts",

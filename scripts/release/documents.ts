@@ -5,8 +5,7 @@ import type { Version } from "./version.ts";
 
 export function licences(components: readonly Component[]): string {
   const parts = components.map(
-    ({ name, version, licence, text }) =>
-      `${name} ${version} (${licence})\n\n${text || "The package includes no licence text."}`,
+    ({ name, version, licence, text }) => `${name} ${version} (${licence})\n\n${text}`,
   );
   const line = `\n\n${"-".repeat(80)}\n\n`;
   return `Third-party components of etclite and their licences. For etclite's own licence, see LICENSE.${line}${parts.join(line)}\n`;

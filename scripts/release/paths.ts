@@ -5,3 +5,10 @@ import { fileURLToPath } from "node:url";
 export const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 /** The output directory for release artifacts. */
 export const releaseDir = join(root, "dist", "release");
+/** Bundler flags. Bun would replace these variables of CommonJS packages with their paths on the build host. */
+export const withoutBuildPath = [
+  "--define",
+  "__dirname=import.meta.dirname",
+  "--define",
+  "__filename=import.meta.filename",
+];

@@ -13,6 +13,7 @@ import { engineOptions } from "../../../src/runtime/engine-options.ts";
 import { exec } from "../../support/exec.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { httpGet, postJson } from "../../support/http.ts";
+import { repository } from "../../support/paths.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Stopwatch } from "../../support/stopwatch.ts";
@@ -32,6 +33,10 @@ await report.check("an unknown flag is rejected", async () => {
   const { status, stderr, stdout } = await exec(binary, ["--no-such-flag"]);
   assert.notEqual(status, 0);
   assert.match(stderr + stdout, /no-such-flag/);
+});
+
+await report.check("does not contain the build directory's path", async () => {
+  assert.ok(!readFileSync(binary).includes(join(repository, "node_modules")));
 });
 
 let server = await ServerProcess.start({ binary, dir });

@@ -43,6 +43,20 @@ await report.check("contains the pages that its README links to", async () => {
   for (const [page] of read("README.md").matchAll(/(?<=\]\()docs\/[^)#]+\.md/g)) assert.ok(read(page));
 });
 
+await report.check(
+  "contains the licences of what it bundles, and not the build directory's path",
+  async () => {
+    const built = join(modules, "etclite", "dist", "npm");
+    const licences = readFileSync(join(built, "THIRD-PARTY-LICENSES.txt"), "utf8");
+    // This package has no licence file.
+    assert.match(licences, /^@aws-sdk\/nested-clients .*\n\nBy AWS.*\n\nApache License/m);
+    for (const path of readdirSync(built, { recursive: true, encoding: "utf8" }).filter((name) =>
+      name.endsWith(".js"),
+    ))
+      assert.ok(!readFileSync(join(built, path)).includes(join(repository, "node_modules")), path);
+  },
+);
+
 interface Runtime {
   readonly name: string;
   /** Command that runs a module. */
