@@ -62,8 +62,10 @@ export function testSnapshot(
 export const appendTo = (store: LogStore, record: LogRecord, previousTerm = 1): Promise<boolean> =>
   store.append(record, previousTerm as Term);
 
-export const readFrom = (store: LogStore, index: number, bytesMax = 1 << 30) =>
-  store.read(index as RaftIndex, bytesMax);
+export async function readFrom(store: LogStore, index: number, bytesMax = 1 << 30) {
+  const { clusterId, records, end } = await store.read(index as RaftIndex, bytesMax);
+  return { clusterId, records, end };
+}
 
 /** The first index of each record that a read returns. */
 export const firstIndexes = async (store: LogStore, index: number, bytesMax?: number): Promise<number[]> =>
@@ -116,6 +118,17 @@ const creation = [
     const expected = { clusterId: testClusterId, records: [testRecord(7, 7, 3)], end: positionAt(7, 3) };
     assert.deepEqual(await readFrom(other, 7), expected);
     assert.deepEqual(await firstIndexes(other, 6), []);
+  }),
+
+  check("shows each read by a leader, and no other read, to other connections", async (store, connect) => {
+    await createTestLog(store);
+    const other = await connect();
+    const pulses = new Set<string>();
+    for (const isLeader of [false, false, true, false, true]) {
+      await store.read(13 as RaftIndex, 0, true, isLeader);
+      pulses.add((await other.read(13 as RaftIndex, 0)).pulse);
+    }
+    assert.equal(pulses.size, 3);
   }),
 
   check("lets one of several simultaneous creators win", async (store, connect) => {

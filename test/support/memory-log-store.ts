@@ -41,6 +41,7 @@ export class MemoryDatabase {
   readonly locked: LogRecord[] = [];
   /** The first index of each record that is inserted but not committed. */
   readonly uncommitted = new Set<RaftIndex>();
+  leaderReads = 0;
   readonly nowMs: () => number;
 
   constructor(nowMs: () => number = () => 0) {
@@ -146,8 +147,10 @@ export class MemoryLogStore implements LogStore {
     }
   }
 
-  read(index: RaftIndex, bytesMax: number, omitsKnown = false): Promise<LogRead> {
-    return this.#query("read", ({ tables }) => {
+  read(index: RaftIndex, bytesMax: number, omitsKnown = false, isLeader = false): Promise<LogRead> {
+    return this.#query("read", (database) => {
+      const { tables } = database;
+      const pulse = `${isLeader ? database.leaderReads++ : database.leaderReads}`;
       const tail = tables.records.at(-1)!;
       const first = holderOf(tables.records, index);
       const records: LogRecord[] = [];
@@ -158,7 +161,12 @@ export class MemoryLogStore implements LogStore {
         bytes += data.length;
         if (bytes >= bytesMax) break;
       }
-      return { clusterId: tables.clusterId!, records, end: { index: tail.lastIndex, term: tail.term } };
+      return {
+        clusterId: tables.clusterId!,
+        records,
+        pulse,
+        end: { index: tail.lastIndex, term: tail.term },
+      };
     });
   }
 

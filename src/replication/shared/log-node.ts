@@ -102,6 +102,9 @@ export class LogNode {
   #heartbeat: { readonly message: Message; ticks: number } | undefined;
   #ticksUntilClaim = 0;
   #ticksUntilJoin = 0;
+  /** Ticks since the latest sign of a leader, including a change of the store's `pulse`. */
+  #quietTicks = 0;
+  #pulse = "";
   /** If the log ends in one of these terms, this member claims it without waiting. */
   #ownTerms: readonly Term[] = [];
 
@@ -240,6 +243,7 @@ export class LogNode {
       return;
     }
     this.#ticksUntilClaim--;
+    this.#quietTicks++;
     if (this.#rollback === undefined) return;
     this.#wantsRead = true;
     if (++this.#rollback.ticks > 2 * this.config.electionTicks) this.diverged();
@@ -302,8 +306,10 @@ export class LogNode {
   // The results of calls.
 
   /** @throws LogStoreError if a record is corrupt. */
-  readCompleted({ records, end }: LogRead): void {
+  readCompleted({ records, end, pulse }: LogRead): void {
     this.#endCall();
+    if (pulse !== this.#pulse) this.#quietTicks = 0;
+    this.#pulse = pulse;
     const last = this.#last;
     if (records.length === 0) this.#mismatch = "trimmed";
     else if (end.index < last.index) this.#rolledBack(end);
@@ -509,6 +515,7 @@ export class LogNode {
 
   #restartClaimTimer(): void {
     const { electionTicks, randomBelow } = this.config;
+    this.#quietTicks = 0;
     // Drawing only after the timer has run keeps randomness off the path of each record.
     if (this.#ticksUntilClaim < electionTicks)
       this.#ticksUntilClaim = electionTicks + randomBelow(electionTicks);
@@ -575,9 +582,14 @@ export class LogNode {
 
   /** Rules 2 and 5. */
   protected isClaimDue(): boolean {
-    return (
-      this.#ticksUntilClaim <= 0 || this.#ownTerms.includes(this.#last.term) || this.#others.length === 0
-    );
+    if (this.#ownTerms.includes(this.#last.term) || this.#others.length === 0) return true;
+    return this.#ticksUntilClaim <= 0 && !this.mayMissIdleLeader();
+  }
+
+  /** Rule 5: rule 4 does not cover a process that is not listed yet. An idle leader shows only its periodic reads to it. */
+  protected mayMissIdleLeader(): boolean {
+    const { id, idleTicks, electionTicks } = this.config;
+    return !this.#members.includes(id) && this.#quietTicks < idleTicks + 3 * electionTicks;
   }
 
   /** Rule 6. */

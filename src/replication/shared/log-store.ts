@@ -22,6 +22,8 @@ export interface LogRead {
   readonly records: readonly LogRecord[];
   /** The log's last entry. It covers every append that was acknowledged before the call. */
   readonly end: LogPosition;
+  /** Changes with each read by a leader. It shows a process that the leader cannot reach that the leader is alive. */
+  readonly pulse: string;
 }
 
 /** A snapshot to store: the state at `position`. */
@@ -82,7 +84,7 @@ export interface LogStore {
    * Reads from `index`, which is at least 1, and stops after the record that reaches `bytesMax`, or after 1,000 records or
    * more. With `omitsKnown`, a record that ends at or before `index` has empty data and does not count towards `bytesMax`.
    */
-  read(index: RaftIndex, bytesMax: number, omitsKnown?: boolean): Promise<LogRead>;
+  read(index: RaftIndex, bytesMax: number, omitsKnown?: boolean, isLeader?: boolean): Promise<LogRead>;
 
   /**
    * Uploads and publishes a snapshot. Resolves to false, without publishing it, unless all parts are stored, the log has that
@@ -107,8 +109,12 @@ export interface LogStore {
 export const silenceFactor = (requestBytes: number): number => 1 + Math.floor(requestBytes / (128 * 1024));
 
 /** Reads for a caller that has all entries up to `after`, which may be 0. */
-export const readAfter = (store: LogStore, after: RaftIndex, bytesMax: number): Promise<LogRead> =>
-  store.read(Math.max(after, 1) as RaftIndex, bytesMax, after > 0);
+export const readAfter = (
+  store: LogStore,
+  after: RaftIndex,
+  bytesMax: number,
+  isLeader = false,
+): Promise<LogRead> => store.read(Math.max(after, 1) as RaftIndex, bytesMax, after > 0, isLeader);
 
 /** The message names the store, the problem and, where there is one, the remedy. It contains no password. */
 export class LogStoreError extends Error {

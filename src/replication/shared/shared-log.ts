@@ -94,6 +94,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #hasWarned = false;
   /** Called on each change of the leader or the members. */
   readonly #leaderWatchers = new Set<() => void>();
+  #leaderlessTicks = 0;
   #tickTimer: Timer | undefined;
   #isScheduled = false;
   #isRunning = false;
@@ -426,7 +427,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   /** Another cluster's log counts as an outage: it may have been created by accident, and this member may hold the only data. */
   async #read(after: RaftIndex): Promise<LogRead> {
     const { store, readBytesMax } = this.#options;
-    const read = await readAfter(store, after, readBytesMax);
+    const read = await readAfter(store, after, readBytesMax, this.isLeader);
     checkCluster(store, read.clusterId, this.#machine.cluster.id);
     return read;
   }
@@ -485,6 +486,23 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     });
   }
 
+  /** With a working store, a member would have claimed the log by now if it were not for a leader that it cannot reach. */
+  #reportMissingLeader(): void {
+    const { settings, logger } = this.#options;
+    const { cluster, appliedIndex } = this.#machine;
+    const isMissing = this.leader === noMember && this.#node.isConnected && appliedIndex >= this.commitIndex;
+    this.#leaderlessTicks = isMissing ? this.#leaderlessTicks + 1 : 0;
+    if (this.#leaderlessTicks % (30 * settings.electionTicks) !== 3 * settings.electionTicks) return;
+    logger.warn(
+      "not ready: no leader responds on its peer port; check firewalls, peer TLS and --initial-advertise-peer-urls",
+      {
+        "remote-peer-urls": cluster
+          .members()
+          .flatMap(({ id, peerUrls }) => (id === cluster.localId ? [] : peerUrls)),
+      },
+    );
+  }
+
   #tick(): void {
     const { clock, settings, logger } = this.#options;
     const node = this.#node;
@@ -498,6 +516,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     this.#reads.tick(requestTimeoutMs(settings) / settings.tickMs, errors.timeout);
     this.#listener.tick(nowMs);
     this.#snapshots.tick(this.isLeader && this.#appliedTerm === this.term, nowMs);
+    this.#reportMissingLeader();
     const { successor } = node;
     if (successor !== undefined && this.stalledMs > requestTimeoutMs(settings))
       node.transferLeadership(successor);

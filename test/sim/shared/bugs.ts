@@ -41,6 +41,12 @@ class AppendsNothingWhenIdle extends LogNode {
   }
 }
 
+class ClaimsUnlisted extends LogNode {
+  protected override mayMissIdleLeader(): boolean {
+    return false;
+  }
+}
+
 class ReportsAnyLeader extends LogNode {
   protected override reportsLeader(): boolean {
     return true;
@@ -111,6 +117,7 @@ export const bugs = {
     nodeClass: AppendsNothingWhenIdle,
   },
   noClaim: { name: "a follower never claims the log", nodeClass: ClaimsOnlyAlone },
+  hastyNewcomer: { name: "a new member does not wait for an idle leader", nodeClass: ClaimsUnlisted },
   anyLeader: { name: "a member without the store reports a leader", nodeClass: ReportsAnyLeader },
   earlierCall: { name: "a read relies on a call that started before it", nodeClass: ReadsWithEarlierCall },
   shortcut: { name: "the only member reads without a call", nodeClass: ReadsAloneWithoutCall },

@@ -63,7 +63,7 @@ export class Stage extends SharedWorld {
   }
 
   async serving(member: SimMember): Promise<SimMember> {
-    await this.until(`${member.name} serves`, () => member.isServing && member.server!.hasLeader);
+    await this.until(`${member.name} serves`, () => member.isServing && member.server!.hasLeader, 20_000);
     return member;
   }
 

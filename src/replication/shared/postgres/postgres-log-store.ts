@@ -11,6 +11,7 @@ import { logStatements, schemaStatements, snapshotStatements, trimStatements, va
 
 interface ReadRow {
   readonly id: string | null;
+  readonly pulse: string;
   readonly end_index: string;
   readonly end_term: string;
   readonly first_index: string;
@@ -92,15 +93,15 @@ export class PostgresLogStore implements LogStore {
     );
   }
 
-  async read(index: RaftIndex, bytesMax: number, omitsKnown = false): Promise<LogRead> {
+  async read(index: RaftIndex, bytesMax: number, omitsKnown = false, isLeader = false): Promise<LogRead> {
     const values = [index, Math.ceil(Math.min(bytesMax, Number.MAX_SAFE_INTEGER)), omitsKnown];
-    const rows = await this.#lockingRead<ReadRow>(this.#connection.query, this.#log.read, values);
+    const rows = await this.#lockingRead<ReadRow>(this.#connection.query, this.#log.read(isLeader), values);
     const end = positionOf(rows[0].end_index, rows[0].end_term);
     const records = rows[0].data === null ? [] : rows.map(recordOf);
     if (records[0] !== undefined && records[0].lastIndex < Math.min(index, end.index)) {
       throw this.#connection.error(permanent(`entry ${index} is missing from the log; restore the database`));
     }
-    return { clusterId: this.#clusterId(rows[0]), records, end };
+    return { clusterId: this.#clusterId(rows[0]), records, end, pulse: rows[0].pulse };
   }
 
   async putSnapshot(snapshot: NewSnapshot): Promise<boolean> {

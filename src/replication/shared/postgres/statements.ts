@@ -68,8 +68,9 @@ export function logStatements(schema: string) {
     /**
      * $1: index, $2: bytes, $3: whether to omit known data. Follows the records by primary key, so the cost does not depend on
      * the length of the log. Returns no row if nothing was locked, and one without a record if the index has been trimmed.
+     * A leader also locks the row of `cluster`, which stores the ID of its transaction in `xmax`.
      */
-    read: `
+    read: (isLeader: boolean) => `
       WITH RECURSIVE ${tail}, found AS (
         SELECT *, octet_length(data)::bigint AS bytes, 1 AS n FROM (
           SELECT first_index, last_index, term, CASE WHEN $3::boolean AND last_index <= $1::bigint THEN '' ELSE data END AS data
@@ -78,7 +79,8 @@ export function logStatements(schema: string) {
         SELECT next.*, bytes + octet_length(next.data), n + 1 FROM found,
           LATERAL (SELECT first_index, last_index, term, data FROM ${log} WHERE first_index = found.last_index + 1 LIMIT 1) next
         WHERE bytes < $2::bigint AND n < ${readRecordsMax})
-      SELECT (SELECT id FROM "${schema}".cluster) AS id, tail.last_index AS end_index, tail.term AS end_term,
+      SELECT (SELECT id FROM "${schema}".cluster ${isLeader ? "FOR KEY SHARE" : ""}) AS id,
+        (SELECT xmax FROM "${schema}".cluster) AS pulse, tail.last_index AS end_index, tail.term AS end_term,
         found.first_index, found.last_index, found.term, found.data
       FROM tail LEFT JOIN found ON true ORDER BY found.first_index`,
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { status } from "../../../support/cluster/calls.ts";
 import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
 import { GrpcError } from "../../../support/grpc-client.ts";
+import { freePort } from "../../../support/ports.ts";
 import { eventually } from "../../../support/report.ts";
 import { get, isHealthy, outcomeOf, put, retried, sleep, Watch } from "./client.ts";
 import { type Check, partOf, type Scene } from "./scene.ts";
@@ -29,6 +30,27 @@ const cutFromEachOther: Check = {
     assert.equal((await status(follower.url)).raftTerm, raftTerm);
     scene.network.healAll();
     assert.deepEqual(await scene.agreedKeys(), { key: "4" });
+  },
+};
+
+const unreachableNewcomer: Check = {
+  name: "a new member that cannot reach the idle leader stays unready and names its peer port, until that leader dies",
+  size: 0,
+  async run(scene) {
+    const closedUrl = `http://127.0.0.1:${await freePort()}`;
+    const leader = await scene.start(undefined, { "initial-advertise-peer-urls": closedUrl });
+    const { raftTerm } = await status(leader.url);
+    const newcomer = await scene.cluster.newMember();
+    const starting = scene.start(newcomer);
+    scene.cluster.members.push(newcomer);
+    // This spans two of the leader's periodic reads.
+    assert.equal(await Promise.race([starting, sleep(25_000)]), undefined, "the new member is ready");
+    assert.match(newcomer.server!.log(), new RegExp(`no leader responds on its peer port.*${closedUrl}`));
+    await put(leader, "key", "1");
+    assert.equal((await status(leader.url)).raftTerm, raftTerm);
+    await leader.kill();
+    await starting;
+    assert.deepEqual(await scene.agreedKeys(), { key: "1" });
   },
 };
 
@@ -115,6 +137,7 @@ const deadLink: Check = {
 
 export const partitions = partOf([
   cutFromEachOther,
+  unreachableNewcomer,
   leaderCutFromLog,
   followerCutFromLog,
   lateAppend,

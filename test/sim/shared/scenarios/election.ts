@@ -80,17 +80,37 @@ export const election: readonly Scenario[] = [
   },
   {
     name: "ignores the heartbeats of a leader that has not noticed the end of its term",
-    size: 2,
     detects: [[bugs.anyHeartbeat, /Timeout|timed out|unknown/]],
-    async run(stage, leader, follower) {
-      // A new member that hears no leader claims the log.
-      const newcomer = stage.add();
+    async run(stage, leader, follower, third) {
+      // The leader does not notice that this process is cut off, because the one that it replaces still responds.
+      const newcomer = stage.replace(third);
       stage.isolate(newcomer);
       await stage.serving(newcomer);
       newcomer.crash("kill");
       await stage.client.get(follower, "k");
       assert.ok(leader.server!.isLeader);
       await stage.client.put(follower, "k", "v");
+    },
+  },
+  {
+    name: "keeps an idle leader that a new member cannot reach, and admits that member once it can",
+    size: 1,
+    detects: [[bugs.hastyNewcomer, /the new member took over/]],
+    async run(stage, leader) {
+      const { term } = leader.server!.log;
+      const { index } = stage.check.truth;
+      const newcomer = stage.add();
+      stage.isolate(newcomer);
+      await stage.run(45_000);
+      assert.deepEqual(
+        [newcomer.isServing, stage.check.truth.index],
+        [false, index],
+        "the new member took over",
+      );
+      await stage.client.put(leader, "k", "v");
+      stage.cluster.network.heal();
+      assert.equal(await stage.client.get(await stage.serving(newcomer), "k"), "v");
+      assert.equal(leader.server!.log.term, term);
     },
   },
   {

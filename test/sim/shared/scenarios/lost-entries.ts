@@ -164,7 +164,7 @@ export const lostEntries: readonly Scenario[] = [
     name: "starts a new member after a failover during an upload",
     size: 1,
     options: smallLog,
-    detects: [[bugs.noPublishGuard, /not within 10000 ms: m2 serves/]],
+    detects: [[bugs.noPublishGuard, /not within 20000 ms: m2 serves/]],
     async run(stage, leader) {
       await stage.client.put(leader, "kept", "v");
       await failOverBefore(stage, leader, "publish", () => stage.database.version - 1);
@@ -174,7 +174,7 @@ export const lostEntries: readonly Scenario[] = [
     name: "starts a new member after a failover during a trim",
     size: 1,
     options: smallLog,
-    detects: [[bugs.noTrimGuard, /not within 10000 ms: m2 serves/]],
+    detects: [[bugs.noTrimGuard, /not within 20000 ms: m2 serves/]],
     async run(stage, leader) {
       await stage.client.put(leader, "kept", "v");
       const { version } = stage.database;
@@ -193,7 +193,7 @@ export const lostEntries: readonly Scenario[] = [
       const reader = await client.wait(log.readCommitted(store.position.appliedIndex));
       for (let i = 0; i < 10; i++) await client.put(ahead, "k", "v");
       stage.rollBack(version);
-      const other = stage.add();
+      const other = stage.replace(ahead);
       stage.isolate(other);
       await stage.serving(other);
       const { appliedIndex: index, appliedTerm: term } = store.position;
