@@ -31,11 +31,9 @@ export function bundledPackages(...metafiles: readonly string[]): Component[] {
     Object.keys((JSON.parse(readFileSync(path, "utf8")) as { inputs: object }).inputs),
   );
   const lock = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as LockFile;
-  const dirs = [...inputs, ...consoleInputs()].map(
-    (path) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0],
-  );
-  const distinct = [...new Set(dirs)].filter((dir) => dir !== undefined);
-  const packages = distinct.map((dir) => packageIn(dir.slice(dir.indexOf("node_modules/")), lock));
+  const paths = [...inputs, ...consoleInputs()].flatMap((path) => /node_modules\/.*/.exec(path)?.[0] ?? []);
+  const filesByDir = Map.groupBy(paths, (path) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)![0]);
+  const packages = [...filesByDir].map(([dir, files]) => packageIn(dir, files, lock));
   return [...packages, ...schema.modules.map(kubernetesModule)].sort(byName);
 }
 
@@ -54,7 +52,7 @@ function kubernetesModule(name: string): Component {
 
 const byName = (a: Component, b: Component): number => (a.name < b.name ? -1 : 1);
 
-function packageIn(dir: string, lock: LockFile): Component {
+function packageIn(dir: string, files: readonly string[], lock: LockFile): Component {
   const path = join(root, dir);
   const { name, version, license, author } = JSON.parse(readFileSync(join(path, "package.json"), "utf8")) as {
     name: string;
@@ -63,18 +61,36 @@ function packageIn(dir: string, lock: LockFile): Component {
     author?: string | { name: string };
   };
   if (license === undefined) throw new Error(`${name} declares no licence`);
-  const authorName = typeof author === "object" ? author.name : author;
+  const standardTexts = () =>
+    license
+      .split(/[ ()]+/)
+      .filter((id) => !/^(AND|OR|)$/.test(id))
+      .map(standardText)
+      .join("\n\n");
+  const text = licenceText(path) || standardTexts();
   // Apache-2.0 has no copyright line, and some packages have no licence file.
-  const byline = authorName === undefined ? "" : `By ${authorName}\n\n`;
+  const authorName = typeof author === "object" ? author.name : author;
+  const credits = [
+    ...(authorName ? [`By ${authorName}`] : []),
+    ...copyrightLines(files).filter((line) => !text.includes(line)),
+  ];
   const integrity = lock.packages[dir]?.integrity;
   return {
     name,
     version,
     licence: license,
-    text: byline + (licenceText(path) || standardText(license)),
+    text: `${credits.join("\n")}\n\n${text}`.trim(),
     purl: `pkg:npm/${name.replace("@", "%40")}@${version}`,
     ...(integrity?.startsWith("sha512-") ? { sha512: integrity.slice("sha512-".length) } : {}),
   };
+}
+
+/** Returns the distinct copyright lines in the comments of `files`. */
+function copyrightLines(files: readonly string[]): string[] {
+  const lines = files.flatMap((file) => [
+    ...readFileSync(join(root, file), "utf8").matchAll(/^[ /*!]*(Copyright .*)/gm),
+  ]);
+  return [...new Set(lines.map(([, line]) => line!.trim()))].sort();
 }
 
 function licenceText(dir: string): string {

@@ -50,6 +50,7 @@ await report.check(
     const licences = readFileSync(join(built, "THIRD-PARTY-LICENSES.txt"), "utf8");
     // This package has no licence file.
     assert.match(licences, /^@aws-sdk\/nested-clients .*\n\nBy AWS.*\n\nApache License/m);
+    assert.match(licences, /^Copyright 2020 gRPC authors/m);
     for (const path of readdirSync(built, { recursive: true, encoding: "utf8" }).filter((name) =>
       name.endsWith(".js"),
     ))
