@@ -149,9 +149,10 @@ export class ConnectionHints {
 async function noLeader(options: ClientOptions): Promise<string | undefined> {
   const leaderStates = await Promise.all(options.endpoints.map((endpoint) => hasLeader(options, endpoint)));
   const leaderless = options.endpoints.filter((_, at) => leaderStates[at] === false);
-  if (leaderless.length === 0) return undefined;
-  const shared = await sharedLogHint(options, leaderless[0]!);
-  if (shared !== undefined) return shared;
+  // While its shared log is unavailable, a member admits calls that require a leader.
+  const probed = leaderless[0] ?? options.endpoints[leaderStates.indexOf(true)];
+  const shared = probed && (await sharedLogHint(options, probed, leaderless.length > 0));
+  if (shared !== undefined || leaderless.length === 0) return shared;
   if (leaderStates.includes(true)) {
     return `no leader at ${leaderless.join(" and ")}, although other members have one: list only those in --endpoints, and check the log`;
   }
@@ -165,7 +166,11 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
 }
 
 /** Explains why a member has no leader if it runs on a shared log. The health service needs no credentials. */
-async function sharedLogHint(options: ClientOptions, endpoint: string): Promise<string | undefined> {
+async function sharedLogHint(
+  options: ClientOptions,
+  endpoint: string,
+  isLeaderless: boolean,
+): Promise<string | undefined> {
   const { Client } = await import("../client/client.ts");
   const { check } = await import("../client/methods/health.ts");
   const { healthService: service } = (await import("../replication/shared/store-monitor.ts")).storeNames;
@@ -175,6 +180,7 @@ async function sharedLogHint(options: ClientOptions, endpoint: string): Promise<
   const client = new Client({ ...options, ...anonymous, endpoints: [endpoint], onFailedAttempt: undefined });
   try {
     const { status } = await client.unary(check, { service }, { timeoutMs: statusMs });
+    if (status === Status.SERVING && !isLeaderless) return undefined;
     return status === Status.SERVING
       ? `${endpoint} reaches its shared log but has no leader: if this persists, check that the members reach each other's peer URLs`
       : `${endpoint} responds, but cannot use the database of its shared log: the member's log and its /readyz give the reason`;

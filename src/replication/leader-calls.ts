@@ -7,6 +7,7 @@ import type { Clock } from "../lib/clock.ts";
 import { type MemberId, noMember } from "../lib/ids.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import type { Member } from "../membership/member.ts";
+import type { ReplicatedLog } from "./log.ts";
 
 /** Delay between two attempts, as in etcd. */
 const retryMs = 50;
@@ -14,7 +15,7 @@ const retryMs = 50;
 export interface LeaderCallsOptions {
   readonly cluster: Cluster;
   readonly clock: Clock;
-  readonly log: { readonly leader: MemberId };
+  readonly log: Pick<ReplicatedLog, "leader" | "outage">;
   readonly timeoutMs: number;
 }
 
@@ -76,6 +77,7 @@ export class LeaderCalls {
         }
       }
       if (this.#stopped) throw errors.stopped();
+      if (log.outage === "member") throw errors.noLeader();
       if (clock.monotonicMs() >= deadlineMs) throw member ? errors.timeout() : errors.noLeader();
       await new Promise<void>((resolve) => clock.after(retryMs, resolve));
     }

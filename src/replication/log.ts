@@ -20,6 +20,11 @@ export interface ReplicatedLog {
   readonly isLeader: boolean;
   /** Time since this member learned of the current leader, or since it lost the last one. */
   readonly leaderAgeMs: number;
+  /**
+   * Without a leader: who is affected, if the log can tell. Calls that require a leader wait during an outage of the `cluster`,
+   * because no other member could serve them. During an outage of this `member`, calls to the leader fail at once.
+   */
+  readonly outage?: "member" | "cluster" | undefined;
   /** The highest index that this member knows to be committed. */
   readonly commitIndex: RaftIndex;
   /** How long this member has had entries to store without completing a write. */

@@ -1,6 +1,7 @@
 /** The local proposals that wait for a leader, for space in the proposal window, or for the state machine's admission. */
 import type { Entry } from "../codec/raftpb/entry.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
+import type { Term } from "../lib/ids.ts";
 import type { StateMachine } from "../state/state-machine.ts";
 import { ProposalWindow } from "./proposal-window.ts";
 
@@ -41,6 +42,12 @@ export class ProposalQueue {
 
   add(entry: Entry): void {
     this.#entries.push(entry);
+  }
+
+  /** Queues submitted entries again that will never be appended. They must be older than all queued ones. */
+  requeue(entries: readonly Entry[]): void {
+    this.#options.machine.proposals.sent(entries, Number.POSITIVE_INFINITY as Term);
+    this.#entries = entries.concat(this.#entries);
   }
 
   /** Submits entries in batches until the window, the state machine or the log accepts no more. The rest stay queued. */

@@ -5,6 +5,7 @@
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { Timer } from "../lib/clock.ts";
+import type { ReplicatedLog } from "../replication/log.ts";
 import { deferCall } from "../transport/backpressure.ts";
 import type { GrpcCall, GrpcHandler, SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import type { ClientRequests, Kind } from "./client-requests.ts";
@@ -19,6 +20,7 @@ export interface GuardedServer {
   readonly servesAll: boolean;
   readonly isLearner: boolean;
   readonly hasLeader: boolean;
+  readonly log?: Pick<ReplicatedLog, "name" | "outage">;
   readonly auth: { readonly isPendingEnable: boolean };
   readonly electionTimeoutMs: number;
   after(delayMs: number, callback: () => void): Timer;
@@ -65,7 +67,7 @@ export class RouteGuard {
       else if (server.auth.isPendingEnable) call.fail(errors.unhealthy());
       else if (server.isLearner && !serves(learnerServes, message))
         call.fail(errors.notSupportedForLearner());
-      else if (!server.hasLeader && requiresLeader(call)) call.fail(errors.noLeader());
+      else if (lacksLeader(server) && requiresLeader(call)) call.fail(errors.noLeader());
       else handler.onRequest(call, message);
     };
     const dispatchLater = (call: GrpcCall, message: Uint8Array) => {
@@ -99,10 +101,10 @@ export class RouteGuard {
   }
 
   #streamRejection(call: GrpcCall, learnerServes: LearnerServes): EtcdError | undefined {
-    const { isLearner, hasLeader, auth } = this.#server;
+    const { isLearner, auth } = this.#server;
     if (auth.isPendingEnable) return errors.unhealthy();
     if (isLearner && learnerServes === "none") return errors.notSupportedForLearner();
-    return !hasLeader && requiresLeader(call) ? errors.noLeader() : undefined;
+    return lacksLeader(this.#server) && requiresLeader(call) ? errors.noLeader() : undefined;
   }
 
   #watch(call: GrpcCall): void {
@@ -120,7 +122,7 @@ export class RouteGuard {
         if (call.cancelled || call.isOver) this.#streamsRequiringLeader.delete(call);
       }
       this.#pollsWithoutLeader = this.#server.hasLeader ? 0 : this.#pollsWithoutLeader + 1;
-      if (this.#pollsWithoutLeader >= timeoutsWithoutLeader) {
+      if (this.#pollsWithoutLeader >= timeoutsWithoutLeader && lacksLeader(this.#server)) {
         for (const call of this.#streamsRequiringLeader) call.fail(errors.noLeader());
         this.#streamsRequiringLeader.clear();
       }
@@ -134,5 +136,7 @@ function serves(learnerServes: LearnerServes, message: Uint8Array): boolean {
   if (typeof learnerServes === "string") return learnerServes === "all";
   return learnerServes(message);
 }
+
+const lacksLeader = (server: GuardedServer): boolean => !server.hasLeader && server.log?.outage !== "cluster";
 
 const requiresLeader = (call: GrpcCall): boolean => call.metadata.get("hasleader") === "true";

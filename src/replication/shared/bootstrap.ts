@@ -7,7 +7,7 @@ import { formatId, type Member } from "../../membership/member.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 import { firstTerm } from "../initial-members.ts";
-import { electionTimeoutMs, type LogFactory, type Timing } from "../log.ts";
+import { electionTimeoutMs, type LogFactory, requestTimeoutMs, type Timing } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { LogNode, type LogNodeConfig } from "./log-node.ts";
 import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
@@ -23,6 +23,7 @@ const readBytesMax = 256 * 1024;
 const idleMs = 10_000;
 /** A member that has never reached the store gives up after this long, because its URL may be wrong. */
 const firstConnectMs = 15_000;
+const retryMsMax = 5000;
 
 export interface RetryOptions {
   readonly settings: Timing;
@@ -39,7 +40,8 @@ async function retrying<T>(
   action: () => Promise<T>,
   timeoutMs = Number.POSITIVE_INFINITY,
 ): Promise<T> {
-  for (const startMs = clock.monotonicMs(); ; ) {
+  const startMs = clock.monotonicMs();
+  for (let delayMs = electionTimeoutMs(settings); ; delayMs = Math.min(1.5 * delayMs, retryMsMax)) {
     try {
       const result = await action();
       sharedMetrics?.available.set(1);
@@ -51,7 +53,7 @@ async function retrying<T>(
       if (!isTransient || clock.monotonicMs() - startMs >= timeoutMs) throw error;
       logger.warn("the shared log is unavailable; retrying", { error: error.message });
     }
-    await new Promise<void>((resolve) => clock.after(electionTimeoutMs(settings), resolve));
+    await new Promise<void>((resolve) => clock.after(delayMs, resolve));
     signal?.throwIfAborted();
   }
 }
@@ -155,6 +157,7 @@ export async function openSharedMember(options: SharedMemberOptions): Promise<Sh
     join: plan.entries,
     lostTerm: options.lost?.term ?? (0 as Term),
     electionTicks: settings.electionTicks,
+    requestTicks: requestTimeoutMs(settings) / settings.tickMs,
     idleTicks: idleMs / settings.tickMs,
     historyBytesMax: options.historyBytesMax,
     // The proposal windows of several members fit.

@@ -8,7 +8,8 @@ import type { Entry, LogPosition } from "../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import { Followers, HeartbeatKind } from "./followers.ts";
-import type { LogRead, LogRecord } from "./log-store.ts";
+import { type LogRead, type LogRecord, silenceFactor } from "./log-store.ts";
+import { Outage, type OutageConfig } from "./outage.ts";
 import { decodeRecord, emptyEntry, encodeRecord } from "./record.ts";
 import { RecordHistory } from "./record-history.ts";
 
@@ -18,7 +19,11 @@ const termStepMax = 2 ** 24;
 /** A follower polls the log once it has missed this many heartbeats. */
 const pollAfterTicks = 2;
 
-export interface LogNodeConfig {
+/** The delay doubles at first, and then stays near a tenth of the outage so far, so that a waiting write is not held up for long. */
+const backoffTicks = (failures: number): number =>
+  Math.ceil(Math.min(2 ** failures, 3 * 1.1 ** failures, 50));
+
+export interface LogNodeConfig extends OutageConfig {
   readonly id: MemberId;
   /** The last entry that the state machine has applied. */
   readonly applied: LogPosition;
@@ -26,7 +31,6 @@ export interface LogNodeConfig {
   readonly join: readonly Entry[];
   /** The highest term that this member saw before the log lost it, or 0. The log is moved to a higher one. */
   readonly lostTerm: Term;
-  readonly electionTicks: number;
   /** An idle member checks the store at this interval. */
   readonly idleTicks: number;
   readonly historyBytesMax: number;
@@ -74,11 +78,14 @@ export class LogNode {
   #call: (StoreCall & { readonly entries?: Entry[] }) | undefined;
   /** The number of calls started, which identifies the one in flight. */
   #round = 0;
-  /** Ticks since the latest call started. */
+  /** Ticks since the latest call started or made progress. */
   #callTicks = 0;
   #hasFailed = false;
-  /** Set from a failed call until the next tick. */
-  #isBackingOff = false;
+  /** The calls that have failed since this member last had a leader. */
+  #failures = 0;
+  #backoff: { ticks: number; readonly allowsReads: boolean } | undefined;
+  readonly #outage: Outage;
+  #ticksUntilPing = 0;
   /** Whether the latest call found that the log ends at `#last`. */
   #isAtEnd = false;
   #wantsRead = false;
@@ -116,6 +123,7 @@ export class LogNode {
   constructor(config: LogNodeConfig) {
     this.config = config;
     this.history = new RecordHistory(config.historyBytesMax);
+    this.#outage = new Outage(config);
     this.#last = config.applied;
     this.#commitIndex = config.applied.index;
     this.#appliedIndex = config.applied.index;
@@ -142,7 +150,18 @@ export class LogNode {
 
   /** False while calls fail or are overdue. */
   get isConnected(): boolean {
-    return !this.#hasFailed && !this.#isOverdue;
+    return !this.#hasFailed && this.#backoff === undefined && !this.#isOverdue;
+  }
+
+  /** @see ReplicatedLog.outage */
+  get outage(): "member" | "cluster" | undefined {
+    if (this.leader !== noMember) return undefined;
+    return this.#outage.isLocal ? "member" : "cluster";
+  }
+
+  /** For how long the call in flight has made no progress. */
+  get silentTicks(): number {
+    return this.#call === undefined ? 0 : this.#callTicks;
   }
 
   get acceptsProposals(): boolean {
@@ -212,14 +231,17 @@ export class LogNode {
 
   /** Call once per heartbeat interval. */
   tick(): void {
-    this.#isBackingOff = false;
+    if (this.#backoff && --this.#backoff.ticks === 0) this.#backoff = undefined;
     this.#callTicks++;
     this.#ticksUntilJoin--;
     if (this.#callTicks >= this.config.idleTicks) this.#wantsRead = true;
     if (this.#heartbeat && ++this.#heartbeat.ticks >= this.config.electionTicks) this.#heartbeat = undefined;
-    if (this.#isOverdue) this.lostTrack();
-    if (this.#isLeader) this.#tickLeader();
-    else this.#tickFollower();
+    const hasLeader = this.leader !== noMember;
+    if (hasLeader) this.#failures = 0;
+    this.#outage.tick(hasLeader);
+    if (this.isConnected || this.#others.length === 0) this.#outage.notIsolated();
+    if (!this.#isLeader) this.#tickFollower();
+    else if (this.sendsHeartbeats()) this.#tickLeader();
   }
 
   #tickLeader(): void {
@@ -240,6 +262,10 @@ export class LogNode {
     if (!this.#hasHeartbeat || this.#heartbeat!.ticks >= pollAfterTicks) this.#wantsRead = true;
     if (!this.isConnected) {
       this.#restartClaimTimer();
+      if (--this.#ticksUntilPing > 0) return;
+      // Without a leader there are no heartbeats, and the peers could not tell a common outage from a partition.
+      this.#ticksUntilPing = this.config.electionTicks;
+      for (const to of this.#others) this.#send({ type: MessageType.heartbeatResp, to, reject: true });
       return;
     }
     this.#ticksUntilClaim--;
@@ -251,6 +277,7 @@ export class LogNode {
 
   step(message: Message): void {
     const { type, from, term, index } = message;
+    this.#outage.notIsolated();
     if (type === MessageType.prop) this.#receiveProposal(message);
     else if (type === MessageType.heartbeat) this.#receiveHeartbeat(message);
     else if (type === MessageType.timeoutNow) {
@@ -260,7 +287,7 @@ export class LogNode {
     else if (type === MessageType.heartbeatResp) {
       this.#followers.responded(message);
       // The follower may have found a later term or a loss of entries, which an idle leader would notice too late.
-      this.#wantsRead ||= message.reject;
+      this.#wantsRead ||= message.reject && this.#callTicks >= this.config.electionTicks / 2;
     } else if (type === MessageType.transferLeader && term === this.#last.term) this.transferLeadership(from);
   }
 
@@ -285,6 +312,11 @@ export class LogNode {
   #receiveHeartbeat(message: Message): void {
     const { from: to, term, index, context } = message;
     const known = this.#heartbeat?.message;
+    if (term > this.#last.term && this.#isOverdue) this.#stepDown();
+    if (known?.from === to && message.commit > known.commit && this.#outage.leaderProgressed()) {
+      // The store is back, at least for the leader.
+      if (!this.#backoff?.allowsReads) this.#backoff = undefined;
+    }
     if (known === undefined || term >= known.term || !this.#hasHeartbeat)
       this.#heartbeat = { message, ticks: 0 };
     this.#announcedIndex = Math.max(this.#announcedIndex, index);
@@ -316,7 +348,10 @@ export class LogNode {
     else if (last.index > 0 && records[0]!.term !== last.term) this.diverged();
     else {
       this.#rollback = undefined;
-      if (end.index > last.index) this.lostTrack();
+      if (end.index > last.index) {
+        this.lostTrack();
+        this.#outage.leaderProgressed();
+      }
       for (const record of records) {
         if (record.lastIndex > this.#last.index) this.#deliver(record, decodeRecord(record));
       }
@@ -325,7 +360,6 @@ export class LogNode {
   }
 
   appendCompleted(isAppended: boolean): void {
-    const wasOverdue = this.#isOverdue;
     const call = this.#endCall();
     if (call.kind === "read") throw new Error("shared log: a read was completed as an append");
     const { kind, record, entries } = call;
@@ -334,16 +368,22 @@ export class LogNode {
     else {
       this.#deliver(record, entries!);
       this.#confirm(record.lastIndex);
-      if (kind === "claim" && !wasOverdue) this.#becomeLeader();
+      if (kind === "claim") this.#becomeLeader();
       if (this.#isLeader) this.#broadcast(kind === "claim" ? HeartbeatKind.periodic : HeartbeatKind.appended);
     }
   }
 
+  /** Call when a part of the response has arrived. */
+  callProgressed(): void {
+    if (this.#call !== undefined) this.#callTicks = 0;
+  }
+
   /** The outcome of the call is unknown. */
   callFailed(): void {
-    this.#endCall();
+    const { kind } = this.#endCall();
     this.#hasFailed = true;
-    this.#isBackingOff = true;
+    // On a full disk, reads may succeed although appends fail.
+    this.#backoff = { ticks: backoffTicks(this.#failures++), allowsReads: kind !== "read" };
     this.#restartClaimTimer();
     this.lostTrack();
   }
@@ -396,8 +436,8 @@ export class LogNode {
   ready(): LogReady {
     if (this.#isLeader) this.#completeTransfer();
     else this.#sendJoin();
-    const isBusy = this.#call !== undefined || this.#isBackingOff || this.#mismatch !== undefined;
-    const call = isBusy ? undefined : this.#isLeader ? this.#leaderCall() : this.#followerCall();
+    const isBusy = this.#call !== undefined || this.#mismatch !== undefined;
+    const call = isBusy ? undefined : this.#nextCall();
     if (call !== undefined) {
       this.#call = call;
       this.#round++;
@@ -410,6 +450,12 @@ export class LogNode {
     this.#entries = [];
     this.#confirmed = undefined;
     return { call, messages, entries, confirmed, mismatch: this.#mismatch };
+  }
+
+  #nextCall(): StoreCall | undefined {
+    if (this.#backoff === undefined) return this.#isLeader ? this.#leaderCall() : this.#followerCall();
+    const isAwaited = this.#wantedRound > this.#confirmedRound && this.#rollback === undefined;
+    return this.#backoff.allowsReads && isAwaited && this.#isCaughtUp ? this.#read() : undefined;
   }
 
   #leaderCall(): StoreCall | undefined {
@@ -502,10 +548,11 @@ export class LogNode {
     }
   }
 
-  /** Every heartbeat during a transfer announces it, because followers act on the latest one. */
+  /** Every heartbeat during a transfer announces it, because followers act on the latest one. `commit` counts calls. */
   #broadcast(kind: HeartbeatKind): void {
     const context = this.#followers.context(this.#transfer ? HeartbeatKind.drain : kind);
-    for (const to of this.#others) this.#send({ type: MessageType.heartbeat, to, context });
+    const commit = this.#confirmedRound as RaftIndex;
+    for (const to of this.#others) this.#send({ type: MessageType.heartbeat, to, context, commit });
   }
 
   #send(fields: Partial<Message> & Pick<Message, "type" | "to">): void {
@@ -530,7 +577,8 @@ export class LogNode {
   }
 
   get #isOverdue(): boolean {
-    return this.#call !== undefined && this.#callTicks >= this.config.electionTicks;
+    const bytes = this.#call && "record" in this.#call ? this.#call.record.data.length : 0;
+    return this.silentTicks >= this.config.electionTicks * silenceFactor(bytes);
   }
 
   get #isCaughtUp(): boolean {
@@ -568,6 +616,11 @@ export class LogNode {
   /** Rule 2: a proposal is appended only in the term for which it was sent, so that its proposer can tell when it is lost. */
   protected acceptsProposalOf(term: Term): boolean {
     return term === this.#last.term;
+  }
+
+  /** Rule 2: a leader whose call is overdue keeps its term, but lets a member that reaches the store take over. */
+  protected sendsHeartbeats(): boolean {
+    return !this.#isOverdue;
   }
 
   /** Rule 3. */

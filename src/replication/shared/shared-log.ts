@@ -12,6 +12,7 @@ import { Metrics } from "../../lib/metrics.ts";
 import { departureContext } from "../../membership/cluster.ts";
 import { formatId } from "../../membership/member.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { Proposal } from "../../state/apply/proposal.ts";
 import type { EntrySource, StateMachine } from "../../state/state-machine.ts";
 import {
   electionTimeoutMs,
@@ -86,6 +87,9 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #caughtUpMs = Number.NEGATIVE_INFINITY;
   /** When the latest completed call to the store started. */
   #completedCallMs = 0;
+  /** The queue's entries that were submitted in `term`. Completed ones are removed on each tick. */
+  #submitted = { term: 0 as Term, entries: [] as Entry[] };
+  #receivedBytes = 0;
   /** Since when the state machine has applied backpressure. */
   #pausedSinceMs: number | undefined;
   /** A success does not reset this time: on a full disk, reads succeed between the failing appends. */
@@ -113,7 +117,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
       ...settings,
       machine,
       clock,
-      submit: (batch) => this.#admission.isComplete && this.#submit(batch),
+      submit: (batch) => this.#admission.isComplete && this.#submitQueued(batch),
       onPace: () => this.#run(),
     });
     this.#reads = new ConfirmedReads(machine, clock);
@@ -146,6 +150,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     return this.#options.clock.monotonicMs() - this.#status.sinceMs;
   }
 
+  get outage(): ReplicatedLog["outage"] {
+    return this.#node.outage;
+  }
+
   get commitIndex(): RaftIndex {
     return this.#node.commitIndex;
   }
@@ -154,9 +162,11 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     return Math.abs(this.#options.clock.wallMs() - this.#caughtUpMs);
   }
 
-  /** There is no WAL, so this is the time for which the backend has held up new entries. */
+  /** There is no WAL, so this is the time for which the backend or, on the leader, the store has held up new entries. */
   get stalledMs(): number {
-    return this.#pausedSinceMs === undefined ? 0 : this.#options.clock.monotonicMs() - this.#pausedSinceMs;
+    const { clock, settings } = this.#options;
+    if (this.#pausedSinceMs !== undefined) return clock.monotonicMs() - this.#pausedSinceMs;
+    return this.isLeader ? this.#node.silentTicks * settings.tickMs : 0;
   }
 
   start(): void {
@@ -177,8 +187,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 
   readIndex(ready: () => void, failed: (error: EtcdError) => void, needsState = true): void {
-    if (this.#isStopped) {
-      failed(errors.stopped());
+    if (this.#isStopped || this.#isCutOff) {
+      failed(this.#isStopped ? errors.stopped() : errors.noLeader());
       return;
     }
     this.#reads.add(this.#node.requestRead(), { ready, failed }, needsState);
@@ -318,6 +328,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   leaderEntryApplied(term: Term): void {
     if (term === this.#appliedTerm) return;
     this.#appliedTerm = term;
+    if (this.#submitted.term < term) this.#queue.requeue(this.#takeUnapplied());
     this.#listener.proposalsLost(term);
     if (this.isLeader && term === this.term) this.#listener.leaderReady();
   }
@@ -345,6 +356,30 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     if (!this.#node.propose(batch)) return false;
     this.#machine.proposals.sent(batch, this.term);
     return true;
+  }
+
+  /** While entries of an earlier term are in doubt, later ones wait, so that the order is kept. */
+  #submitQueued(batch: readonly Entry[]): boolean {
+    if (this.#isCutOff) {
+      this.#machine.proposals.failEntries(batch, errors.noLeader);
+      return true;
+    }
+    const submitted = this.#submitted;
+    if ((submitted.term !== this.term && submitted.entries.length > 0) || !this.#submit(batch)) return false;
+    submitted.term = this.term;
+    for (const entry of batch) submitted.entries.push(entry);
+    return true;
+  }
+
+  #takeUnapplied(): Entry[] {
+    const { proposals } = this.#machine;
+    const isUnapplied = (entry: Entry) => proposals.isWanted(entry) && !(entry.decoded as Proposal).isApplied;
+    return this.#submitted.entries.splice(0).filter(isUnapplied);
+  }
+
+  /** Whether this member cannot use the store, although its peers may. */
+  get #isCutOff(): boolean {
+    return !this.#node.isConnected && this.#node.outage === "member";
   }
 
   /** Batches the proposals, reads and messages of this event-loop iteration. */
@@ -504,15 +539,22 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 
   #tick(): void {
-    const { clock, settings, logger } = this.#options;
+    const { clock, settings, logger, store } = this.#options;
     const node = this.#node;
     const nowMs = clock.monotonicMs();
+    if (store.receivedBytes !== this.#receivedBytes) node.callProgressed();
+    this.#receivedBytes = store.receivedBytes;
     node.tick();
     this.#reportStatus();
     // While the log is idle, the leader's heartbeats show that this member misses nothing.
     const isIdle = this.#machine.appliedIndex >= this.commitIndex && this.#pausedSinceMs === undefined;
-    if (isIdle && this.leader !== noMember && this.lagMs < electionTimeoutMs(settings))
+    if (isIdle && this.leader !== noMember && node.isConnected && this.lagMs < electionTimeoutMs(settings))
       this.#caughtUpMs = clock.wallMs();
+    this.#submitted.entries = this.#takeUnapplied();
+    if (this.#isCutOff) {
+      this.#machine.proposals.failEntries(this.#takeUnapplied(), errors.timeoutDueToConnectionLost);
+      this.#reads.failBefore(Number.POSITIVE_INFINITY, errors.noLeader);
+    }
     this.#reads.tick(requestTimeoutMs(settings) / settings.tickMs, errors.timeout);
     this.#listener.tick(nowMs);
     this.#snapshots.tick(this.isLeader && this.#appliedTerm === this.term, nowMs);

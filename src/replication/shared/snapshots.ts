@@ -16,7 +16,8 @@ import type { SharedLogMetrics } from "./metrics.ts";
 import { addChecksum, checksumBytes, verifyChecksum } from "./record.ts";
 
 const dayMs = 24 * 60 * 60 * 1000;
-const retryMs = 10_000;
+/** The delay after a failure starts at the first value, and doubles up to the second. */
+const [retryMsMin, retryMsMax] = [10_000, 600_000];
 const progressIntervalMs = 1000;
 /** Approximate storage that a record takes besides its data. */
 const recordOverheadBytes = 64;
@@ -53,6 +54,7 @@ export class SnapshotUploader {
   /** Undefined until this leader has inspected the log. Unlike `#due`, it stays set while uploads fail. */
   #newest: { readonly publishedMs: number | undefined } | undefined;
   #retryAtMs = 0;
+  #retryMs = retryMsMin;
   #running: Promise<void> | undefined;
   #isStopped = false;
 
@@ -111,13 +113,15 @@ export class SnapshotUploader {
     const took = formatGoDuration(clock.monotonicMs() - startMs);
     logger.info("uploaded snapshot to the shared log", { "snapshot-index": index, bytes: totalBytes, took });
     await store.trim();
+    this.#retryMs = retryMsMin;
   }
 
   #retryLater(error: string): void {
     if (this.#isStopped) return;
     const { clock, logger, metrics } = this.#options;
     metrics.snapshotFailures.inc();
-    this.#retryAtMs = clock.monotonicMs() + retryMs;
+    this.#retryAtMs = clock.monotonicMs() + this.#retryMs;
+    this.#retryMs = Math.min(2 * this.#retryMs, retryMsMax);
     logger.warn("failed to snapshot and trim the shared log; retrying later", { error });
   }
 }

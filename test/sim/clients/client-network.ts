@@ -46,21 +46,31 @@ export class ClientNetwork {
   }
 
   /** Makes a unary call. */
-  call(member: SimMember, path: string, request: Uint8Array): Promise<CallResult> {
+  call(
+    member: SimMember,
+    path: string,
+    request: Uint8Array,
+    metadata = new Map<string, string>(),
+  ): Promise<CallResult> {
     return new Promise((resolve) => {
       let response: Uint8Array | undefined;
-      const stream = this.open(member, path, {
-        onMessage: (bytes) => {
-          response = bytes;
+      const stream = this.open(
+        member,
+        path,
+        {
+          onMessage: (bytes) => {
+            response = bytes;
+          },
+          onEnd: (error) => {
+            timer.cancel();
+            if (error === "refused") resolve({ kind: "refused" });
+            else if (error === "lost") resolve({ kind: "unknown" });
+            else if (error) resolve({ kind: "error", error });
+            else resolve({ kind: "response", bytes: response! });
+          },
         },
-        onEnd: (error) => {
-          timer.cancel();
-          if (error === "refused") resolve({ kind: "refused" });
-          else if (error === "lost") resolve({ kind: "unknown" });
-          else if (error) resolve({ kind: "error", error });
-          else resolve({ kind: "response", bytes: response! });
-        },
-      });
+        metadata,
+      );
       const timer = this.#events.after(this.timeoutMs, () => {
         stream.close();
         resolve({ kind: "unknown" });

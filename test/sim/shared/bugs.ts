@@ -1,6 +1,5 @@
 /** The injected bugs of the shared log. Each removes one rule from the protocol, the store or the recovery. */
 import type { MemberId, Term } from "../../../src/lib/ids.ts";
-import { noMember } from "../../../src/lib/ids.ts";
 import { LogNode, type LogReady } from "../../../src/replication/shared/log-node.ts";
 import type { DatabaseRule } from "./sim-database.ts";
 import type { RecoveryRule } from "./sim-shared-host.ts";
@@ -69,9 +68,9 @@ class IgnoresDivergence extends LogNode {
   protected override diverged(): void {}
 }
 
-class ForwardsDuringTransfer extends LogNode {
-  override get acceptsProposals(): boolean {
-    return this.isLeader ? super.acceptsProposals : this.leader !== noMember;
+class SendsOverdueHeartbeats extends LogNode {
+  protected override sendsHeartbeats(): boolean {
+    return true;
   }
 }
 
@@ -121,7 +120,10 @@ export const bugs = {
   anyLeader: { name: "a member without the store reports a leader", nodeClass: ReportsAnyLeader },
   earlierCall: { name: "a read relies on a call that started before it", nodeClass: ReadsWithEarlierCall },
   shortcut: { name: "the only member reads without a call", nodeClass: ReadsAloneWithoutCall },
-  noDrain: { name: "followers forward proposals during a transfer", nodeClass: ForwardsDuringTransfer },
+  overdueHeartbeats: {
+    name: "a leader sends heartbeats while its call is overdue",
+    nodeClass: SendsOverdueHeartbeats,
+  },
   noRepair: { name: "no member repairs the log", nodeClass: NeverRepairs },
   noRebuild: { name: "a member keeps entries that the log has lost", nodeClass: IgnoresDivergence },
   noJump: { name: "the revision does not jump", omits: "revision jump" },

@@ -5,12 +5,13 @@ import { bugs } from "./bugs.ts";
 import { election } from "./scenarios/election.ts";
 import { lostEntries } from "./scenarios/lost-entries.ts";
 import { members } from "./scenarios/members.ts";
+import { pauses } from "./scenarios/pauses.ts";
 import { store } from "./scenarios/store.ts";
 import { play } from "./stage.ts";
 
 /** The timeout is generous, for busy hosts. */
 const limits = { timeout: 120_000 };
-const scenarios = [...election, ...members, ...store, ...lostEntries];
+const scenarios = [...election, ...members, ...store, ...pauses, ...lostEntries];
 
 describe("a cluster on a shared log", () => {
   for (const scenario of scenarios) {

@@ -10,6 +10,7 @@ import { healthyLinks } from "./sim-database.ts";
 const sharedFaultKinds = [
   "store unreachable",
   "store down",
+  "store pause",
   "bad store links",
   "standby away",
   "failover",
@@ -80,6 +81,9 @@ export class SharedFaults {
       case "store down":
         database.setDown(true);
         return this.#later(3_000, () => database.setDown(false));
+      case "store pause":
+        database.pause(random.float() ** 2 * 12_000);
+        return true;
       case "bad store links":
         database.links = random.chance(0.7)
           ? { maxMs: 1 + random.below(30), faulty: random.float() * 0.03 }

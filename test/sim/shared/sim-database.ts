@@ -83,6 +83,8 @@ export class SimDatabase {
   readonly #versions: Tables[];
   #isDown = false;
   #rollbacks = 0;
+  #resumesAtMs = 0;
+  statementCount = 0;
   links = healthyLinks;
   /** The members whose statements and responses are lost. */
   readonly unreachable = new Set<SimMember>();
@@ -141,6 +143,11 @@ export class SimDatabase {
   setDown(isDown: boolean): void {
     this.#isDown = isDown;
     if (isDown) for (const backend of this.#primary.backends) backend.abort();
+  }
+
+  /** New statements wait, and then run even if their callers have timed out. */
+  pause(ms: number): void {
+    this.#resumesAtMs = this.#options.events.nowMs + ms;
   }
 
   setStandbyAway(isAway: boolean): void {
@@ -213,7 +220,8 @@ export class SimDatabase {
       };
       const respond = (result: T) => isReset || carry(responseMs, () => clock.run(() => deliver(result)));
       if (isReset) reset();
-      carry(requestMs, () => {
+      this.statementCount++;
+      carry(Math.max(requestMs, this.#resumesAtMs - events.nowMs), () => {
         if (this.#isDown || !primary.isAlive) return reset();
         if (terminates) this.#terminateStuck(primary);
         this.#execute(primary, statement, { respond, reset, stall });

@@ -83,12 +83,13 @@ export class Stage extends SharedWorld {
   }
 
   /** Sends a put without advancing time. Resolves to "ok", to the error's message, or to the kind of transport failure. */
-  async startPut(member: SimMember, key: string, value = "v"): Promise<string> {
+  async startPut(member: SimMember, key: string, value = "v", requiresLeader = false): Promise<string> {
     const request = toBinary(
       PutRequestSchema,
       create(PutRequestSchema, { key: bytesOf(key), value: bytesOf(value) }),
     );
-    const result = await this.client.network.call(member, "/etcdserverpb.KV/Put", request);
+    const metadata = new Map(requiresLeader ? [["hasleader", "true"]] : []);
+    const result = await this.client.network.call(member, "/etcdserverpb.KV/Put", request, metadata);
     return result.kind === "error" ? result.error.message : result.kind === "response" ? "ok" : result.kind;
   }
 

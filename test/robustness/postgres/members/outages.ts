@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Settings } from "../../../support/cluster/process-cluster.ts";
 import { GrpcError } from "../../../support/grpc-client.ts";
+import { httpPost } from "../../../support/http.ts";
 import { postgresUrl, startPgBouncer } from "../../../support/postgres.ts";
 import { eventually } from "../../../support/report.ts";
 import { get, grant, isHealthy, outcomeOf, put, renew, retried, sleep, Watch } from "./client.ts";
@@ -105,6 +106,48 @@ const standbyAway: Check = {
   },
 };
 
+const lockedLog: Check = {
+  name: "a pause of 5 s fails no write and ends no watch",
+  size: 2,
+  async run(scene) {
+    const { members } = scene.cluster;
+    const watches = await Promise.all(members.map((member) => Watch.open(member, { requiresLeader: true })));
+    const holder = await scene.hold("BEGIN; LOCK etclite.log");
+    const released = sleep(5_000).then(() => holder.query("COMMIT"));
+    const writes: Promise<unknown>[] = [];
+    for (; writes.length < 50; await sleep(100))
+      writes.push(outcomeOf(put(members[writes.length % 2]!, "k", "v")));
+    await released;
+    // The cluster starts at revision 1.
+    assert.deepEqual(new Set(await Promise.all(writes)), new Set(writes.map((_, at) => at + 2)));
+    await put(members[0]!, "last", "1");
+    for (const watch of watches) assert.equal((await watch.until("last=1")).length, 51);
+  },
+};
+
+const readOnly: Check = {
+  name: "a read-only database leaves serializable reads and watches working, and is named in Status",
+  size: 2,
+  async run(scene) {
+    const [leader, follower] = await scene.roles();
+    const watch = await Watch.open(follower, { requiresLeader: true });
+    await put(leader, "key", "1");
+    await watch.until("key=1");
+    const admin = await scene.hold("ALTER SYSTEM SET default_transaction_read_only = on");
+    await admin.query("SELECT pg_reload_conf()");
+    await scene.database.primary.sql("SELECT pg_sleep(0.5)");
+    const calls = [put(leader, "key", "2"), get(follower, "key")].map((call) => outcomeOf<unknown>(call));
+    for (const outcome of await Promise.all(calls)) assert.ok(outcome instanceof GrpcError);
+    assert.equal(await get(follower, "key", { serializable: true }), "1");
+    const status = await httpPost(follower.address.clientPort, "/v3/maintenance/status", "{}");
+    assert.match(status.body, /the database is read-only/);
+    await admin.query("ALTER SYSTEM RESET default_transaction_read_only");
+    await admin.query("SELECT pg_reload_conf()");
+    await put(leader, "key", "3");
+    assert.deepEqual(await watch.until("key=3"), ["key=1", "key=3"]);
+  },
+};
+
 /** Fails over twice, so that the members need each of their hosts again. */
 async function followFailovers(scene: Scene): Promise<void> {
   const [leader, follower] = await scene.roles();
@@ -177,6 +220,8 @@ export const outages = partOf([
   unreplicated,
   oldPrimary,
   standbyAway,
+  lockedLog,
+  readOnly,
 ]);
 
 export const connections = partOf([

@@ -65,6 +65,7 @@ async function cutFromLog(scene: Scene, member: ClusterMember, other: ClusterMem
   const read = outcomeOf(get(member, "key"));
   await eventually("the watch that requires a leader ends", () => strict.error !== undefined);
   assert.equal(strict.error!.message, "etcdserver: no leader");
+  await assert.rejects(put(member, "unsent", "1", { timeoutMs: 3_000 }), /no leader/);
   assert.equal(await isHealthy(member), false);
   assert.equal(await isHealthy(other), true);
   assert.equal(await get(member, "key", { serializable: true }), "old");
@@ -99,7 +100,7 @@ const followerCutFromLog: Check = {
 };
 
 const lateAppend: Check = {
-  name: "a lone member's append that arrives after its read saw nothing is shut out",
+  name: "a lone member's append that arrives after its read saw nothing is shut out, and its write succeeds",
   size: 1,
   hasLinks: true,
   async run(scene) {
@@ -107,10 +108,10 @@ const lateAppend: Check = {
     await put(member, "key", "1");
     const links = scene.database.linksOf(member.name);
     for (const link of links) link.inject("hold");
-    assert.ok((await outcomeOf(put(member, "late", "1"))) instanceof GrpcError);
-    assert.equal(await retried(() => get(member, "late")), undefined);
+    await put(member, "late", "1");
+    await put(member, "late", "2");
     await Promise.all(links.map((link) => link.heal()));
-    assert.deepEqual(await scene.agreedKeys(), { key: "1" });
+    assert.deepEqual(await scene.agreedKeys(), { key: "1", late: "2" });
   },
 };
 

@@ -44,14 +44,16 @@ export const election: readonly Scenario[] = [
     },
   },
   {
-    name: "shuts out an append that arrives after a read has missed it",
+    name: "shuts out an append that arrives after a read has missed it, and proposes its write again",
     detects: [[bugs.keepsLeading, /the late append took effect/]],
-    async run(stage, leader, follower) {
+    async run(stage, leader) {
+      const { term } = leader.server!.log;
       stage.database.beforeNext(leader, "append", () => ({ isReset: true, requestMs: 500 }));
       const outcome = stage.startPut(leader, "k");
       await stage.run(1_000);
-      assert.equal(await stage.client.get(follower, "k"), undefined, "the late append took effect");
-      assert.equal(await stage.client.wait(outcome), errors.timeoutDueToLeaderFail.text);
+      assert.ok(stage.database.tables.records.at(-1)!.term > term, "the late append took effect");
+      assert.equal(await stage.client.wait(outcome), "ok");
+      assert.equal((await stage.client.put(leader, "k", "v")).header!.revision, 3n);
     },
   },
   {
@@ -65,7 +67,7 @@ export const election: readonly Scenario[] = [
   },
   {
     name: "drops a forwarded proposal that arrives in a later term",
-    detects: [[bugs.oldProposals, /a failed write took effect later/]],
+    detects: [[bugs.oldProposals, /a write took effect twice/]],
     async run(stage, leader, follower) {
       const { network } = stage.cluster;
       network.settings = withLatency(800);
@@ -73,9 +75,10 @@ export const election: readonly Scenario[] = [
       await stage.run(5);
       network.settings = healthyNetwork;
       await stage.interruptTerm(leader);
-      assert.equal(await stage.client.wait(outcome), errors.timeoutDueToLeaderFail.text);
+      assert.equal(await stage.client.wait(outcome), "ok");
+      await stage.client.put(leader, "k", "later");
       await stage.run(1_000);
-      assert.equal(await stage.client.get(follower, "k"), undefined, "a failed write took effect later");
+      assert.equal(await stage.client.get(follower, "k"), "later", "a write took effect twice");
     },
   },
   {
@@ -129,7 +132,7 @@ export const election: readonly Scenario[] = [
   },
   {
     name: "replaces a leader that is cut off from the store, and ends its watches",
-    detects: [[bugs.keepsLeading, /not within 3500 ms: a new leader/]],
+    detects: [[bugs.overdueHeartbeats, /not within 3500 ms: a new leader/]],
     async run(stage, leader, follower) {
       const watched = stage.watch(leader);
       stage.database.unreachable.add(leader);
@@ -153,7 +156,6 @@ export const election: readonly Scenario[] = [
   },
   {
     name: "fails no write when leadership is transferred under load",
-    detects: [[bugs.noDrain, /previous leader failure/]],
     async run(stage, ...members) {
       const { cluster, client } = stage;
       cluster.network.settings = withLatency(1);
