@@ -35,24 +35,28 @@ it("uses a member's plaintext URL only if the user gave it or chose no TLS", asy
     const { port } = await server.server.listen("https://127.0.0.1:0", { cert, key });
     const [plain, secure] = [`http://127.0.0.1:${server.port}`, `https://127.0.0.1:${port}`];
     members[0]!.clientURLs = [plain, secure];
-    const commands = ["endpoint status", "endpoint health", "endpoint hashkv", "defrag"];
-    for (const command of [...commands.map((words) => `${words} --cluster`), "top --count=1"]) {
-      const run = (endpoints: string) =>
-        ctl([...command.split(" "), `--endpoints=${endpoints}`, "--insecure-skip-tls-verify"]);
-      plainCalls = 0;
+    const withCluster = ["endpoint status", "endpoint health", "endpoint hashkv", "defrag"];
+    const commands = [...withCluster.map((words) => `${words} --cluster`), "top --count=1"];
+    const run = (command: string, endpoints: string) =>
+      ctl([...command.split(" "), `--endpoints=${endpoints}`, "--insecure-skip-tls-verify"]);
+    for (const command of commands) {
       members[1]!.clientURLs = [secure];
-      assert.equal((await run(secure)).status, 0, command);
+      assert.equal((await run(command, secure)).status, 0, command);
       members[1]!.clientURLs = [plain];
-      const { status, out, err } = await run(secure);
+      const { status, out, err } = await run(command, secure);
       assert.match(out + err, /advertises no URL with TLS/, command);
       assert.equal(status === 0, command.startsWith("top"), command);
       assert.equal(plainCalls, 0, command);
-      for (const endpoints of [plain, `${secure},${plain}`]) {
-        const result = await run(endpoints);
-        assert.doesNotMatch(result.out + result.err, /no URL with TLS/, command);
-      }
-      assert.ok(plainCalls > 0, command);
     }
+    // These come last, because an in-process command may still probe its endpoints after it has returned.
+    for (const command of commands) {
+      for (const endpoints of [plain, `${secure},${plain}`]) {
+        const { status, out, err } = await run(command, endpoints);
+        assert.equal(status, 0, command);
+        assert.doesNotMatch(out + err, /no URL with TLS/, command);
+      }
+    }
+    assert.ok(plainCalls > 0);
   } finally {
     await server.stop();
   }
