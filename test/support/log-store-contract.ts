@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import type { LogPosition } from "../../src/codec/raftpb/entry.ts";
 import type { ClusterId, RaftIndex, Term } from "../../src/lib/ids.ts";
 import {
+  CorruptLogError,
   type LogRecord,
   type LogStore,
   LogStoreError,
@@ -71,15 +72,15 @@ export async function readFrom(store: LogStore, index: number, bytesMax = 1 << 3
 export const firstIndexes = async (store: LogStore, index: number, bytesMax?: number): Promise<number[]> =>
   (await readFrom(store, index, bytesMax)).records.map(({ firstIndex }) => firstIndex);
 
-async function partsOf(snapshot: StoredSnapshot): Promise<Uint8Array[]> {
+async function partsOf(snapshot: StoredSnapshot, skipped = 0): Promise<Uint8Array[]> {
   const parts: Uint8Array[] = [];
-  for await (const part of snapshot.parts()) parts.push(part);
+  for await (const part of snapshot.parts(skipped)) parts.push(part);
   return parts;
 }
 
 /** The parts of the newest snapshot. */
 export async function newestParts(store: LogStore): Promise<Uint8Array[]> {
-  return partsOf((await store.inspect())!.newestSnapshot!);
+  return partsOf((await store.inspect())!.snapshots[0]!);
 }
 
 export const isTransient = (cause: unknown): boolean => cause instanceof LogStoreError && !cause.isPermanent;
@@ -114,7 +115,7 @@ const creation = [
     const other = await connect();
     assert.equal(await other.create(1n as ClusterId, testRecord(1), testSnapshot(positionAt(1))), false);
     const summary = await other.inspect();
-    assert.deepEqual([summary?.clusterId, summary?.newestSnapshot], [testClusterId, undefined]);
+    assert.deepEqual([summary?.clusterId, summary?.snapshots[0]], [testClusterId, undefined]);
     const expected = { clusterId: testClusterId, records: [testRecord(7, 7, 3)], end: positionAt(7, 3) };
     assert.deepEqual(await readFrom(other, 7), expected);
     assert.deepEqual(await firstIndexes(other, 6), []);
@@ -243,11 +244,15 @@ const snapshots = [
     assert.equal(await store.putSnapshot(testSnapshot(positionAt(14), parts)), true);
     assert.equal(await store.putSnapshot(testSnapshot(positionAt(9))), true);
     const other = await connect();
-    const { newestSnapshot, bytesAfterSnapshot } = (await other.inspect())!;
+    const {
+      snapshots: [newestSnapshot],
+      bytesAfterSnapshot,
+    } = (await other.inspect())!;
     assert.deepEqual([newestSnapshot?.position, newestSnapshot?.bytes], [positionAt(14), (1 << 20) + 11]);
     assert.ok(newestSnapshot!.ageMs >= 0 && newestSnapshot!.ageMs < 600_000);
     assert.ok(bytesAfterSnapshot >= 10_000 && bytesAfterSnapshot < 20_000, `${bytesAfterSnapshot} bytes`);
     assert.deepEqual(await newestParts(other), parts);
+    assert.deepEqual(await partsOf(newestSnapshot!, 5), parts.slice(5));
   }),
 
   check("publishes only a complete snapshot of a position in the log", async (store) => {
@@ -257,7 +262,7 @@ const snapshots = [
     const failure = new Error("the source failed");
     const failing = testSnapshot(positionAt(6), [testBytes(3), () => Promise.reject(failure)]);
     await assert.rejects(store.putSnapshot(failing), (cause) => cause === failure);
-    assert.equal((await store.inspect())?.newestSnapshot, undefined);
+    assert.equal((await store.inspect())?.snapshots[0], undefined);
     assert.equal(await store.putSnapshot(testSnapshot(positionAt(6), [testBytes(4, 9)])), true);
     assert.deepEqual(await newestParts(store), [testBytes(4, 9)]);
   }),
@@ -303,11 +308,36 @@ const trimming = [
     const stored = [];
     for (const index of [3, 6, 9]) {
       await store.putSnapshot(testSnapshot(positionAt(index)));
-      stored.push((await store.inspect())!.newestSnapshot!);
+      stored.push((await store.inspect())!.snapshots[0]!);
     }
     await store.trim();
-    await assert.rejects(partsOf(stored[0]!), isTransient);
+    await assert.rejects(partsOf(stored[0]!), CorruptLogError);
     assert.deepEqual(await partsOf(stored[1]!), [testBytes(5, 6)]);
+  }),
+
+  check("keeps what a suspect snapshot falls back to, and lets a new one replace it", async (store) => {
+    await createTestLog(store);
+    const listed = async () =>
+      (await store.inspect())!.snapshots
+        .map(({ position, isSuspect }) => `${position.index}${isSuspect ? "?" : ""}`)
+        .join();
+    const put = async (index: number) => {
+      assert.equal(await store.putSnapshot(testSnapshot(positionAt(index))), true);
+      await store.trim();
+      assert.equal(await store.needsSnapshot(), false);
+    };
+    const report = async (index: number) => {
+      await store.reportCorruption(index as RaftIndex);
+      return store.needsSnapshot();
+    };
+    for (const index of [3, 6]) await put(index);
+    assert.deepEqual([await report(14), await report(6), await listed()], [false, true, "3,6?"]);
+    await put(9);
+    assert.deepEqual([await listed(), await firstIndexes(store, 3)], ["9,3,6?", [2, 5, 8, 11]]);
+    assert.deepEqual([await report(9), await report(11), await listed()], [true, true, "3,9?,6?"]);
+    await put(11);
+    assert.equal(await listed(), "11,3,9?");
+    assert.deepEqual(await partsOf((await store.inspect())!.snapshots[1]!), [testBytes(5, 3)]);
   }),
 
   check("does not publish an upload that a trim has overtaken", async (store, connect) => {

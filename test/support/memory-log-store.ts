@@ -5,6 +5,7 @@
 import type { LogPosition } from "../../src/codec/raftpb/entry.ts";
 import type { ClusterId, RaftIndex, Term } from "../../src/lib/ids.ts";
 import {
+  CorruptLogError,
   type LogRead,
   type LogRecord,
   type LogStore,
@@ -24,6 +25,7 @@ interface SnapshotRow {
   readonly parts: number;
   readonly bytes: number;
   readonly publishedMs: number;
+  readonly isSuspect?: boolean;
 }
 
 /** The contents of a database. A change replaces the whole value, so an earlier one can serve as a lagging replica. */
@@ -99,10 +101,13 @@ export class MemoryLogStore implements LogStore {
   inspect(): Promise<LogSummary | undefined> {
     return this.#query("inspect", ({ tables: { clusterId, records, snapshots }, nowMs }) => {
       if (clusterId === undefined) return undefined;
-      const newest = snapshots.at(-1);
+      const newest = snapshots.findLast(({ parts }) => parts > 0);
       const after = records.filter(({ firstIndex }) => firstIndex > (newest?.upload.position.index ?? 0));
-      const newestSnapshot = newest && this.#storedSnapshot(newest, nowMs());
-      return { clusterId, newestSnapshot, bytesAfterSnapshot: sizeOf(after) };
+      const stored = snapshots
+        .filter(({ parts }) => parts > 0)
+        .map((row) => this.#storedSnapshot(row, nowMs()));
+      stored.reverse().sort((a, b) => Number(a.isSuspect) - Number(b.isSuspect));
+      return { clusterId, snapshots: stored, bytesAfterSnapshot: sizeOf(after) };
     });
   }
 
@@ -189,26 +194,43 @@ export class MemoryLogStore implements LogStore {
     const holder = records[holderOf(records, index)];
     const isValid = parts.length === count && holder?.term === term && holder.lastIndex >= index;
     if (!isValid && this.#has("publish guard")) return false;
-    if (snapshots.some((row) => indexOf(row) === index)) return false;
+    if (snapshots.some((row) => indexOf(row) === index && !row.isSuspect)) return false;
     const row = { upload, parts: count, bytes: sizeOf(parts), publishedMs: database.nowMs() };
-    database.update({ snapshots: [...snapshots, row].sort((a, b) => indexOf(a) - indexOf(b)) });
+    putRow(database, row);
     return true;
   }
 
   async trim(): Promise<void> {
     const boundOf = ({ tables: { snapshots } }: MemoryDatabase) =>
-      snapshots.length < 2 ? 0 : indexOf(snapshots.at(-2)!);
+      secondNewest(snapshots.filter(({ isSuspect }) => !isSuspect));
     const earlierBound = this.#has("trim guard") ? undefined : await this.#query("inspect", boundOf);
     await this.#query("trim", (database) => {
       const bound = earlierBound ?? boundOf(database);
       const { records, snapshots, parts } = database.tables;
       const kept = Math.min(bound, ...database.locked.map(({ firstIndex }) => firstIndex));
+      const old = Math.max(bound, secondNewest(snapshots));
+      const rows = snapshots.filter((row) => indexOf(row) >= (row.isSuspect ? old : bound));
       database.update({
         records: records.slice(Math.max(0, holderOf(records, kept))),
-        snapshots: snapshots.filter((row) => indexOf(row) >= bound),
-        parts: parts.filter((part) => indexOf(part) >= bound),
+        snapshots: rows,
+        parts: parts.filter(
+          (part) => indexOf(part) >= old || rows.some(({ upload }) => upload === part.upload),
+        ),
       });
     });
+  }
+
+  reportCorruption(index: RaftIndex): Promise<void> {
+    return this.#query("publish", (database) => {
+      const { records, snapshots } = database.tables;
+      const marker = { upload: { position: { index, term: 0 as Term } }, parts: 0, bytes: 0, publishedMs: 0 };
+      const row = snapshots.find((one) => indexOf(one) === index) ?? marker;
+      if (index <= records.at(-1)!.lastIndex) putRow(database, { ...row, isSuspect: true });
+    });
+  }
+
+  needsSnapshot(): Promise<boolean> {
+    return this.#query("get part", ({ tables }) => tables.snapshots.at(-1)?.isSuspect === true);
   }
 
   async close(): Promise<void> {
@@ -216,17 +238,22 @@ export class MemoryLogStore implements LogStore {
     this.#abort?.(transient("the store is closed"));
   }
 
-  #storedSnapshot({ upload, parts, bytes, publishedMs }: SnapshotRow, nowMs: number): StoredSnapshot {
+  #storedSnapshot(
+    { upload, parts, bytes, publishedMs, isSuspect = false }: SnapshotRow,
+    nowMs: number,
+  ): StoredSnapshot {
     const { position } = upload;
-    return { position, bytes, ageMs: nowMs - publishedMs, parts: () => this.#getParts(upload, parts) };
+    const read = (skipped = 0) => this.#getParts(upload, skipped, parts);
+    const id = `${position.index}/${publishedMs}`;
+    return { id, isSuspect, position, bytes, ageMs: nowMs - publishedMs, parts: read };
   }
 
-  async *#getParts(upload: Upload, count: number): AsyncIterable<Uint8Array> {
-    for (let n = 0; n < count; n++) {
+  async *#getParts(upload: Upload, first: number, count: number): AsyncIterable<Uint8Array> {
+    for (let n = first; n < count; n++) {
       const found = await this.#query("get part", ({ tables }) =>
         tables.parts.find((part) => part.upload === upload && part.n === n),
       );
-      if (found === undefined) throw transient(`snapshot ${upload.position.index} has been deleted`);
+      if (found === undefined) throw new CorruptLogError(`part ${n} is missing`, upload.position.index);
       yield found.data.slice();
     }
   }
@@ -262,6 +289,13 @@ const holderOf = (records: readonly LogRecord[], index: number): number =>
   records.findLastIndex(({ firstIndex }) => firstIndex <= index);
 
 const indexOf = ({ upload }: { readonly upload: Upload }): number => upload.position.index;
+
+const secondNewest = (rows: readonly SnapshotRow[]): number => (rows.length < 2 ? 0 : indexOf(rows.at(-2)!));
+
+function putRow(database: MemoryDatabase, row: SnapshotRow): void {
+  const others = database.tables.snapshots.filter((other) => indexOf(other) !== indexOf(row));
+  database.update({ snapshots: [...others, row].sort((a, b) => indexOf(a) - indexOf(b)) });
+}
 
 const sizeOf = (rows: readonly { readonly data: Uint8Array }[]): number =>
   rows.reduce((sum, { data }) => sum + data.length, 0);

@@ -36,7 +36,9 @@ function carry(
     idleAtMs = Math.max(idleAtMs, performance.now()) + (1000 * bytes) / shape.bytesPerSecond;
     const dueMs = idleAtMs + shape.delayMs;
     queue = queue
-      .then(() => (dueMs > performance.now() ? setTimeout(dueMs - performance.now()) : undefined))
+      .then(() =>
+        dueMs > performance.now() ? setTimeout(Math.max(0, dueMs - performance.now())) : undefined,
+      )
       .then(action);
   };
   socket.on("data", (chunk: Buffer) => {

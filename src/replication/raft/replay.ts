@@ -7,10 +7,11 @@ import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
 import { minLeaseTtlSeconds } from "../../lease/lessor.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { type ClusterId, noMember, type Revision } from "../../lib/ids.ts";
+import { type ClusterId, type MemberId, noMember, type Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { finish } from "../../lib/steps.ts";
+import type { Cluster } from "../../membership/cluster.ts";
 import { createServerMetrics } from "../../metrics/server-metrics.ts";
 import { applyChange } from "../../raft/confchange/changer.ts";
 import type { EntryRejections } from "../../state/apply/apply-context.ts";
@@ -25,6 +26,8 @@ export interface ReplayOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly rejections?: EntryRejections;
+  /** Returns the voters after a validated change, for a log that does not follow Raft's rules. */
+  readonly votersAfter?: (cluster: Cluster, change: ConfChange) => MemberId[];
 }
 
 const mebibyte = 1024 * 1024;
@@ -49,6 +52,7 @@ const member = {
 
 export class Replay implements EntrySource {
   readonly #machine: StateMachine;
+  readonly #votersAfter: ReplayOptions["votersAfter"];
   #confState: ConfState;
   /** Set when `applyWithin` has excluded an entry. That entry's effects exist only in memory. */
   #hasExcludedEntry = false;
@@ -57,7 +61,8 @@ export class Replay implements EntrySource {
   #onCapacity: (() => void) | undefined;
   #failure: Error | undefined;
 
-  constructor({ backend, clock, logger, rejections }: ReplayOptions) {
+  constructor({ backend, clock, logger, rejections, votersAfter }: ReplayOptions) {
+    this.#votersAfter = votersAfter;
     const state = finish(openState(backend, { ...member, settings, logger }));
     this.#confState = state.confState;
     const options = {
@@ -118,7 +123,14 @@ export class Replay implements EntrySource {
     }
   }
 
+  /** Stops without a flush, after a failure. */
+  abandon(): Promise<void> {
+    return this.#machine.stop({ flush: false });
+  }
+
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
+    if (this.#votersAfter && "nodeId" in change)
+      return { ...this.#confState, voters: this.#votersAfter(this.#machine.cluster, change) };
     this.#confState = applyChange(this.#confState, change);
     return this.#confState;
   }

@@ -1,21 +1,20 @@
 /** Starts a member of a shared log: finds or creates the log, brings the store within its reach, and chooses a member ID. */
 
-import type { Clock } from "../../lib/clock.ts";
 import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
-import type { Logger } from "../../lib/logger.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 import { firstTerm } from "../initial-members.ts";
-import { electionTimeoutMs, type LogFactory, requestTimeoutMs, type Timing } from "../log.ts";
+import { type LogFactory, requestTimeoutMs, type Timing } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";
+import { applyBacklog, type CatchUpOptions, SnapshotLoader } from "./catch-up.ts";
 import { LogNode, type LogNodeConfig } from "./log-node.ts";
-import { type LogStore, LogStoreError, readAfter } from "./log-store.ts";
+import { CorruptLogError, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
 import { foldMembers, type JoinPlan, planJoin, storedMembers } from "./members.ts";
-import type { SharedLogMetrics } from "./metrics.ts";
 import { decodeRecord, firstRecord } from "./record.ts";
+import { type RetryOptions, retrying } from "./retry.ts";
 import { checkCluster, SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
-import { type DownloadOptions, downloadSnapshot, progressReporter } from "./snapshots.ts";
+import { progressReporter } from "./snapshots.ts";
 
 /** The response to a read is decoded in one event-loop iteration, which takes more than 10 ms for 1 MiB of small entries. */
 const readBytesMax = 256 * 1024;
@@ -23,40 +22,6 @@ const readBytesMax = 256 * 1024;
 const idleMs = 10_000;
 /** A member that has never reached the store gives up after this long, because its URL may be wrong. */
 const firstConnectMs = 15_000;
-const retryMsMax = 5000;
-
-export interface RetryOptions {
-  readonly settings: Timing;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly sharedMetrics?: SharedLogMetrics | undefined;
-  /** Aborts the wait for the store. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-/** Repeats `action` after each transient error of the store, for at most `timeoutMs`. */
-async function retrying<T>(
-  { settings, clock, logger, sharedMetrics, signal }: RetryOptions,
-  action: () => Promise<T>,
-  timeoutMs = Number.POSITIVE_INFINITY,
-): Promise<T> {
-  const startMs = clock.monotonicMs();
-  for (let delayMs = electionTimeoutMs(settings); ; delayMs = Math.min(1.5 * delayMs, retryMsMax)) {
-    try {
-      const result = await action();
-      sharedMetrics?.available.set(1);
-      return result;
-    } catch (error) {
-      sharedMetrics?.available.set(0);
-      signal?.throwIfAborted();
-      const isTransient = error instanceof LogStoreError && !error.isPermanent;
-      if (!isTransient || clock.monotonicMs() - startMs >= timeoutMs) throw error;
-      logger.warn("the shared log is unavailable; retrying", { error: error.message });
-    }
-    await new Promise<void>((resolve) => clock.after(delayMs, resolve));
-    signal?.throwIfAborted();
-  }
-}
 
 /**
  * Returns the cluster ID of the log in `store`. `known` is the cluster that this member's data belongs to; a member without
@@ -90,8 +55,7 @@ export function findCluster(
   return retrying(options, find, known === undefined ? firstConnectMs : undefined);
 }
 
-export interface PrepareOptions extends RetryOptions, Omit<DownloadOptions, "clock"> {
-  readonly store: LogStore;
+export interface PrepareOptions extends CatchUpOptions {
   readonly clusterId: ClusterId;
   readonly settings: Timing & { readonly name: string };
   /** `--initial-advertise-peer-urls`. */
@@ -108,13 +72,14 @@ export interface PreparedMember {
 }
 
 /**
- * Imports the newest snapshot if the member needs one, and chooses its ID. Waits for as long as the store is unavailable.
+ * Brings the store close to the end of the log, and chooses the member's ID. Waits for as long as the store is unavailable.
  * @throws LogStoreError, permanent; an error of the disk; the signal's abort reason.
  */
 export async function prepareMember(options: PrepareOptions): Promise<PreparedMember> {
   const { stores, settings, peerUrls, random64 } = options;
   const isNew = stores.current.position.appliedIndex === 0;
-  const { members, endIndex } = await retrying(options, () => readMembers(options));
+  const loader = new SnapshotLoader(options);
+  const { members, endIndex } = await retrying(options, () => catchUp(options, loader));
   return { plan: planJoin(members, { name: settings.name, peerUrls }, random64), endIndex, isNew };
 }
 
@@ -172,13 +137,48 @@ export async function openSharedMember(options: SharedMemberOptions): Promise<Sh
 }
 
 /**
- * Returns the members at the end of the log. First imports the newest snapshot if the store is empty or the log no longer
- * continues it. Whether the log matches the store is left to the node.
+ * Returns the members at the end of the log. Imports a snapshot if the store is empty, or if the entries that follow it are
+ * trimmed or corrupt. Whether the log matches the store is left to the node.
  */
-async function readMembers(options: PrepareOptions): Promise<{ members: Member[]; endIndex: RaftIndex }> {
-  const { store, stores } = options;
+async function catchUp(options: PrepareOptions, loader: SnapshotLoader): Promise<ListedMembers> {
+  const { store, stores, clusterId } = options;
+  const nextIndex = () => (stores.current.position.appliedIndex + 1) as RaftIndex;
+  const load = async (index: RaftIndex, admitsSuspect: boolean) => {
+    const summary = await store.inspect();
+    checkCluster(store, summary?.clusterId, clusterId);
+    const isLoaded = await loader.load(
+      summary!.snapshots.filter(({ isSuspect }) => admitsSuspect || !isSuspect),
+      index,
+    );
+    await useNextStore(stores);
+    return isLoaded;
+  };
   await useNextStore(stores);
-  if (stores.current.position.appliedIndex === 0) await importNewest(options);
+  if (nextIndex() === 1) await load(nextIndex(), false);
+  for (;;) {
+    const found = await applyBacklog(options, (read) => checkCluster(store, read.clusterId, clusterId))
+      .then(() => readMembers(options))
+      .catch((error) => (error instanceof CorruptLogError ? error : Promise.reject(error)));
+    if (found !== undefined && "members" in found) return found;
+    const index = Math.max(nextIndex(), found?.index ?? 0) as RaftIndex;
+    if (await load(index, true)) continue;
+    if (found !== undefined) await loader.report(index, found);
+    throw new LogStoreError(
+      `${store.displayName} has neither entry ${index} nor a later snapshot intact. A running member uploads a new snapshot; ` +
+        "if there is none, start one that has its data, or restore the database",
+      { isPermanent: false },
+    );
+  }
+}
+
+interface ListedMembers {
+  readonly members: Member[];
+  readonly endIndex: RaftIndex;
+}
+
+/** Adds the changes in the rest of the log to the store's members. Resolves to undefined if that rest has been trimmed. */
+async function readMembers(options: PrepareOptions): Promise<ListedMembers | undefined> {
+  const { store, stores } = options;
   const report = progressReporter(options);
   const cluster = storedMembers(stores.current);
   let index = stores.current.position.appliedIndex;
@@ -186,11 +186,7 @@ async function readMembers(options: PrepareOptions): Promise<{ members: Member[]
   for (let endIndex: RaftIndex | undefined; ; ) {
     const { clusterId, records, end } = await readAfter(store, index, readBytesMax);
     checkCluster(store, clusterId, options.clusterId);
-    if (records.length === 0) {
-      if (await importNewest(options)) return readMembers(options);
-      const problem = `${store.displayName} has neither the entries after ${index} nor a later snapshot`;
-      throw new LogStoreError(problem, { isPermanent: false });
-    }
+    if (records.length === 0) return undefined;
     for (const record of records.filter(({ lastIndex }) => lastIndex > index)) {
       for (const entry of decodeRecord(record)) if (entry.index > index) foldMembers(cluster, entry);
       index = record.lastIndex;
@@ -199,18 +195,6 @@ async function readMembers(options: PrepareOptions): Promise<{ members: Member[]
     if (index >= endIndex) return { members: cluster.members(), endIndex };
     report("reading the shared log", { index, "commit-index": endIndex });
   }
-}
-
-/** Resolves to false if the log has no snapshot that is ahead of the store. */
-async function importNewest(options: PrepareOptions): Promise<boolean> {
-  const { store, stores, clusterId } = options;
-  const summary = await store.inspect();
-  checkCluster(store, summary?.clusterId, clusterId);
-  const snapshot = summary!.newestSnapshot;
-  if (snapshot === undefined || snapshot.position.index <= stores.current.position.appliedIndex) return false;
-  await downloadSnapshot(snapshot, options);
-  await useNextStore(stores);
-  return true;
 }
 
 /** Switches to the next store if it is complete. It holds committed state, so nothing else needs to record the switch. */

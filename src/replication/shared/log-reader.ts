@@ -77,7 +77,7 @@ async function readStored(
 
 /** Returns the record's entries after `after`, up to `lastIndex`. */
 function runOf(record: LogRecord, after: RaftIndex, lastIndex: RaftIndex): EntryRun {
-  const records = verifyChecksum(record.data, `record ${record.firstIndex}`);
+  const records = verifyChecksum(record.data, "record", record.firstIndex);
   let [from, to] = [0, records.length];
   scanEntries(records, {
     entry(_type, _term, index, _payload, _from, _to, start) {

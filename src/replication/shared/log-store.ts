@@ -34,20 +34,24 @@ export interface NewSnapshot {
 }
 
 export interface StoredSnapshot {
+  /** Differs between two uploads of the same position. */
+  readonly id: string;
+  /** Whether `reportCorruption` has named it. */
+  readonly isSuspect: boolean;
   readonly position: LogPosition;
   /** The total size of its parts. */
   readonly bytes: number;
   /** Time since it was published, on the store's clock. */
   readonly ageMs: number;
-  /** Yields the parts in order. Throws a transient LogStoreError if the snapshot has been deleted in the meantime. */
-  parts(): AsyncIterable<Uint8Array>;
+  /** Yields the parts in order. Throws CorruptLogError if one is missing, as it also is after a trim. */
+  parts(skipped?: number): AsyncIterable<Uint8Array>;
 }
 
 export interface LogSummary {
   readonly clusterId: ClusterId;
-  /** Undefined until the first snapshot is published. */
-  readonly newestSnapshot: StoredSnapshot | undefined;
-  /** Approximate storage of the records that follow `newestSnapshot`, or of all records if there is none. */
+  /** Newest first, and the suspect ones last. */
+  readonly snapshots: readonly StoredSnapshot[];
+  /** Approximate storage of the records that follow the newest snapshot, or of all records if there is none. */
   readonly bytesAfterSnapshot: number;
 }
 
@@ -88,15 +92,21 @@ export interface LogStore {
 
   /**
    * Uploads and publishes a snapshot. Resolves to false, without publishing it, unless all parts are stored, the log has that
-   * term at that index, and no snapshot at that index exists.
+   * term at that index, and it has no snapshot at that index or a suspect one.
    */
   putSnapshot(snapshot: NewSnapshot): Promise<boolean>;
 
   /**
    * Deletes the records before the one that holds the index of the second-newest snapshot, oldest first, and then the
-   * snapshots and unpublished parts below that index. Does nothing while there are fewer than two snapshots.
+   * snapshots and unpublished parts below that index. Suspect snapshots do not count, and are deleted once two newer ones exist.
    */
   trim(): Promise<void>;
+
+  /** Records that the snapshot at `index`, or else the record that holds it, is corrupt. Deletes nothing. */
+  reportCorruption(index: RaftIndex): Promise<void>;
+
+  /** Whether corruption was reported that no later snapshot bypasses. */
+  needsSnapshot(): Promise<boolean>;
 
   /** Closes the connection and rejects pending and later calls. Never rejects. */
   close(): Promise<void>;
@@ -124,5 +134,15 @@ export class LogStoreError extends Error {
   constructor(message: string, options: ErrorOptions & { readonly isPermanent: boolean }) {
     super(message, options);
     this.isPermanent = options.isPermanent;
+  }
+}
+
+/** A record or a part of a snapshot is missing or corrupt. `index` is the record's first or the snapshot's. */
+export class CorruptLogError extends LogStoreError {
+  readonly index: RaftIndex;
+
+  constructor(message: string, index: RaftIndex) {
+    super(message, { isPermanent: true });
+    this.index = index;
   }
 }

@@ -4,7 +4,7 @@ import { decodeEntries, entryOverheadBytes, writeEntry } from "../../codec/entry
 import { type Entry, EntryType, type LogPosition } from "../../codec/raftpb/entry.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { type LogRecord, LogStoreError } from "./log-store.ts";
+import { CorruptLogError, type LogRecord } from "./log-store.ts";
 
 export const checksumBytes = 4;
 
@@ -33,14 +33,17 @@ export const firstRecord = ({ index, term }: LogPosition): LogRecord =>
 
 /**
  * Returns a record's entries. Their data are views into the record.
- * @throws LogStoreError, permanent, if the record is corrupt.
+ * @throws CorruptLogError if the record is corrupt.
  */
 export function decodeRecord({ firstIndex, lastIndex, term, data }: LogRecord): Entry[] {
-  const name = `record ${firstIndex}`;
-  const entries = decodeEntries(verifyChecksum(data, name));
+  const entries = decodeEntries(verifyChecksum(data, "record", firstIndex));
   const last = entries.at(-1);
   if (entries[0]?.index !== firstIndex || last?.index !== lastIndex || last.term !== term) {
-    throw corrupt(name, `its data are not entries ${firstIndex} to ${lastIndex} of term ${term}`);
+    throw corrupt(
+      "record",
+      firstIndex,
+      `its data are not entries ${firstIndex} to ${lastIndex} of term ${term}`,
+    );
   }
   return entries;
 }
@@ -52,19 +55,18 @@ export function addChecksum(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns the bytes that follow the checksum. `name` identifies them in the error.
- * @throws LogStoreError, permanent, on a mismatch.
+ * Returns the bytes that follow the checksum. `kind` and `index` identify them in the error.
+ * @throws CorruptLogError on a mismatch.
  */
-export function verifyChecksum(bytes: Uint8Array, name: string): Uint8Array {
+export function verifyChecksum(bytes: Uint8Array, kind: Kind, index: RaftIndex): Uint8Array {
   const payload = bytes.subarray(checksumBytes);
   const view = new DataView(bytes.buffer, bytes.byteOffset);
   if (payload.length === 0 || view.getUint32(0, true) !== crc32c(payload))
-    throw corrupt(name, "checksum mismatch");
+    throw corrupt(kind, index, "checksum mismatch");
   return payload;
 }
 
-const corrupt = (name: string, problem: string): LogStoreError =>
-  new LogStoreError(
-    `${name} of the shared log is corrupt: ${problem}; restore the database, or restore a snapshot into a new schema`,
-    { isPermanent: true },
-  );
+type Kind = "record" | "snapshot";
+
+export const corrupt = (kind: Kind, index: RaftIndex, problem: string): CorruptLogError =>
+  new CorruptLogError(`${kind} ${index} of the shared log is corrupt: ${problem}`, index);

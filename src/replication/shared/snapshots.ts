@@ -1,5 +1,6 @@
 /** The snapshots of a shared log. The leader uploads them and trims the log, and a member without data starts from the newest. */
 
+import { BboltCorruptError } from "../../bbolt/format.ts";
 import { receiveDatabase, type TemporaryDatabase } from "../../bbolt/receive-database.ts";
 import { noBytes } from "../../codec/raftpb/message.ts";
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
@@ -13,11 +14,14 @@ import { nextBlock, type SnapshotChunks } from "../../state/snapshot/snapshot-sp
 import type { StateMachine } from "../../state/state-machine.ts";
 import type { LogStore, StoredSnapshot } from "./log-store.ts";
 import type { SharedLogMetrics } from "./metrics.ts";
-import { addChecksum, checksumBytes, verifyChecksum } from "./record.ts";
+import { addChecksum, checksumBytes, corrupt, verifyChecksum } from "./record.ts";
+import { type RetryOptions, retrying } from "./retry.ts";
 
 const dayMs = 24 * 60 * 60 * 1000;
 /** The delay after a failure starts at the first value, and doubles up to the second. */
 const [retryMsMin, retryMsMax] = [10_000, 600_000];
+/** The leader asks at this interval whether a starting member has found corruption. */
+const corruptionPollMs = 30_000;
 const progressIntervalMs = 1000;
 /** Approximate storage that a record takes besides its data. */
 const recordOverheadBytes = 64;
@@ -53,6 +57,7 @@ export class SnapshotUploader {
   #bytes = 0;
   /** Undefined until this leader has inspected the log. Unlike `#due`, it stays set while uploads fail. */
   #newest: { readonly publishedMs: number | undefined } | undefined;
+  #pollAtMs = 0;
   #retryAtMs = 0;
   #retryMs = retryMsMin;
   #running: Promise<void> | undefined;
@@ -74,9 +79,11 @@ export class SnapshotUploader {
     if (!isLeader) this.#due = undefined;
     if (!isLeader || nowMs < this.#retryAtMs) return;
     const due = this.#due;
-    if (due !== undefined && this.#bytes < due.atBytes && (nowMs < due.atMs || this.#bytes === 0)) return;
-    this.#due = undefined;
-    this.#running = (due === undefined ? this.#inspect() : this.#upload())
+    const isDue = due !== undefined && (this.#bytes >= due.atBytes || (nowMs >= due.atMs && this.#bytes > 0));
+    if (due !== undefined && !isDue && nowMs < this.#pollAtMs) return;
+    this.#running = (
+      due === undefined ? this.#inspect() : isDue ? this.#upload() : this.#replaceCorrupt(nowMs)
+    )
       .catch((error: Error) => this.#retryLater(error.message))
       .finally(() => {
         this.#running = undefined;
@@ -93,14 +100,24 @@ export class SnapshotUploader {
     const { store, clock, logBytesMin } = this.#options;
     const summary = await store.inspect();
     if (summary === undefined) throw new Error(`${store.displayName} has no log`);
-    const { bytes = 0, ageMs = 0 } = summary.newestSnapshot ?? {};
+    const newest = summary.snapshots.find(({ isSuspect }) => !isSuspect);
+    const { bytes = 0, ageMs = 0 } = newest ?? {};
     this.#bytes = summary.bytesAfterSnapshot;
-    this.#newest = { publishedMs: summary.newestSnapshot && clock.wallMs() - ageMs };
+    this.#newest = { publishedMs: newest && clock.wallMs() - ageMs };
     this.#due = { atBytes: Math.max(logBytesMin, bytes), atMs: clock.monotonicMs() + dayMs - ageMs };
+  }
+
+  async #replaceCorrupt(nowMs: number): Promise<void> {
+    this.#pollAtMs = nowMs + corruptionPollMs;
+    if (!(await this.#options.store.needsSnapshot())) return;
+    await this.#upload();
+    // A member with faulty memory may reject every snapshot.
+    this.#pollAtMs = nowMs + retryMsMax;
   }
 
   async #upload(): Promise<void> {
     const { store, machine, clock, logger } = this.#options;
+    this.#due = undefined;
     // The leader's data may be the wrong copy. After two snapshots of it, the log could no longer rebuild the right one.
     if (machine.alarms.has(AlarmType.CORRUPT)) throw new Error("the CORRUPT alarm is active");
     const startMs = clock.monotonicMs();
@@ -126,15 +143,13 @@ export class SnapshotUploader {
   }
 }
 
-export interface DownloadOptions extends NextStoreOptions {
+export interface DownloadOptions extends Pick<NextStoreOptions, "stores">, RetryOptions {
   readonly createFile: (index: RaftIndex) => Promise<TemporaryDatabase>;
-  readonly clock: Clock;
-  readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Fills the next store from a snapshot, and logs the progress.
- * @throws LogStoreError, an error of the disk, or the signal's abort reason.
+ * Fills the next store from a snapshot, and logs the progress. After an outage, it continues with the next part.
+ * @throws CorruptLogError, another permanent LogStoreError, an error of the disk, or the signal's abort reason.
  */
 export async function downloadSnapshot(snapshot: StoredSnapshot, options: DownloadOptions): Promise<void> {
   const { createFile, clock, logger, signal } = options;
@@ -143,9 +158,16 @@ export async function downloadSnapshot(snapshot: StoredSnapshot, options: Downlo
   const report = progressReporter(options);
   logger.info("loading snapshot from the shared log", fields);
   async function* chunks(): AsyncGenerator<Uint8Array> {
-    let bytes = 0;
-    for await (const part of snapshot.parts()) {
-      yield verifyChecksum(part, `snapshot ${position.index}`);
+    let parts = snapshot.parts()[Symbol.asyncIterator]();
+    for (let count = 0, bytes = 0; ; count++) {
+      const { value: part, done } = await retrying(options, () =>
+        parts.next().catch((error) => {
+          parts = snapshot.parts(count)[Symbol.asyncIterator]();
+          throw error;
+        }),
+      );
+      if (done) return;
+      yield verifyChecksum(part, "snapshot", position.index);
       bytes += part.length;
       report("downloading snapshot", {
         ...fields,
@@ -161,7 +183,9 @@ export async function downloadSnapshot(snapshot: StoredSnapshot, options: Downlo
       open,
       onProgress: (versions, bytes) => report("importing snapshot", { ...fields, versions, bytes }),
     }),
-  );
+  ).catch((error) => {
+    throw error instanceof BboltCorruptError ? corrupt("snapshot", position.index, error.message) : error;
+  });
   signal?.throwIfAborted();
 }
 

@@ -17,7 +17,7 @@ describe("a cluster on a shared log", () => {
     const [leader] = members;
     const alarm = (action: "ACTIVATE" | "DEACTIVATE") =>
       until(leader.server.proposeAndWait(alarmChange(action, 1n, AlarmType.CORRUPT)));
-    const newest = async () => (await until(database.connect().inspect()))!.newestSnapshot;
+    const newest = async () => (await until(database.connect().inspect()))!.snapshots[0];
     await alarm("ACTIVATE");
     await assert.rejects(until(leader.put("k", "x".repeat(50_000))), /corrupt/);
     await leader.pass(500);

@@ -5,6 +5,7 @@ import {
   createTestLog,
   isTransient,
   logStoreContract,
+  readFrom,
   testRecord,
 } from "../../support/log-store-contract.ts";
 import { PostgresServer, postgresUrl, startPgBouncer, startPgpool } from "../../support/postgres.ts";
@@ -54,9 +55,13 @@ export const contractThroughPgpool: Part = async ({ report }) => {
       await createTestLog(stuck);
       link.inject("holdCommit");
       await assert.rejects(appendTo(stuck, testRecord(14)), isTransient);
-      await eventually("a claim succeeds", () =>
-        appendTo(successor, testRecord(14, 14, 2)).catch(() => false),
+      await eventually("a claim completes", () =>
+        appendTo(successor, testRecord(14, 14, 2)).then(
+          () => true,
+          () => false,
+        ),
       );
+      assert.equal((await readFrom(successor, 14)).end.term, 2);
       link.close();
     },
   );

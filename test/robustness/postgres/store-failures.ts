@@ -165,15 +165,16 @@ const races: Checks = {
     await primary.sql(
       `INSERT INTO ${schema}.log SELECT n, n, 1, '0123456789' FROM generate_series(14, 500000) n`,
     );
-    const explain = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${logStatements(schema).read}`;
     for (const index of [1, 250_000, 500_000]) {
+      const select = /COPY (.*) TO STDOUT/s.exec(logStatements(schema).read(index, 500, false, false))![1];
+      const explain = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${select}`;
       type Row = { "QUERY PLAN": [{ Plan: Record<string, number> }] };
-      const { Plan: plan } = (await primary.sql<Row>(explain, [index, 500, false]))[0]!["QUERY PLAN"][0];
+      const { Plan: plan } = (await primary.sql<Row>(explain))[0]!["QUERY PLAN"][0];
       const pages = plan["Shared Hit Blocks"]! + plan["Shared Read Blocks"]!;
       assert.ok(pages < 400, `a read of 50 records from ${index} touched ${pages} pages`);
     }
     const store = await scene.open();
-    assert.equal((await firstIndexes(store, 14)).length, 2_000);
+    assert.equal((await firstIndexes(store, 14)).length, 16_000);
     for (const index of [12_000, 500_000]) await store.putSnapshot(testSnapshot(positionAt(index)));
     await store.trim();
     assert.deepEqual(

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { bugs } from "./bugs.ts";
+import { corruption } from "./scenarios/corruption.ts";
 import { election } from "./scenarios/election.ts";
 import { lostEntries } from "./scenarios/lost-entries.ts";
 import { members } from "./scenarios/members.ts";
@@ -11,7 +12,7 @@ import { play } from "./stage.ts";
 
 /** The timeout is generous, for busy hosts. */
 const limits = { timeout: 120_000 };
-const scenarios = [...election, ...members, ...store, ...pauses, ...lostEntries];
+const scenarios = [...election, ...members, ...store, ...pauses, ...corruption, ...lostEntries];
 
 describe("a cluster on a shared log", () => {
   for (const scenario of scenarios) {

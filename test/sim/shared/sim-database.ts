@@ -121,10 +121,8 @@ export class SimDatabase {
     class ScalingStore extends MemoryLogStore {
       override async inspect(): Promise<LogSummary | undefined> {
         const summary = await super.inspect();
-        const newest = summary?.newestSnapshot;
-        return newest
-          ? { ...summary, newestSnapshot: { ...newest, bytes: newest.bytes * snapshotScale } }
-          : summary;
+        const snapshots = summary?.snapshots.map((one) => ({ ...one, bytes: one.bytes * snapshotScale }));
+        return summary && { ...summary, snapshots: snapshots! };
       }
     }
     return new ScalingStore((statement) => this.#send(connection, clock, statement), omitted);
@@ -148,6 +146,12 @@ export class SimDatabase {
   /** New statements wait, and then run even if their callers have timed out. */
   pause(ms: number): void {
     this.#resumesAtMs = this.#options.events.nowMs + ms;
+  }
+
+  /** Changes the stored data behind the members' backs. */
+  corrupt(change: (tables: Tables) => Partial<Tables>): void {
+    this.#primary.update(change(this.tables));
+    this.#versions.push(this.#primary.tables);
   }
 
   setStandbyAway(isAway: boolean): void {

@@ -87,7 +87,13 @@ export class SimSharedHost {
       defaults = await open();
     }
     const options = { ...defaults, settings: { ...defaults.settings, name }, store, bulkStore };
-    const prepared = await prepareMember({ ...options, clusterId, peerUrls: [member.peerUrl], createFile });
+    const prepared = await prepareMember({
+      ...options,
+      clusterId,
+      peerUrls: [member.peerUrl],
+      createFile,
+      tailBytes: 1_000,
+    });
     await mark({ clusterId, lost });
     return createSharedServer({
       ...options,

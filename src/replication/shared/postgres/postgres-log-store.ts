@@ -4,21 +4,19 @@ import { randomUUID } from "node:crypto";
 import type { LogPosition } from "../../../codec/raftpb/entry.ts";
 import type { ClusterId, RaftIndex, Term } from "../../../lib/ids.ts";
 import type { LogRead, LogRecord, LogStore, LogSummary, NewSnapshot, StoredSnapshot } from "../log-store.ts";
+import { corrupt } from "../record.ts";
 import { checkSchema, type SchemaState } from "./check-schema.ts";
 import { permanent, transient } from "./failures.ts";
 import { type ConnectionOptions, type Outcome, PrimaryConnection, type Query } from "./primary-connection.ts";
 import { logStatements, schemaStatements, snapshotStatements, trimStatements, vacuum } from "./statements.ts";
 
-interface ReadRow {
+interface ReadHead {
   readonly id: string | null;
   readonly pulse: string;
-  readonly end_index: string;
-  readonly end_term: string;
-  readonly first_index: string;
-  readonly last_index: string;
-  readonly term: string;
-  /** Null, like the record's other columns, if the index has been trimmed. */
-  readonly data: Uint8Array | null;
+  readonly end_index: number;
+  readonly end_term: number;
+  /** Null if the index has been trimmed. */
+  readonly first_index: RaftIndex | null;
 }
 
 interface SummaryRow {
@@ -31,6 +29,7 @@ interface SummaryRow {
   readonly parts: number;
   readonly bytes: string;
   readonly age_ms: string;
+  readonly is_suspect: boolean;
 }
 
 /** The snapshot's index and a UUID. Two uploads of the same index never share parts. */
@@ -62,10 +61,11 @@ export class PostgresLogStore implements LogStore {
   async inspect(): Promise<LogSummary | undefined> {
     const query = this.#connection.bulkQuery;
     if ((await this.#checkSchema(query)) !== "log") return undefined;
-    const [row] = await this.#lockingRead<SummaryRow>(query, this.#log.summarize, []);
+    const rows = await this.#lockingRead<SummaryRow>(query, this.#log.summarize);
+    const [row] = rows;
     return {
       clusterId: this.#clusterId(row),
-      newestSnapshot: row.upload === null ? undefined : this.#storedSnapshot(row, row.upload),
+      snapshots: rows.flatMap((one) => (one.upload === null ? [] : this.#storedSnapshot(one, one.upload))),
       bytesAfterSnapshot: Number(row.bytes_after),
     };
   }
@@ -94,14 +94,20 @@ export class PostgresLogStore implements LogStore {
   }
 
   async read(index: RaftIndex, bytesMax: number, omitsKnown = false, isLeader = false): Promise<LogRead> {
-    const values = [index, Math.ceil(Math.min(bytesMax, Number.MAX_SAFE_INTEGER)), omitsKnown];
-    const rows = await this.#lockingRead<ReadRow>(this.#connection.query, this.#log.read(isLeader), values);
-    const end = positionOf(rows[0].end_index, rows[0].end_term);
-    const records = rows[0].data === null ? [] : rows.map(recordOf);
+    const text = this.#log.read(
+      index,
+      Math.ceil(Math.min(bytesMax, Number.MAX_SAFE_INTEGER)),
+      omitsKnown,
+      isLeader,
+    );
+    const [[json, sizes, data]] = await this.#lockingRead<Uint8Array[]>(this.#connection.query, text);
+    const head: ReadHead = JSON.parse(new TextDecoder().decode(json));
+    const end = positionOf(head.end_index, head.end_term);
+    const records = recordsOf(head.first_index!, sizes!, data!);
     if (records[0] !== undefined && records[0].lastIndex < Math.min(index, end.index)) {
-      throw this.#connection.error(permanent(`entry ${index} is missing from the log; restore the database`));
+      throw corrupt("record", index, `entry ${index} is missing`);
     }
-    return { clusterId: this.#clusterId(rows[0]), records, end, pulse: rows[0].pulse };
+    return { clusterId: this.#clusterId(head), records, end, pulse: head.pulse };
   }
 
   async putSnapshot(snapshot: NewSnapshot): Promise<boolean> {
@@ -126,6 +132,15 @@ export class PostgresLogStore implements LogStore {
     await this.#connection.bulkQuery(vacuum(this.#schema)).catch(() => {});
   }
 
+  async reportCorruption(index: RaftIndex): Promise<void> {
+    await this.#connection.bulkQuery(this.#snapshots.reportCorruption, [index, randomUUID()]);
+  }
+
+  async needsSnapshot(): Promise<boolean> {
+    const { rows } = await this.#connection.bulkQuery<{ is_needed: boolean }>(this.#snapshots.needsSnapshot);
+    return rows[0]?.is_needed ?? false;
+  }
+
   close(): Promise<void> {
     return this.#connection.close();
   }
@@ -138,9 +153,9 @@ export class PostgresLogStore implements LogStore {
    * Runs a statement that returns rows only if it has locked the last record. It finds none to lock if that record was
    * followed by others and trimmed after the statement had started.
    */
-  async #lockingRead<Row>(query: Query, text: string, values: unknown[]): Promise<readonly [Row, ...Row[]]> {
+  async #lockingRead<Row>(query: Query, text: string): Promise<readonly [Row, ...Row[]]> {
     for (let attempt = 0; attempt < lockAttemptsMax; attempt++) {
-      const { rows } = await query<Row>(text, values);
+      const { rows } = await query<Row>(text);
       if (rows.length > 0) return rows as [Row, ...Row[]];
     }
     throw this.#connection.error(permanent("the table log is empty; restore the database"));
@@ -176,38 +191,60 @@ export class PostgresLogStore implements LogStore {
 
   #storedSnapshot(row: SummaryRow, id: string): StoredSnapshot {
     const position = positionOf(row.last_index, row.term);
-    const parts = () => this.#getParts([position.index, id], row.parts);
-    return { position, bytes: Number(row.bytes), ageMs: Number(row.age_ms), parts };
+    const parts = (skipped = 0) => this.#getParts([position.index, id], skipped, row.parts);
+    return {
+      id,
+      isSuspect: row.is_suspect,
+      position,
+      bytes: Number(row.bytes),
+      ageMs: Number(row.age_ms),
+      parts,
+    };
   }
 
-  async *#getParts(upload: Upload, count: number): AsyncIterable<Uint8Array> {
-    for (let n = 0; n < count; n++) {
-      const { rows } = await this.#connection.bulkQuery<{ data: Uint8Array }>(this.#snapshots.getPart, [
-        ...upload,
-        n,
-      ]);
-      if (rows[0] === undefined)
-        throw this.#connection.error(transient(`snapshot ${upload[0]} has been deleted`));
-      yield plainBytes(rows[0].data);
+  /** The next parts arrive while the caller imports the current ones. */
+  async *#getParts([index, id]: Upload, first: number, count: number): AsyncIterable<Uint8Array> {
+    const get = (n: number) =>
+      this.#connection.bulkQuery<Uint8Array[]>(this.#snapshots.getParts(index, id, n));
+    for (let n = first, next = get(n); n < count; ) {
+      const { rows } = await next;
+      if (n + rows.length < count) next = get(n + rows.length);
+      next.catch(() => {});
+      for (const [number, data] of rows.length > 0 ? rows : [[]]) {
+        if (number === undefined || viewOf(number).getInt32(0) !== n)
+          throw corrupt("snapshot", index, `part ${n} is missing`);
+        n++;
+        yield data!;
+      }
     }
   }
 }
 
-/** pg sends bytes in binary. It receives them in hex, because its binary result mode decodes them as UTF-8. */
 const columnsOf = ({ firstIndex, lastIndex, term, data }: LogRecord) => [firstIndex, lastIndex, term, data];
 
-const positionOf = (index: string, term: string): LogPosition => ({
+const positionOf = (index: string | number, term: string | number): LogPosition => ({
   index: Number(index) as RaftIndex,
   term: Number(term) as Term,
 });
 
-const recordOf = (row: ReadRow): LogRecord => ({
-  firstIndex: Number(row.first_index) as RaftIndex,
-  lastIndex: Number(row.last_index) as RaftIndex,
-  term: Number(row.term) as Term,
-  data: plainBytes(row.data!),
-});
+const viewOf = ({ buffer, byteOffset, length }: Uint8Array): DataView =>
+  new DataView(buffer, byteOffset, length);
 
-/** pg returns Buffers, whose `slice` does not copy. */
-const plainBytes = ({ buffer, byteOffset, length }: Uint8Array): Uint8Array =>
-  new Uint8Array(buffer, byteOffset, length);
+/** `sizes` has 20 bytes per record. The records are views into `data`. */
+function recordsOf(firstIndex: RaftIndex, sizes: Uint8Array, data: Uint8Array): LogRecord[] {
+  const view = viewOf(sizes);
+  const records: LogRecord[] = [];
+  for (let at = 0, start = 0; at < sizes.length; at += 20) {
+    const lastIndex = Number(view.getBigInt64(at)) as RaftIndex;
+    const end = start + view.getInt32(at + 16);
+    records.push({
+      firstIndex,
+      lastIndex,
+      term: Number(view.getBigInt64(at + 8)) as Term,
+      data: data.subarray(start, end),
+    });
+    firstIndex = (lastIndex + 1) as RaftIndex;
+    start = end;
+  }
+  return records;
+}

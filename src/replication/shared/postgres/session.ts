@@ -18,7 +18,7 @@ export interface Login
 }
 
 export interface Result<Row> {
-  /** `bigint` and `numeric` columns are strings. */
+  /** `bigint` and `numeric` columns are strings. A row of a binary COPY is an array of bytes per column, empty for NULL. */
   readonly rows: readonly Row[];
   /** The number of rows returned or changed. */
   readonly count: number;
@@ -31,6 +31,7 @@ export class Session {
   #isOpen = true;
   /** Set once a commit has stopped waiting for the synchronous standby. */
   #unreplicated: string | undefined;
+  #copied: Uint8Array[][] = [];
 
   /** Takes ownership of `socket`. `onWarning` receives the warnings that do not affect a result. */
   constructor(socket: Socket, login: Login, onWarning: (message: string) => void) {
@@ -58,6 +59,10 @@ export class Session {
       // The text and the severity are translated to the server's language. Class 00 has the messages below WARNING.
       if (routine === "SyncRepWaitForLSN") this.#unreplicated = message;
       else if (!code?.startsWith("00")) onWarning(message);
+    });
+    this.#client.connection.on("copyData", ({ chunk }: { chunk: Buffer }) => {
+      const fields = copiedFields(chunk.subarray(this.#copied.length === 0 ? copyHeaderBytes : 0));
+      if (fields.length > 0) this.#copied.push(fields);
     });
     if (channelBinding === "require") this.#requireChannelBinding();
   }
@@ -88,16 +93,16 @@ export class Session {
   }
 
   /**
-   * Runs one unnamed statement or, without `values`, a script.
+   * Runs one unnamed statement or, without `values`, a script. The result is that of its last statement.
    * @throws LogStoreError if the commit has stopped waiting for the synchronous standby. The server then only sends a
    *   warning, although the statement's result may be lost in a failover.
    */
   async query<Row>(text: string, values: unknown[] = []): Promise<Result<Row>> {
     if (this.#socket.errored) throw this.#socket.errored;
-    const { rows, rowCount } = await this.#client.query(this.#comment + text, values);
+    const { rows, rowCount } = [await this.#client.query(this.#comment + text, values)].flat().at(-1)!;
     if (this.#unreplicated !== undefined)
       throw transient(`the result may not be durable: ${this.#unreplicated}`);
-    return { rows, count: rowCount ?? 0 };
+    return { rows: this.#copied.length > 0 ? (this.#copied.splice(0) as Row[]) : rows, count: rowCount ?? 0 };
   }
 
   /** Closes the connection at once, and rejects a pending `logIn` or `query`. */
@@ -112,6 +117,19 @@ export class Session {
     await new Promise((resolve) => setImmediate(resolve));
     this.destroy();
   }
+}
+
+const copyHeaderBytes = 19;
+
+/** Copies the fields of one row out of the driver's buffer, which it reuses. The trailer has none. */
+function copiedFields(row: Buffer): Uint8Array[] {
+  const fields: Uint8Array[] = [];
+  for (let at = 2; fields.length < row.readInt16BE(0); ) {
+    const end = at + 4 + Math.max(0, row.readInt32BE(at));
+    fields.push(new Uint8Array(row.subarray(at + 4, end)));
+    at = end;
+  }
+  return fields;
 }
 
 /** Presents a connected socket as the unconnected one that `pg` expects. */

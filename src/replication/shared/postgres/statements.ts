@@ -11,7 +11,8 @@ export const primaryKeys = {
 };
 
 /** Limits the time of a read of small records. */
-const readRecordsMax = 2_000;
+const readRecordsMax = (bytesMax: number): number => Math.min(Math.max(2_000, bytesMax / 128), 16_000);
+const readPartsMax = 4;
 const trimRecordsMax = 5_000;
 const trimBytesMax = 16 * 1024 * 1024;
 const trimPartsMax = 16;
@@ -55,6 +56,15 @@ export const describeSchema = `
 const durably =
   "set_config('synchronous_commit', 'on', true) a, set_config('client_min_messages', 'warning', true) b";
 
+/**
+ * `pg` receives other results as text, in which bytes take twice the space. COPY has no parameters. Pgpool-II would send a lone
+ * COPY to a standby, despite the comment.
+ */
+const binary = (query: string): string => `SELECT; COPY (${query}) TO STDOUT (FORMAT binary)`;
+
+/** Marks a row of `snapshot` as reported. A row without parts stands for a corrupt record. */
+const isSuspect = "snapshot.published = 'epoch'";
+
 /** The statements on a schema's log. */
 export function logStatements(schema: string) {
   const log = `"${schema}".log`;
@@ -66,32 +76,35 @@ export function logStatements(schema: string) {
       WHERE last_index = $1::bigint - 1 AND term = $5::bigint ON CONFLICT (first_index) DO NOTHING`,
 
     /**
-     * $1: index, $2: bytes, $3: whether to omit known data. Follows the records by primary key, so the cost does not depend on
-     * the length of the log. Returns no row if nothing was locked, and one without a record if the index has been trimmed.
+     * Follows the records by primary key, so the cost does not depend on the length of the log. Returns no row if nothing was
+     * locked. Otherwise one: a `ReadHead` in JSON, the last index, term and size of each record, and their data.
      * A leader also locks the row of `cluster`, which stores the ID of its transaction in `xmax`.
      */
-    read: (isLeader: boolean) => `
+    read: (index: number, bytesMax: number, omitsKnown: boolean, isLeader: boolean) =>
+      binary(`
       WITH RECURSIVE ${tail}, found AS (
         SELECT *, octet_length(data)::bigint AS bytes, 1 AS n FROM (
-          SELECT first_index, last_index, term, CASE WHEN $3::boolean AND last_index <= $1::bigint THEN '' ELSE data END AS data
-          FROM ${log} WHERE first_index <= $1::bigint ORDER BY first_index DESC LIMIT 1) holder
+          SELECT first_index, last_index, term, CASE WHEN ${omitsKnown} AND last_index <= ${index} THEN '' ELSE data END AS data
+          FROM ${log} WHERE first_index <= ${index} ORDER BY first_index DESC LIMIT 1) holder
         UNION ALL
         SELECT next.*, bytes + octet_length(next.data), n + 1 FROM found,
           LATERAL (SELECT first_index, last_index, term, data FROM ${log} WHERE first_index = found.last_index + 1 LIMIT 1) next
-        WHERE bytes < $2::bigint AND n < ${readRecordsMax})
-      SELECT (SELECT id FROM "${schema}".cluster ${isLeader ? "FOR KEY SHARE" : ""}) AS id,
+        WHERE bytes < ${bytesMax} AND n < ${readRecordsMax(bytesMax)}),
+      head AS (SELECT (SELECT id::text FROM "${schema}".cluster ${isLeader ? "FOR KEY SHARE" : ""}) AS id,
         (SELECT xmax FROM "${schema}".cluster) AS pulse, tail.last_index AS end_index, tail.term AS end_term,
-        found.first_index, found.last_index, found.term, found.data
-      FROM tail LEFT JOIN found ON true ORDER BY found.first_index`,
+        (SELECT min(first_index) FROM found) AS first_index FROM tail)
+      SELECT convert_to(to_json(head)::text, 'UTF8'),
+        (SELECT string_agg(int8send(last_index) || int8send(term) || int4send(octet_length(data)), '' ORDER BY n) FROM found),
+        (SELECT string_agg(data, '' ORDER BY n) FROM found)
+      FROM head`),
 
-    /** Returns no row if nothing was locked. */
+    /** Returns no row if nothing was locked. Otherwise one for each snapshot, or one without a snapshot. */
     summarize: `
-      WITH ${tail}, newest AS (SELECT * FROM "${schema}".snapshot ORDER BY last_index DESC LIMIT 1)
-      SELECT (SELECT id FROM "${schema}".cluster) AS id, newest.last_index, newest.term, upload, parts, bytes,
-        greatest(0, extract(epoch FROM clock_timestamp() - published) * 1000) AS age_ms,
-        (SELECT coalesce(sum(octet_length(data) + ${rowOverheadBytes}), 0) FROM ${log}
-          WHERE first_index > coalesce(newest.last_index, -1) AND first_index <= tail.last_index) AS bytes_after
-      FROM tail LEFT JOIN newest ON true`,
+      WITH ${tail}, growth AS (SELECT coalesce(sum(octet_length(data) + ${rowOverheadBytes}), 0) AS bytes_after FROM ${log}
+        WHERE first_index > (SELECT coalesce(max(last_index), -1) FROM "${schema}".snapshot WHERE parts > 0))
+      SELECT (SELECT id FROM "${schema}".cluster) AS id, snapshot.last_index, snapshot.term, upload, parts, bytes, bytes_after,
+        greatest(0, extract(epoch FROM clock_timestamp() - published) * 1000) AS age_ms, ${isSuspect} AS is_suspect
+      FROM tail CROSS JOIN growth LEFT JOIN "${schema}".snapshot ON parts > 0 ORDER BY is_suspect, snapshot.last_index DESC`,
   };
 }
 
@@ -101,8 +114,16 @@ export function snapshotStatements(schema: string) {
   return {
     /** $3: number, from 0, $4: data. */
     putPart: `INSERT INTO ${part} VALUES ($1, $2, $3, $4) ON CONFLICT (last_index, upload, n) DO NOTHING`,
-    /** $3: number. */
-    getPart: `SELECT data FROM ${part} WHERE last_index = $1 AND upload = $2 AND n = $3`,
+    /** Returns the number and the data of a few parts. */
+    getParts: (index: number, upload: string, first: number) =>
+      binary(`
+      SELECT n, data FROM ${part} WHERE last_index = ${index} AND upload = '${upload}' AND n >= ${first}
+      ORDER BY n LIMIT ${readPartsMax}`),
+    reportCorruption: `
+      INSERT INTO "${schema}".snapshot SELECT $1::bigint, 0, $2::uuid, 0, 0, 'epoch'
+      WHERE $1::bigint <= (SELECT last_index FROM "${schema}".log ORDER BY first_index DESC LIMIT 1)
+      ON CONFLICT (last_index) DO UPDATE SET published = 'epoch'`,
+    needsSnapshot: `SELECT ${isSuspect} AS is_needed FROM "${schema}".snapshot ORDER BY last_index DESC LIMIT 1`,
     /** Deletes one chunk. */
     discardParts: deleteParts(schema, "last_index = $1 AND upload = $2"),
     /** $3: term, $4: number of parts. */
@@ -112,7 +133,9 @@ export function snapshotStatements(schema: string) {
         stored AS (SELECT count(*) AS parts, sum(octet_length(data)) AS bytes FROM ${part}
           WHERE last_index = $1::bigint AND upload = $2::uuid)
       INSERT INTO "${schema}".snapshot SELECT $1::bigint, term, $2::uuid, parts, bytes, clock_timestamp() FROM holder, stored
-      WHERE last_index >= $1::bigint AND term = $3::bigint AND parts = $4::bigint ON CONFLICT (last_index) DO NOTHING`,
+      WHERE last_index >= $1::bigint AND term = $3::bigint AND parts = $4::bigint
+      ON CONFLICT (last_index) DO UPDATE SET (term, upload, parts, bytes, published) =
+        (excluded.term, excluded.upload, excluded.parts, excluded.bytes, excluded.published) WHERE ${isSuspect}`,
   };
 }
 
@@ -126,7 +149,9 @@ const deleteParts = (schema: string, condition: string): string => `
  */
 export function trimStatements(schema: string): string[] {
   const log = `"${schema}".log`;
-  const bound = `(SELECT last_index FROM "${schema}".snapshot ORDER BY last_index DESC OFFSET 1 LIMIT 1)`;
+  const secondNewest = (condition: string) =>
+    `(SELECT last_index FROM "${schema}".snapshot WHERE ${condition} ORDER BY last_index DESC OFFSET 1 LIMIT 1)`;
+  const bound = secondNewest(`NOT ${isSuspect}`);
   const records = `
     WITH oldest AS (SELECT first_index, octet_length(data) AS bytes FROM ${log}
       WHERE first_index < (SELECT max(first_index) FROM ${log} WHERE first_index <= ${bound})
@@ -134,8 +159,13 @@ export function trimStatements(schema: string): string[] {
     DELETE FROM ${log} WHERE first_index = ANY (ARRAY(
       SELECT first_index FROM (SELECT first_index, sum(bytes) OVER (ORDER BY first_index) - bytes AS before FROM oldest) sized
       WHERE before < ${trimBytesMax}))`;
-  const snapshots = `DELETE FROM "${schema}".snapshot WHERE last_index < ${bound}`;
-  return [records, snapshots, deleteParts(schema, `last_index < ${bound}`)];
+  const isOld = `last_index < ${secondNewest("true")}`;
+  const snapshots = `DELETE FROM "${schema}".snapshot WHERE last_index < ${bound} OR ${isSuspect} AND ${isOld}`;
+  return [
+    records,
+    snapshots,
+    deleteParts(schema, `${isOld} AND upload NOT IN (SELECT upload FROM "${schema}".snapshot)`),
+  ];
 }
 
 /**

@@ -4,9 +4,11 @@ import type { ClusterId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { firstRecord } from "../../../../src/replication/shared/record.ts";
 import { compact } from "../../../support/cluster/calls.ts";
 import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
+import { postgresUrl } from "../../../support/postgres.ts";
+import { PostgresLink } from "../../../support/postgres-link.ts";
 import { eventually } from "../../../support/report.ts";
 import { openStore } from "../stores.ts";
-import { grant, put, renew, retried } from "./client.ts";
+import { get, grant, put, renew, retried } from "./client.ts";
 import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";
 
 const MiB = 1024 * 1024;
@@ -163,4 +165,34 @@ const boundedLog: Check = {
   },
 };
 
-export const snapshots = partOf([failoverDuringUpload, failoverDuringTrim, behindTrimmedLog, boundedLog]);
+const slowJoin: Check = {
+  name: "a new member downloads the data once, even across a lost connection, and falls back from a corrupt snapshot",
+  size: 1,
+  async run(scene) {
+    const [leader] = await scene.roles();
+    for (let n = 0; n < 80; n++) await put(leader, `key${n}`, "x".repeat(MiB));
+    await eventually("a snapshot exists", async () => (await scene.select(snapshotCount)) === 1);
+    const link = await PostgresLink.open(scene.database.primary);
+    const joining = scene.start(undefined, { "shared-log": postgresUrl([link]) });
+    await eventually("the download is under way", () => link.shape.bytes > 30 * MiB, { intervalMs: 5 });
+    link.inject("hold");
+    await (await joining).server!.stop();
+    link.close();
+    assert.ok(link.shape.bytes < 1.1 * 80 * MiB, `${link.shape.bytes} bytes were transferred`);
+    await scene.database.primary.sql(
+      "UPDATE etclite.part SET data = set_bit(data, 800, 1 - get_bit(data, 800)) WHERE n = 9",
+    );
+    assert.match((await scene.start()).server!.log(), /snapshot \d+ of the shared log is corrupt/);
+    await eventually("the snapshot is replaced", async () => (await scene.select(snapshotCount)) === 2);
+    assert.doesNotMatch((await scene.start()).server!.log(), /is corrupt/);
+    assert.equal(await get(scene.cluster.members.at(-2)!, "key0"), "x".repeat(MiB));
+  },
+};
+
+export const snapshots = partOf([
+  slowJoin,
+  failoverDuringUpload,
+  failoverDuringTrim,
+  behindTrimmedLog,
+  boundedLog,
+]);

@@ -83,7 +83,7 @@ export const election: readonly Scenario[] = [
   },
   {
     name: "ignores the heartbeats of a leader that has not noticed the end of its term",
-    detects: [[bugs.anyHeartbeat, /Timeout|timed out|unknown/]],
+    detects: [[bugs.anyHeartbeat, /follows the old leader/]],
     async run(stage, leader, follower, third) {
       // The leader does not notice that this process is cut off, because the one that it replaces still responds.
       const newcomer = stage.replace(third);
@@ -92,6 +92,7 @@ export const election: readonly Scenario[] = [
       newcomer.crash("kill");
       await stage.client.get(follower, "k");
       assert.ok(leader.server!.isLeader);
+      assert.notEqual(follower.server!.log.leader, leader.id, "follows the old leader");
       await stage.client.put(follower, "k", "v");
     },
   },

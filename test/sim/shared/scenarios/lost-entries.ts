@@ -164,10 +164,14 @@ export const lostEntries: readonly Scenario[] = [
     name: "starts a new member after a failover during an upload",
     size: 1,
     options: smallLog,
-    detects: [[bugs.noPublishGuard, /not within 20000 ms: m2 serves/]],
+    detects: [[bugs.noPublishGuard, /an incomplete snapshot/]],
     async run(stage, leader) {
       await stage.client.put(leader, "kept", "v");
       await failOverBefore(stage, leader, "publish", () => stage.database.version - 1);
+      assert.ok(
+        !stage.database.tables.snapshots.some(({ isSuspect }) => isSuspect),
+        "an incomplete snapshot",
+      );
     },
   },
   {

@@ -1,0 +1,58 @@
+/** New members start although a snapshot or a record in the store is corrupt. */
+import assert from "node:assert/strict";
+import type { Tables } from "../../../support/memory-log-store.ts";
+import type { SimMember } from "../../world/sim-member.ts";
+import { type Scenario, type Stage, smallLog } from "../stage.ts";
+
+const flipped = <T extends { readonly data: Uint8Array }>(row: T): T => ({
+  ...row,
+  data: row.data.map((byte, at) => (at === 10 ? byte ^ 1 : byte)),
+});
+
+const newest = ({ snapshots }: Tables) => snapshots.at(-1)!.upload;
+
+/** Each has whether the store still holds another way to the end of the log, and the change. */
+const faults: Record<string, [boolean, (tables: Tables) => Partial<Tables>]> = {
+  "a bit of the newest snapshot is wrong": [
+    true,
+    (tables) => ({
+      parts: tables.parts.map((part) => (part.upload === newest(tables) ? flipped(part) : part)),
+    }),
+  ],
+  "the parts of the newest snapshot are missing": [
+    true,
+    (tables) => ({ parts: tables.parts.filter(({ upload }) => upload !== newest(tables)) }),
+  ],
+  "all snapshots are corrupt": [false, ({ parts }) => ({ parts: parts.map(flipped) })],
+  "a record after the newest snapshot is corrupt": [
+    false,
+    ({ records }) => ({ records: records.with(-2, flipped(records.at(-2)!)) }),
+  ],
+};
+
+async function joins(stage: Stage, limitMs: number): Promise<void> {
+  const member: SimMember = stage.add();
+  await stage.until("the new member serves", () => member.isServing, limitMs);
+  assert.equal(await stage.client.get(member, "k"), "last");
+}
+
+export const corruption: readonly Scenario[] = Object.entries(faults).map(
+  ([what, [hasFallback, change]]) => ({
+    name: `starts a new member, and uploads a new snapshot, if ${what}`,
+    size: 1,
+    options: smallLog,
+    async run(stage, leader) {
+      const { client, database } = stage;
+      await stage.snapshot(leader);
+      await stage.snapshot(leader);
+      for (const value of ["first", "last"]) await client.put(leader, "k", value);
+      database.corrupt(change);
+      const bad = newest(database.tables);
+      await joins(stage, hasFallback ? 1_000 : 40_000);
+      const isReplaced = () =>
+        newest(database.tables) !== bad && !database.tables.snapshots.at(-1)!.isSuspect;
+      await stage.until("a new snapshot", isReplaced, 31_000);
+      await joins(stage, 1_000);
+    },
+  }),
+);
