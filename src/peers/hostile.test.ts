@@ -64,8 +64,10 @@ const chunk = (bytes: Uint8Array) =>
 
 describe("hostile requests", () => {
   it("that fill the port neither lock a member out nor close its streams", async () => {
-    const a = await TestMember.start({ id: 1, connectionsMax: 12 });
-    const b = await TestMember.start({ id: 2 });
+    // A member aborts a dial that takes longer than this once it has seen its peer.
+    const limits = { redialMinMs: 2_000, redialMaxMs: 2_000 };
+    const a = await TestMember.start({ id: 1, connectionsMax: 12, limits });
+    const b = await TestMember.start({ id: 2, limits });
     const fill = async () => {
       const stalled = `POST /raft HTTP/1.1\r\n${identity}Content-Length: 100\r\n\r\nx`;
       const flood = Array.from({ length: 40 }, (_, index) => raw(a, index % 4 === 0 ? "" : stalled));

@@ -131,6 +131,27 @@ describe("members", () => {
     proxy.close();
   });
 
+  it("connect although a response takes longer than the shortest redial interval", async () => {
+    const members = [await TestMember.start({ id: 1 }), await TestMember.start({ id: 2 })];
+    const proxies = members.map(({ port }) =>
+      createServer((socket) => {
+        const onwards = connect(port, "127.0.0.1");
+        for (const end of [socket, onwards]) end.on("error", () => {});
+        socket.pipe(onwards);
+        setTimeout(() => onwards.pipe(socket), 200);
+      }),
+    );
+    for (const proxy of proxies) await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
+    for (const [at, proxy] of proxies.entries()) {
+      const peerUrls = [`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`];
+      members[1 - at]!.transport.add({ id: members[at]!.id, peerUrls });
+    }
+    const isReading = (member: TestMember) => member.logged(/established TCP.*stream-reader-type/);
+    await until("both members read a stream", () => members.every(isReading), 10_000);
+    await stopAll(members);
+    for (const proxy of proxies) proxy.close();
+  });
+
   it("use POST requests when there are no streams", async () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });

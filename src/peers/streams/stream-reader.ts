@@ -65,6 +65,8 @@ export class StreamReader {
   #dialledMs = 0;
   /** Aborts the dial in progress. */
   #dialling: AbortController | undefined;
+  /** Whether `wake` has aborted a dial since the last stream was established. */
+  #hasAborted = false;
   /** Interrupts the backoff. */
   #wakeUp: (() => void) | undefined;
   #isPaused = false;
@@ -98,8 +100,10 @@ export class StreamReader {
     const dialling = this.#dialling;
     if (dialling !== undefined) {
       // A dial that started before the peer was up may hang until its timeout if a middlebox dropped its
-      // packets, so abort it and dial again.
-      this.#options.clock.after(this.#options.limits.redialMinMs, () => dialling.abort());
+      // packets, so abort it and dial again. Do so only once: on a slow link, each side's dial would abort the other's.
+      if (!this.#hasAborted)
+        this.#options.clock.after(this.#options.limits.redialMinMs, () => dialling.abort());
+      this.#hasAborted = true;
       return;
     }
     if (this.#waitMs <= this.#options.limits.redialMinMs) return;
@@ -155,6 +159,7 @@ export class StreamReader {
       stream.destroy();
       return;
     }
+    this.#hasAborted = false;
     status.activate();
     this.#log("info", "established TCP streaming connection with remote peer");
     const error = await this.#read(stream);
