@@ -4,7 +4,7 @@
  */
 import type { DiskFile } from "../lib/disk.ts";
 
-const blockBytes = 64 * 1024;
+export const blockBytes = 64 * 1024;
 /** 4 MiB in total. A tree traversal only revisits the ancestors of the current leaf. */
 const blocksMax = 64;
 

@@ -5,6 +5,7 @@
 import { concatBytes } from "../lib/bytes.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import { BlockCache } from "./block-cache.ts";
+import type { BlockChecksums } from "./block-checksums.ts";
 import {
   BboltCorruptError,
   bucketHeaderBytes,
@@ -68,8 +69,9 @@ export class DatabaseFile {
    * Opens a database. Data after the last page (a checksum, preallocated space) is ignored.
    * @throws BboltCorruptError if neither meta page is valid or the file is truncated.
    */
-  static async open(disk: Disk, path: string): Promise<DatabaseFile> {
-    const file = await disk.open(path, "read");
+  static async open(disk: Disk, path: string, checksums?: BlockChecksums): Promise<DatabaseFile> {
+    const opened = await disk.open(path, "read");
+    const file = checksums?.verifying(opened, disk, path) ?? opened;
     try {
       const sizeBytes = await file.size();
       const meta = await findMeta(path, file, sizeBytes);
@@ -199,7 +201,7 @@ export class DatabaseFile {
 }
 
 /** Returns the valid meta page with the higher transaction ID. */
-async function findMeta(path: string, file: DiskFile, sizeBytes: number): Promise<Meta> {
+async function findMeta(path: string, file: PageSource, sizeBytes: number): Promise<Meta> {
   const first = await metaAt(file, 0, sizeBytes);
   const sizes = "error" in first ? allPageSizes() : [first.pageBytes];
   for (const size of sizes) {
@@ -216,7 +218,7 @@ function* allPageSizes(): Generator<number, void, undefined> {
 }
 
 async function metaAt(
-  file: DiskFile,
+  file: PageSource,
   position: number,
   sizeBytes: number,
 ): Promise<Meta | { error: string }> {

@@ -3,14 +3,24 @@
  * so the file size shows whether the 32-byte hash is present.
  */
 import { createHash } from "node:crypto";
+import { BlockChecksums } from "../bbolt/block-checksums.ts";
 import type { Disk } from "../lib/disk.ts";
+import { confirmRead } from "../runtime/confirm-read.ts";
 
 export const hashBytes = 32;
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
 
-/** @throws Error with etcdutl's message if the hash is missing or does not match. */
-export async function verifyHash(disk: Disk, path: string): Promise<void> {
+/**
+ * Returns the checksums of the verified bytes, for `DatabaseFile.open`.
+ * @throws Error with etcdutl's message if the hash is missing or does not match.
+ */
+export function verifyHash(disk: Disk, path: string): Promise<BlockChecksums> {
+  return confirmRead(() => verifyOnce(disk, path), { dropCaches: () => disk.dropCache?.(path) });
+}
+
+async function verifyOnce(disk: Disk, path: string): Promise<BlockChecksums> {
+  const checksums = new BlockChecksums();
   const file = await disk.open(path, "read");
   try {
     const size = await file.size();
@@ -24,6 +34,7 @@ export async function verifyHash(disk: Disk, path: string): Promise<void> {
       const count = await file.read(buffer.subarray(0, Math.min(readBytes, end - at)), at);
       if (count === 0) throw new Error(`${path}: unexpected end of file at offset ${at}`);
       hash.update(buffer.subarray(0, count));
+      checksums.add(buffer.subarray(0, count));
       at += count;
     }
     const expected = new Uint8Array(hashBytes);
@@ -32,6 +43,7 @@ export async function verifyHash(disk: Disk, path: string): Promise<void> {
     if (!found.equals(expected)) {
       throw new Error(`expected sha256 [${expected.join(" ")}], got [${found.join(" ")}]`);
     }
+    return checksums;
   } finally {
     await file.close();
   }

@@ -90,8 +90,8 @@ async function rejectNonEmpty(dataDir: string): Promise<void> {
 
 async function openSnapshot({ snapshotPath, skipHashCheck }: SnapshotSource): Promise<DatabaseFile> {
   try {
-    if (!skipHashCheck) await verifyHash(nodeDisk, snapshotPath);
-    return await DatabaseFile.open(nodeDisk, snapshotPath);
+    const checksums = skipHashCheck ? undefined : await verifyHash(nodeDisk, snapshotPath);
+    return await DatabaseFile.open(nodeDisk, snapshotPath, checksums);
   } catch (error) {
     throw goFileError("open", snapshotPath, error);
   }

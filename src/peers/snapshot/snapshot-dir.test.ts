@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
+import { databaseBytes } from "../../bbolt/testing/random-database.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
@@ -30,6 +32,28 @@ describe("snapshot files", () => {
     assert.deepEqual([...disk.contentOf(whole)], [1, 2, 3]);
     await file.remove();
     assert.deepEqual(disk.paths(), []);
+  });
+
+  it("are read again after a bad read, and rejected if they have changed", async () => {
+    const value = new Uint8Array(200_000).fill(7);
+    const bytes = databaseBytes([{ name: "key", rows: [{ key: Uint8Array.of(1), value }] }]);
+    const disk = new FaultDisk();
+    const file = await (await dirOn(disk)).create(index);
+    for (let at = 0; at < bytes.length; at += 50_000) await file.write(bytes.subarray(at, at + 50_000));
+    await file.commit();
+    const readValue = async () => {
+      const database = await file.openDatabase();
+      const leaves = readLeaves(database, (await readBuckets(database)).get("key")!);
+      return (await leaves.next()).value?.rows[0]?.value;
+    };
+    let badReads = 1;
+    disk.hook = ({ kind, position, length }) =>
+      kind === "read" && position < 100_000 && position + length > 100_000 && badReads-- > 0
+        ? { code: "", returnsZeros: true }
+        : undefined;
+    assert.deepEqual(await readValue(), value);
+    badReads = 100;
+    await assert.rejects(readValue(), /checksum mismatch at offset 65536/);
   });
 
   it("never get their final name early, wherever the disk fails", async () => {

@@ -5,6 +5,7 @@
  * Nothing is fsynced. A file exists only for the seconds it takes to load a store from it, and after a crash
  * the leader sends another. On a shared disk, syncing it would needlessly delay WAL syncs.
  */
+import { BlockChecksums } from "../../bbolt/block-checksums.ts";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Disk, DiskFile } from "../../lib/disk.ts";
@@ -79,6 +80,7 @@ export class SnapshotFile {
   readonly #disk: Disk;
   readonly #file: DiskFile;
   readonly #finish: () => Promise<string>;
+  readonly #checksums = new BlockChecksums();
   #path: string;
   #size = 0;
   #isOpen = true;
@@ -94,6 +96,7 @@ export class SnapshotFile {
   async write(chunk: Uint8Array): Promise<void> {
     const at = this.#size;
     this.#size += chunk.length;
+    this.#checksums.add(chunk);
     await this.#file.write(chunk, at);
   }
 
@@ -105,7 +108,7 @@ export class SnapshotFile {
 
   /** Opens the committed file. */
   openDatabase(): Promise<DatabaseFile> {
-    return DatabaseFile.open(this.#disk, this.#path);
+    return DatabaseFile.open(this.#disk, this.#path, this.#checksums);
   }
 
   /** Removes the file, complete or not. */

@@ -3,6 +3,7 @@ import type { RestorePlan } from "../../backup/plan-restore.ts";
 import { confirmFile, type SnapshotFile } from "../../backup/read-files.ts";
 import { CorruptSnapshotError, readSnapshot } from "../../backup/read-snapshot.ts";
 import { type BackupTarget, BackupTargetError } from "../../backup/target.ts";
+import { BlockChecksums } from "../../bbolt/block-checksums.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 
@@ -16,13 +17,12 @@ export async function fetchSnapshot(
   { snapshots }: RestorePlan,
   path: string,
   logger: Logger,
-): Promise<SnapshotFile> {
+): Promise<{ snapshot: SnapshotFile; checksums: BlockChecksums }> {
   let failure: unknown;
   for (const snapshot of snapshots) {
     logger.info("restoring a backup", { from: target.location, snapshot: snapshot.name });
     try {
-      await confirmFile(() => download(target, snapshot.name, path));
-      return snapshot;
+      return { snapshot, checksums: await confirmFile(() => download(target, snapshot.name, path)) };
     } catch (error) {
       if (!(error instanceof CorruptSnapshotError || error instanceof BackupTargetError)) throw error;
       failure ??= error;
@@ -33,14 +33,17 @@ export async function fetchSnapshot(
   throw failure;
 }
 
-async function download(target: BackupTarget, name: string, path: string): Promise<void> {
+async function download(target: BackupTarget, name: string, path: string): Promise<BlockChecksums> {
+  const checksums = new BlockChecksums();
   const file = await nodeDisk.open(path, "create");
   try {
     let at = 0;
     for await (const chunk of readSnapshot(target, name)) {
       await file.write(chunk, at);
+      checksums.add(chunk);
       at += chunk.length;
     }
+    return checksums;
   } finally {
     await file.close();
   }

@@ -97,8 +97,8 @@ export async function restoreStore(
   const catalog = await readCatalog(target, { skipSizes: true });
   const plan = planRestore(candidateHistories(catalog, source), goal);
   const path = `${dir}.db`;
-  const snapshot = await fetchSnapshot(target, plan, path, logger);
-  await importSnapshot(path, snapshot, dir);
+  const { snapshot, checksums } = await fetchSnapshot(target, plan, path, logger);
+  await importSnapshot(await DatabaseFile.open(nodeDisk, path, checksums), snapshot, dir);
   const backend = await openBackend({ kind: "sqlite", dir, sync: false });
   try {
     const replay = new Replay({ backend, clock: systemClock, logger });
@@ -162,15 +162,14 @@ function bumpBeyond({ timelines }: Catalog, revision: Revision, step: number): n
   return step * Math.ceil((latest - revision) / step + 0.5);
 }
 
-async function importSnapshot(path: string, snapshot: SnapshotFile, dir: string): Promise<void> {
-  const file = await DatabaseFile.open(nodeDisk, path);
+async function importSnapshot(file: DatabaseFile, snapshot: SnapshotFile, dir: string): Promise<void> {
   try {
     const { index } = await createBackendFromFile(dir, file, {});
     if (index !== snapshot.index) throw new Error(`${snapshot.name} ends with entry ${index}`);
   } finally {
     await file.close();
   }
-  await rm(path);
+  await rm(file.path);
 }
 
 /** Replaces the membership and resets all leases to their full TTL, as a snapshot restore does. */
