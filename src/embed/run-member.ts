@@ -1,5 +1,6 @@
 /** Runs a member as this process's service: systemd notification, replacing lost data, and halting on corruption. */
-import { BackendCopyError } from "../backend/errors.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { BackendCopyError, BackendCorruptError } from "../backend/errors.ts";
 import type { Config } from "../config/config.ts";
 import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -7,6 +8,7 @@ import { Metrics } from "../lib/metrics.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { RestartError } from "../replication/shared/restart-error.ts";
 import { releaseExecutablePages } from "../runtime/executable-pages.ts";
+import { exists } from "../runtime/exists.ts";
 import { collectUnderPressure, processMemory } from "../runtime/memory-pressure.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
 import { releaseMemoryWhenIdle } from "../runtime/release-memory.ts";
@@ -14,6 +16,9 @@ import { systemClock } from "../runtime/system-clock.ts";
 import { probePorts } from "./listen.ts";
 import { type RunningMember, startMember } from "./member.ts";
 import { memoryBudgetOf } from "./settings.ts";
+
+/** The disk may recover, so a halted member starts again after a delay that doubles between these limits. */
+const [restartMsMin, restartMsMax] = [10_000, 3_600_000];
 
 export interface RunOptions {
   readonly config: Config;
@@ -38,28 +43,59 @@ export async function runMember(options: RunOptions): Promise<void> {
   });
   await probePorts(config);
   const lastingMetrics = new Metrics();
-  try {
-    for (let lost: Error | undefined; ; ) {
-      const member = await startMember({ config, logger, peers: true, signal, lost, lastingMetrics });
-      try {
-        return await supervise(member, options, stopRequested);
-      } catch (error) {
-        if (!isReplaceable(config, error)) throw error;
-        releaseFrames(error);
-        lost = error;
-      }
+  let cause: Error | undefined;
+  for (let delayMs = restartMsMin; !signal.aborted; delayMs = Math.min(2 * delayMs, restartMsMax)) {
+    const startMs = systemClock.monotonicMs();
+    try {
+      return await runReplacingData(options, stopRequested, lastingMetrics);
+    } catch (error) {
+      if (signal.aborted && error === signal.reason) return;
+      // An inconsistent copy of the backend is a deployment error, like a wrong flag, so exit instead of
+      // halting.
+      if (isCorruption(error) && !(error instanceof BackendCopyError)) cause = error;
+      else if (cause === undefined || signal.aborted) throw error;
+      // For example, `etclite utl repair` holds the lock.
+      else logger.warn("failed to start the halted member", { error: (error as Error).message });
+      if (systemClock.monotonicMs() - startMs > restartMsMax) delayMs = restartMsMin;
+      const { serveHalted } = await import("./halted.ts");
+      // systemd restarts a unit that does not report readiness in time.
+      reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
+      await serveHalted(options, cause, untilRestart(cause, delayMs, signal));
     }
-  } catch (error) {
-    if (signal.aborted && error === signal.reason) return;
-    // An inconsistent copy of the backend is a deployment error, like a wrong flag, so exit instead of
-    // halting.
-    if (!isCorruption(error) || error instanceof BackendCopyError) throw error;
-    const { serveHalted } = await import("./halted.ts");
-    // systemd restarts a unit that does not report readiness in time.
-    reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
-    await serveHalted(options, error, stopRequested);
   }
 }
+
+async function runReplacingData(
+  options: RunOptions,
+  stopRequested: Promise<void>,
+  lastingMetrics: Metrics,
+): Promise<void> {
+  const { config, logger, signal } = options;
+  for (let lost: Error | undefined; ; ) {
+    const member = await startMember({ config, logger, peers: true, signal, lost, lastingMetrics });
+    try {
+      return await supervise(member, options, stopRequested);
+    } catch (error) {
+      if (!isReplaceable(config, error)) throw error;
+      releaseFrames(error);
+      lost = error;
+    }
+  }
+}
+
+/** Also resolves on shutdown. If an operator has removed the database, a restart would create an empty member. */
+async function untilRestart(cause: Error, delayMs: number, signal: AbortSignal): Promise<void> {
+  const file = fileOf(cause);
+  do await sleep(delayMs, undefined, { signal }).catch(() => {});
+  while (!signal.aborted && !(file !== undefined && (await exists(file).catch(() => false))));
+}
+
+const fileOf = (error: unknown): string | undefined =>
+  error instanceof BackendCorruptError
+    ? error.file
+    : error instanceof Error
+      ? fileOf(error.cause)
+      : undefined;
 
 /** Until its stack is formatted, an error in V8 retains the receivers of its frames, and through them the stopped server. */
 function releaseFrames(error: unknown): void {
