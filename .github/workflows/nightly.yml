@@ -30,6 +30,7 @@ jobs:
           - suite: crash
             apt: strace
           - suite: crash --only recovery
+          - suite: crash --only full,budget
           - suite: ctl
           - suite: deb
             apt: debootstrap debian-archive-keyring

@@ -55,6 +55,9 @@ export interface DigestedVersion extends Version {
   readonly digest?: ValueDigest;
 }
 
+/** The free disk space that new data always leaves for the WAL and for a compaction. */
+export const headroomBytesMin = 1024 * 1024;
+
 export interface BackendSizes {
   /** The size on disk: etcd's `dbSize`. */
   readonly totalBytes: number;
@@ -62,6 +65,10 @@ export interface BackendSizes {
   readonly inUseBytes: number;
   /** The part of the difference that is inside partly empty pages. New data cannot use it before a defragmentation. */
   readonly slackBytes?: number;
+  /** The free disk space that the backend needs in order to delete every key, in addition to `headroomBytesMin`. */
+  readonly deletionBytes?: number;
+  /** The free disk space beyond those two, as of the last write or sync. May be negative. Undefined without a disk. */
+  readonly spareBytes?: number;
 }
 
 /** What a scan of the history reads: `history`, `historyDigests` or `historySizes`. */
@@ -301,10 +308,10 @@ export interface Backend {
     pace?: CompactionPace,
   ): Promise<CompactionProgress>;
   /**
-   * Returns the space of the versions that compaction has removed to the file system, and erases what remains of them
-   * in the files. Does not block reads or writes.
+   * Returns the space of the versions that compaction has removed to the file system. With `erases`, also overwrites
+   * what remains of them in the files, which rewrites most pages. Does not block reads or writes.
    */
-  defragment(): Promise<void>;
+  defragment(erases?: boolean): Promise<void>;
 
   /** May be a few seconds old. */
   sizes(): BackendSizes;

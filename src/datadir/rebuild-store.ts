@@ -143,7 +143,6 @@ async function replay(backend: Backend, { entries, rejected }: RebuildSource): P
     logger: silentLogger,
     rejections: {
       isSingleMember: true,
-      hasRejectedBefore: (index) => (rejected[0] ?? index) < index,
       isRejected: (index) => known.has(index),
       reject(index, error) {
         // Any other error comes from the disk, and is no reason to drop the write.

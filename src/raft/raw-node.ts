@@ -78,6 +78,10 @@ export class RawNode {
   get backlogBytes(): number {
     return this.raft.log.backlogBytes;
   }
+  /** The size of the entries that this leader has appended and not yet committed; 0 in other roles. */
+  get uncommittedBytes(): number {
+    return this.raft.uncommittedBytes;
+  }
   get lastTerm(): Term {
     return this.raft.log.lastTerm;
   }

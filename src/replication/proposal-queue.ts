@@ -65,7 +65,7 @@ export class ProposalQueue {
       this.#isBlocked = length === 0;
       if (this.#isBlocked) break;
       const batch = queued.slice(start, start + length);
-      batch.length = machine.admit(batch);
+      batch.length = machine.admit(batch, this.#window.bytes);
       if (batch.length < length) this.#pace();
       this.#isBlocked = !submit(batch);
       if (this.#isBlocked) break;

@@ -25,9 +25,14 @@ export class ProposalWindow {
     this.#proposals = proposals;
   }
 
+  /** The size of the batches that were incomplete at the last `nextBatchLength`. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** Returns how many of `entries`, from index `start`, form the next batch; 0 while the window is full. */
   nextBatchLength(entries: readonly Entry[], start: number): number {
-    if (this.#isFull) this.#releaseCompleted();
+    this.#releaseCompleted();
     if (this.#isFull) return 0;
     let end = start;
     for (let bytes = 0; end < entries.length; end++) {
@@ -59,7 +64,9 @@ export class ProposalWindow {
 
   /** Batches travel in order, so one that precedes a completed batch is no longer in transit either. */
   #releaseCompleted(): void {
-    const last = this.#batches.findLastIndex(({ suffix }) => !this.#proposals.has(suffix));
+    const isComplete = ({ suffix }: { suffix: number }) => !this.#proposals.has(suffix);
+    if (!this.#isFull && !(this.#batches[0] && isComplete(this.#batches[0]))) return;
+    const last = this.#batches.findLastIndex(isComplete);
     for (const { bytes } of this.#batches.splice(0, last + 1)) this.#bytes -= bytes;
   }
 }

@@ -43,6 +43,8 @@ export interface RequestKind<Request, Result, State = ApplyState> {
    * rejected while the NOSPACE alarm is active.
    */
   addedBytes(request: Request): number;
+  /** Returns the key ranges that the request may delete. */
+  deletes?(request: Request): DeleteRangeRequest[];
   /**
    * Checks the permissions of the caller named in the entry. This runs at apply time, because users and roles
    * may change after the request is proposed. If it returns steps, the check is complete only after they have

@@ -68,6 +68,7 @@ import { publish } from "./members/publisher.ts";
 import { ReadTimes } from "./metrics/read-times.ts";
 import { SlowTraces, traceAfterMs } from "./metrics/slow-traces.ts";
 import type { LeaseTimes, PeerHash } from "./peers.ts";
+import { mayDeleteTooMuch, proposeDeletion } from "./propose/large-deletes.ts";
 import {
   type LargeWrite,
   LargeWrites,
@@ -323,8 +324,10 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     const corrupt = kind.touchesData && this.corruption.writeError(this.machine.storage.writer.hasCapacity);
     if (this.#isRemoved) done(errors.stopped());
     else if (corrupt) done(corrupt);
-    else if (this.#quota.accepts(kind.addedBytes(request.request))) this.#proposer.propose(request, done);
-    else this.#quota.beforeReject(() => done(errors.noSpace()));
+    else if (!this.#quota.accepts(kind.addedBytes(request.request)))
+      this.#quota.beforeReject(() => done(errors.noSpace()));
+    else if (!mayDeleteTooMuch(request, this.machine)) this.#proposer.propose(request, done);
+    else void proposeDeletion(request, done, this.#proposer, this.machine, this.#options.diskSpace);
   }
 
   /** @see ReplicatedLog.readIndex */
@@ -677,9 +680,8 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       defragment: () => this.machine.defragment(false),
       checkOverrun: () => this.#quota.checkOverrun(),
       spareBytes: () => {
-        const { totalBytes, inUseBytes, slackBytes = 0 } = this.backendSizes();
-        const onDisk = this.#options.diskSpace.spaces.map(({ space }) => space.availableBytes);
-        return totalBytes - inUseBytes - slackBytes + Math.min(...onDisk);
+        const { totalBytes, inUseBytes, slackBytes = 0, spareBytes } = this.backendSizes();
+        return totalBytes - inUseBytes - slackBytes + (spareBytes ?? Number.POSITIVE_INFINITY);
       },
       isLeader: () => this.isLeader,
       revision: () => this.store.revision,

@@ -160,7 +160,10 @@ export class StateMachine {
     });
     const onBacklog = () => this.scheduler.throttle();
     this.#watches = new WatchDriver({ hub: this.watchHub, clock, onBacklog, onFatal });
-    options.diskSpace.subscribe({ reclaim: () => this.#reclaimDiskSpace() });
+    options.diskSpace.subscribe({
+      spareBytes: () => this.#storage.backend.sizes().spareBytes,
+      reclaim: () => this.#reclaimDiskSpace(),
+    });
   }
 
   #createContext(timer: ApplyTimer): ApplyContext {
@@ -201,6 +204,7 @@ export class StateMachine {
       backend,
       store,
       scheduler: this.scheduler,
+      proposals: this.proposals,
       isBehind: () => this.#source?.isBehind?.() ?? false,
       onBackpressure: (isOn) => this.#source?.setBackpressure?.(isOn),
       onWritten: (index) => this.#source?.entriesWritten?.(index),
@@ -222,19 +226,24 @@ export class StateMachine {
     return this.#storage;
   }
 
+  get rejections(): EntryRejections | undefined {
+    return this.#observer.rejections;
+  }
+
   /** Index of the last fully applied entry. */
   get appliedIndex(): RaftIndex {
     return this.#applyLoop.applied;
   }
 
   /**
-   * Backpressure: returns how many leading entries may be proposed now. The rest must wait for the log, the backend
-   * or watch delivery, and be offered again shortly.
+   * Backpressure: returns how many leading entries may be proposed now, in addition to `pendingBytes` of entries that are not
+   * applied yet. The rest must wait for the log, the disk, the backend or watch delivery, and be offered again shortly.
    */
-  admit(entries: readonly Entry[]): number {
+  admit(entries: readonly Entry[], pendingBytes = 0): number {
     if (this.#source?.isLogFull?.()) return 0;
-    const count = this.#watches.admit(entries.length);
-    return this.#storage.writer.admit(count < entries.length ? entries.slice(0, count) : entries);
+    const { admission, writer } = this.#storage;
+    const count = Math.min(admission.admit(entries, pendingBytes), this.#watches.admit(entries.length));
+    return writer.admit(count < entries.length ? entries.slice(0, count) : entries);
   }
 
   /**
@@ -339,10 +348,10 @@ export class StateMachine {
   }
 
   /**
-   * Defragments the backend. With `awaitsCompaction`, it first completes the compactions that have been applied, which
-   * preempts slow reads as a physical compaction does.
+   * Defragments the backend. If it `isRequested` by an operator, it also erases compacted data, and first completes the compactions
+   * that have been applied, which preempts slow reads as a physical compaction does.
    */
-  async defragment(awaitsCompaction = true): Promise<void> {
+  async defragment(isRequested = true): Promise<void> {
     const { clock, logger, metrics } = this.#options;
     const { backend, writer, compaction, store } = this.#storage;
     const startMs = clock.monotonicMs();
@@ -350,8 +359,8 @@ export class StateMachine {
     metrics.defragsInFlight.inc();
     try {
       await writer.flush();
-      if (awaitsCompaction) await compaction.done(store.compactRevision);
-      await backend.defragment();
+      if (isRequested) await compaction.done(store.compactRevision);
+      await backend.defragment(isRequested);
     } catch (error) {
       // Ignore the error if a snapshot replaced and closed the store. The new store is not fragmented.
       if (this.#storage.backend === backend) throw error;
@@ -367,6 +376,8 @@ export class StateMachine {
   async #reclaimDiskSpace(): Promise<boolean> {
     const { backend } = this.#storage;
     const isLogShorter = (await this.#source?.reclaimDiskSpace?.()) ?? false;
+    // The sync also measures the spare space again. The writer reports its failure.
+    await backend.sync().catch(() => {});
     const { totalBytes, inUseBytes } = backend.sizes();
     if (totalBytes - inUseBytes < reclaimBytesMin || this.#isStopped) return isLogShorter;
     const { logger } = this.#options;

@@ -11,11 +11,13 @@ import type { RaftIndex } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { MvccStore } from "../mvcc/store.ts";
+import type { Proposals } from "./apply/proposal.ts";
 import type { CooperativeScheduler } from "./cooperative-scheduler.ts";
 import { SnapshotFactory } from "./snapshot/database-snapshot.ts";
 import type { StoreSlots } from "./snapshot/store-slots.ts";
 import { CompactionHashes } from "./store/compaction-hashes.ts";
 import { type CompactionPaceSettings, CompactionRunner } from "./store/compaction-runner.ts";
+import { DiskAdmission } from "./store/disk-admission.ts";
 import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
 import { RevisionTimes } from "./store/revision-times.ts";
 import { StoreWriter, type StoreWriterLimits } from "./store/store-writer.ts";
@@ -42,6 +44,7 @@ export interface StorageOptions {
   readonly metrics: ServerMetrics;
   readonly scheduler: CooperativeScheduler;
   readonly diskSpace: DiskSpaceMonitor;
+  readonly proposals: Proposals;
   readonly stores: Pick<StoreSlots, "createTemporaryFile">;
   /** Whether the entries being applied may have been committed more than a second ago. */
   readonly isBehind: () => boolean;
@@ -64,6 +67,7 @@ export class Storage {
   readonly backend: Backend;
   readonly store: MvccStore;
   readonly writer: StoreWriter;
+  readonly admission: DiskAdmission;
   readonly compaction: CompactionRunner;
   readonly hashes: CompactionHashes;
 
@@ -103,6 +107,7 @@ export class Storage {
       },
       onCommitTime: (seconds) => metrics.backendCommitSeconds.observe(seconds),
     });
+    this.admission = new DiskAdmission({ ...options, writer: this.writer });
     this.hashes = hashesOf(options);
     this.compaction = new CompactionRunner({
       pace: settings.compactionPace,

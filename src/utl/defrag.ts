@@ -27,7 +27,7 @@ export async function defrag({ flags, output }: CommandCall): Promise<number> {
       });
       // The member may have stopped during a compaction.
       await backend.compact(backend.position.compactRevision);
-      await backend.defragment();
+      await backend.defragment(true);
       await backend.sync();
       await close();
       const after = await sizeOf(path);

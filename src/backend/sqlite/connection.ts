@@ -105,8 +105,8 @@ export function availableBytes(file: string): number | undefined {
   }
 }
 
-/** Disk space that a growing database leaves free for the Raft log. */
-const reservedBytes = 1024 * 1024;
+/** Disk space that a checkpoint leaves for its seal and for the file system's own blocks. */
+const reservedBytes = 64 * 1024;
 
 /** Whether the disk can hold the database after a checkpoint. The WAL's space is only freed afterwards. */
 export function hasSpaceForCheckpoint(db: SqliteDatabase, file: string): boolean {

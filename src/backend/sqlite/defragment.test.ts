@@ -57,7 +57,7 @@ for (const { name, count, keyBytes, valueBytes, lease } of shapes) {
     const estimate = store.sizes().inUseBytes;
 
     let isRunning = true;
-    const defragmented = store.defragment().finally(() => {
+    const defragmented = store.defragment(true).finally(() => {
       isRunning = false;
     });
     for (let i = 0; isRunning; i++) await store.write(history.put(keys[(2 * i) % count]!).generation());
@@ -83,7 +83,7 @@ it("does not rewrite full pages", async () => {
   await compactAll(store, history);
   const pages = () => new Set(readFileSync(store.file, "latin1").match(/.{4096}/gs));
   const before = pages();
-  await store.defragment();
+  await store.defragment(true);
   const changed = [...pages()].filter((page) => !before.has(page));
   assert.ok(changed.length < before.size / 5, `${changed.length} of ${before.size} pages changed`);
   await store.close();

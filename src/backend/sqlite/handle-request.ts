@@ -41,7 +41,7 @@ function dispatch(writer: SqliteWriter, request: Request): Extract<Reply, { ok: 
       return { ok: true, status: statusOf(writer), removed, scanned, done, prefetched };
     }
     case "defragment":
-      done = writer.defragment(request.budgetMs);
+      done = writer.defragment(request.budgetMs, request.erases);
       break;
     case "checkpoint":
       writer.checkpoint();

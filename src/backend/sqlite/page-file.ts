@@ -5,7 +5,8 @@
  * Only the writer thread changes the file, so its pages are stable during a call. They are current after a checkpoint.
  * @see https://sqlite.org/fileformat2.html, "B-tree Pages" and "Pointer Map or Ptrmap Pages"
  */
-import { closeSync, fdatasyncSync, fstatSync, openSync, readSync, writeSync } from "node:fs";
+import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, writeSync } from "node:fs";
+import { alignedMemory } from "../../runtime/aligned-memory.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { toValueFileError } from "./value-file.ts";
 
@@ -33,6 +34,9 @@ export class PageFile {
   /** The page that was read last. */
   readonly #bytes: Buffer;
   readonly #zeros: Buffer;
+  /** A descriptor and a buffer for direct I/O, created on first use. */
+  #direct: number | undefined;
+  #memory: Uint8Array | undefined;
 
   constructor(file: string, pageSize: number) {
     this.#file = file;
@@ -70,17 +74,22 @@ export class PageFile {
   }
 
   /**
-   * Overwrites the unused bytes of the pages `first` to `last` with zeros. No byte in use is written, so an interrupted
-   * write is harmless. SQLite must not have other copies of these pages, in the -wal file or in the writer's cache.
-   * @throws BackendCorruptError if a page is malformed; BackendIoError.
+   * Overwrites the unused bytes of the pages `first` to `last` with zeros. No byte in use changes, so a torn write is
+   * harmless. SQLite must not have other copies of these pages, in the -wal file or in the writer's cache.
+   * @throws BackendCorruptError if a page is malformed or two reads of it differ; BackendIoError.
    */
   erase(first: number, last: number, sync: boolean): void {
+    const bytes = this.#bytes;
     try {
       for (let number = first; number <= last; number++) {
-        for (const [start, end] of this.#read(number, [rootPage, childPage])?.gaps ?? []) {
-          if (this.#bytes.compare(this.#zeros, start, end, start, end) === 0) continue;
-          writeSync(this.#descriptor, this.#zeros, 0, end - start, (number - 1) * this.#bytes.length + start);
-        }
+        const gaps = this.#read(number, [rootPage, childPage])?.gaps ?? [];
+        if (gaps.every(([start, end]) => bytes.compare(this.#zeros, start, end, start, end) === 0)) continue;
+        const offset = (number - 1) * bytes.length;
+        // Writing back a page that was read wrongly would replace the intact one.
+        if (!this.#readAgain(offset).equals(bytes))
+          throw new BackendCorruptError(this.#file, `offset ${offset}`, "two reads of a page differ");
+        for (const [start, end] of gaps) bytes.fill(0, start, end);
+        writeSync(this.#descriptor, bytes, 0, bytes.length, offset);
       }
       if (sync) fdatasyncSync(this.#descriptor);
     } catch (error) {
@@ -91,6 +100,22 @@ export class PageFile {
   /** Call only after SQLite has closed the file, because this releases SQLite's locks. */
   close(): void {
     closeSync(this.#descriptor);
+    if (this.#direct !== undefined) closeSync(this.#direct);
+  }
+
+  /** Reads a page from the disk, or from the operating system's cache where direct I/O is unavailable. */
+  #readAgain(offset: number): Buffer {
+    this.#memory ??= alignedMemory(1) ?? new Uint8Array(this.#bytes.length);
+    const memory = this.#memory;
+    const read = (descriptor: number) =>
+      Buffer.from(memory.buffer, 0, readSync(descriptor, memory, 0, this.#bytes.length, offset));
+    try {
+      this.#direct ??= openSync(this.#file, constants.O_RDONLY | (constants.O_DIRECT ?? 0));
+      return read(this.#direct);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EINVAL") throw error;
+      return read(this.#descriptor);
+    }
   }
 
   /** Reads a page if the pointer map lists it with one of `types`. */

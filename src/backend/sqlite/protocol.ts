@@ -23,7 +23,7 @@ export type Request =
   | { readonly kind: "keys"; readonly memory: SharedArrayBuffer | undefined; readonly budgetMs: number }
   /** Prefetches the rows of `log` after `seq`. */
   | { readonly kind: "prefetch"; readonly seq: number; readonly content: HistoryContent }
-  | { readonly kind: "defragment"; readonly budgetMs: number }
+  | { readonly kind: "defragment"; readonly budgetMs: number; readonly erases: boolean }
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }
   | { readonly kind: "close" };

@@ -13,6 +13,8 @@ export interface RepackOptions {
   /** The size of a window's rows. Each window may leave one page partly empty. */
   readonly windowBytes: number;
   readonly usedPages: () => number;
+  /** Whether to rewrite all overflow pages, even if that frees nothing. */
+  readonly erases: boolean;
 }
 
 /** Rows fetched per query. */
@@ -40,7 +42,7 @@ const verifiers: Record<string, (row: never, file: string) => void> = {
 export function* repackWindows(
   db: SqliteDatabase,
   file: string,
-  { pageSize, windowBytes, usedPages }: RepackOptions,
+  { pageSize, windowBytes, usedPages, erases }: RepackOptions,
 ): Generator<() => boolean> {
   for (const [table, verify] of Object.entries(verifiers)) {
     const { columns, keyColumns, select, remove, insert } = prepare(db, table);
@@ -70,7 +72,7 @@ export function* repackWindows(
       const { changes } = remove.run(...keyOf(rows[0]!), ...keyOf(last));
       if (Number(changes) !== rows.length) throw outOfOrder(file, table, last["key"]!);
       for (const row of rows) insert.run(...columns.map((column) => row[column]!));
-      return mayOverflow || usedPages() < pagesBefore;
+      return (erases && mayOverflow) || usedPages() < pagesBefore;
     };
     while (after !== undefined) yield repackWindow;
   }

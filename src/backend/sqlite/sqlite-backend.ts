@@ -374,11 +374,11 @@ export class SqliteBackend implements Backend {
     });
   }
 
-  defragment(): Promise<void> {
+  defragment(erases = false): Promise<void> {
     const attempt = async () => {
       do {
         if (this.#closed) throw new BackendClosedError();
-      } while (!(await this.#request({ kind: "defragment", budgetMs: sliceMs })).done);
+      } while (!(await this.#request({ kind: "defragment", budgetMs: sliceMs, erases })).done);
       this.#catchUp();
     };
     // A single bad read is not reported.

@@ -2,7 +2,7 @@
 
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
-import type { BackendSizes, HistoryContent } from "../backend.ts";
+import { type BackendSizes, type HistoryContent, headroomBytesMin } from "../backend.ts";
 import { BackendIoError } from "../errors.ts";
 import { GenerationWriter } from "./apply-generation.ts";
 import { BulkLoadSyncer } from "./bulk-load.ts";
@@ -18,6 +18,7 @@ import {
 } from "./connection.ts";
 import { isCorrupt, isDiskFull, toBackendError } from "./failures.ts";
 import { GenerationReader } from "./generation-buffer.ts";
+import { Headroom } from "./headroom.ts";
 import { KeyCollector } from "./known-keys.ts";
 import { MetaWriter } from "./meta-writer.ts";
 import { PageFile } from "./page-file.ts";
@@ -49,7 +50,7 @@ const idleWalBytesMin = 1024 * 1024;
 /** Defragmentation checkpoints a WAL of this size, which bounds both the disk space that it needs and each fsync. */
 const defragmentWalBytesMax = 1024 * 1024;
 /** Pages that one step of a defragmentation erases. */
-const erasePages = 1024;
+const erasePages = 256;
 /** The duration of one step that moves large values. */
 const moveValuesMs = 10;
 /** On a disk with little free space, the WAL is checkpointed at this fraction of it, but not below `smallWalBytes`. */
@@ -74,6 +75,7 @@ export class SqliteWriter {
   readonly #freeCount: SqliteStatement<{ freelist_count: number }>;
   readonly #pageSize: number;
   readonly #pages: PageFile;
+  readonly #headroom: Headroom;
   /** The estimate of what repacking would free. Only compaction leaves pages partly empty, so it is updated then. */
   #slackBytes = 0;
   /** The part of the used pages that the estimate still reported after the last defragmentation. */
@@ -125,6 +127,7 @@ export class SqliteWriter {
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
       if (options.isBulkLoad) this.#bulkLoad = new BulkLoadSyncer(file, options.sync, () => values.sync());
+      this.#headroom = new Headroom(db);
       this.#pages = new PageFile(file, this.#pageSize);
       this.#estimateSlack();
     } catch (error) {
@@ -179,6 +182,7 @@ export class SqliteWriter {
       this.#failedWrite = { appliedIndex, error };
       throw error;
     }
+    this.#headroom.written(generation);
     this.#bytesWritten += generation.size - (this.#bulkLoad === undefined ? generation.largeValueBytes : 0);
     this.#fitQuota(0, 0);
   }
@@ -189,9 +193,7 @@ export class SqliteWriter {
   compact(request: CompactRequest): { removed: number; done: boolean } {
     let result = { removed: 0, done: true };
     // Each scattered row adds up to a page to the WAL, which must leave space for its checkpoint.
-    const rowsThatFit = Math.ceil(
-      (availableBytes(this.file) ?? Number.POSITIVE_INFINITY) / (8 * this.#pageSize),
-    );
+    const rowsThatFit = Math.ceil(this.#availableBytes() / (8 * this.#pageSize));
     const rowsMax = Math.min(request.rowsMax, Math.max(1, rowsThatFit));
     this.#transaction(() => {
       const { state, ...progress } = this.#compactor.slice(this.#state, { ...request, rowsMax });
@@ -235,9 +237,9 @@ export class SqliteWriter {
    * @throws BackendIoError if the disk has no space for a step; BackendCorruptError. The completed steps are kept,
    *   and writes can continue.
    */
-  defragment(budgetMs: number): boolean {
+  defragment(budgetMs: number, erases: boolean): boolean {
     const startMs = performance.now();
-    const steps = this.#defragmentation ?? this.#limitingWal(this.#defragmentSteps());
+    const steps = this.#defragmentation ?? this.#limitingWal(this.#defragmentSteps(erases));
     this.#defragmentation = undefined;
     do {
       if (steps.next().done) return true;
@@ -261,12 +263,12 @@ export class SqliteWriter {
   }
 
   /** See "Defragmentation" in ../DESIGN.md. */
-  *#defragmentSteps(): Generator<void> {
-    this.#db.exec("PRAGMA secure_delete = ON");
+  *#defragmentSteps(erases: boolean): Generator<void> {
+    if (erases) this.#db.exec("PRAGMA secure_delete = ON");
     try {
       yield* this.#releaseSteps(0, 0);
       const usedPages = () => this.#usedPages();
-      const options = { pageSize: this.#pageSize, windowBytes: this.#stepBytes, usedPages };
+      const options = { pageSize: this.#pageSize, windowBytes: this.#stepBytes, usedPages, erases };
       for (const repack of repackWindows(this.#db, this.file, options)) {
         const pagesBefore = usedPages();
         this.#transaction(() => (repack() ? this.#state : undefined));
@@ -275,7 +277,7 @@ export class SqliteWriter {
       }
       yield* this.#releaseSteps(0, 0);
       // Backwards, because `#fitQuota` may move pages toward the start of the file in the meantime.
-      for (let last = this.#pageCount.get()!.page_count; last > 1; last -= erasePages) {
+      for (let last = this.#pageCount.get()!.page_count; erases && last > 1; last -= erasePages) {
         this.#emptyWal();
         this.dropCache();
         yield this.#pages.erase(Math.max(2, last - erasePages + 1), last, this.#options.sync);
@@ -353,9 +355,7 @@ export class SqliteWriter {
   get needsCheckpoint(): boolean {
     const bytes = this.#walBytes();
     if (bytes > this.#options.walBytesMax) return true;
-    return (
-      bytes > smallWalBytes && bytes > (availableBytes(this.file) ?? Number.POSITIVE_INFINITY) * walFraction
-    );
+    return bytes > smallWalBytes && bytes > this.#availableBytes() * walFraction;
   }
 
   /** Copies the WAL into the database, syncs both, and truncates the WAL. */
@@ -410,12 +410,18 @@ export class SqliteWriter {
   /** Returns the previous sizes if they cannot be read: a committed transaction must not be reported as failed. */
   sizes(): BackendSizes {
     try {
+      const pageBytes = this.#pageCount.get()!.page_count * this.#pageSize;
       const usedBytes = this.#usedPages() * this.#pageSize;
       const slackBytes = Math.min(this.#slackBytes, usedBytes);
+      // The free space after a checkpoint.
+      const freeBytes = this.#availableBytes() + this.#walBytes() + this.#pages.fileBytes - pageBytes;
+      const deletionBytes = this.#bulkLoad ? 0 : this.#headroom.bytes(usedBytes, freeBytes);
       this.#sizes = {
-        totalBytes: this.#pageCount.get()!.page_count * this.#pageSize + this.#values.fileBytes,
+        totalBytes: pageBytes + this.#values.fileBytes,
         inUseBytes: usedBytes - slackBytes + this.#values.inUseBytes,
         slackBytes,
+        deletionBytes,
+        spareBytes: freeBytes - deletionBytes - headroomBytesMin,
       };
     } catch (error) {
       if (this.#sizes === undefined || !isCorrupt(error)) throw error;
@@ -501,6 +507,10 @@ export class SqliteWriter {
 
   #usedPages(): number {
     return this.#pageCount.get()!.page_count - this.#freePages();
+  }
+
+  #availableBytes(): number {
+    return availableBytes(this.file) ?? Number.POSITIVE_INFINITY;
   }
 
   #walBytes(): number {

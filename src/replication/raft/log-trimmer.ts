@@ -22,9 +22,14 @@ export interface LogTrimmerOptions {
   readonly logger: Logger;
   readonly node: Pick<
     RawNode,
-    "commitIndex" | "confState" | "isLogOverLimit" | "oldestNeededIndex" | "createSnapshot"
+    | "commitIndex"
+    | "uncommittedBytes"
+    | "confState"
+    | "isLogOverLimit"
+    | "oldestNeededIndex"
+    | "createSnapshot"
   >;
-  readonly diskSpace: Pick<DiskSpaceMonitor, "freeBytes" | "isFull" | "measure">;
+  readonly diskSpace: Pick<DiskSpaceMonitor, "freeBytes" | "isFull" | "isWaiting" | "measure">;
   readonly appliedIndex: () => RaftIndex;
   /** Writes all applied entries to the backend. Rejects if the backend accepts no more writes. */
   readonly flush: () => Promise<void>;
@@ -77,12 +82,14 @@ export class LogTrimmer {
 
   /**
    * Whether new entries must wait, because they outrun the trims or a compaction. They wait only for work that completes
-   * without them, and never on a full disk, which has to accept deletions.
+   * without them, and not for work that waits for disk space: reads and elections need entries too.
    */
   get isOverBudget(): boolean {
     const { wal, node, diskSpace, compaction } = this.#options;
-    if (this.#stopped || this.#flush === "failed" || diskSpace.isFull) return false;
+    if (this.#stopped || this.#flush === "failed" || diskSpace.isWaiting) return false;
     if (compaction.growthBytes > this.#budgetBytes * growthFraction) return true;
+    // A leader writes entries to its WAL only when it sends them.
+    if (node.uncommittedBytes > this.#budgetBytes * growthFraction) return true;
     return wal.sizeBytes > this.#budgetBytes && node.commitIndex > this.#lastIndex;
   }
 
@@ -90,6 +97,7 @@ export class LogTrimmer {
   measured(): void {
     this.#updateBudget();
     if (!this.#options.diskSpace.isFull) this.#trimIfDue();
+    else if (this.isOverBudget) this.applied();
   }
 
   #updateBudget(): void {

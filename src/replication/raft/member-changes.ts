@@ -4,7 +4,7 @@
  */
 
 import type { ConfChange } from "../../codec/conf-change.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
@@ -36,7 +36,7 @@ export interface MemberChangesOptions {
   readonly peers: RaftPeers;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly machine: Pick<StateMachine, "proposals" | "whenApplied">;
+  readonly machine: Pick<StateMachine, "proposals" | "whenApplied" | "rejections">;
   readonly metrics: Pick<ServerMetrics, "learnersPromoted" | "promotionFailed">;
   readonly settings: Pick<RaftSettings, "strictReconfigCheck">;
   readonly leaderCalls: LeaderCalls;
@@ -68,7 +68,13 @@ export class MemberChanges implements Reconfiguration {
     isLearner: boolean,
     name = "",
   ): Promise<{ member: Member; members: Member[] }> {
-    const { clock } = this.#options;
+    const { clock, machine } = this.#options;
+    // A new member may need a snapshot, and the quorum would depend on it.
+    if (machine.rejections?.isSingleMember && machine.rejections.alarm !== undefined) {
+      const message =
+        "etclite: this member is corrupt; if that lasts, run `etclite utl repair` before adding members";
+      throw new EtcdError(GrpcCode.failedPrecondition, message);
+    }
     const id = computeMemberId(sha1, peerUrls, "", Math.floor(clock.wallMs() / 1000));
     const member: Member = { id, peerUrls, isLearner, name, clientUrls: [] };
     this.#checkStrictly("member add", id, (context) => checkAdd(context, isLearner));

@@ -2,7 +2,7 @@
 
 import type { ConfChange, ConfChangeV2 } from "../../codec/conf-change.ts";
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
-import { type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { type Message, MessageType, noBytes } from "../../codec/raftpb/message.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { LostEntriesError } from "../../lib/assert.ts";
@@ -170,7 +170,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
       diskSpace,
       appliedIndex: () => this.#machine.appliedIndex,
       flush: () => writer.flush(),
-      onTrimmed: () => this.#loop.throttleAppends(),
+      onTrimmed: () => this.#loop.flush(),
       retainedAfter: () => this.#retainedAfter,
       onFatal: (error) => {
         // Shutdown aborts the writes that wait for disk space.
@@ -413,6 +413,13 @@ export class RaftLog implements ReplicatedLog, EntrySource {
 
   #send(messages: readonly Message[]): void {
     const { peers } = this.#options;
+    const { rejections } = this.#machine;
+    if (rejections?.hasRejected) {
+      // These entries had no effect here, but would succeed on a member that was added later.
+      const asApplied = (entry: Entry) =>
+        rejections.isRejected(entry.index) ? { ...entry, data: noBytes } : entry;
+      messages = messages.map((message) => ({ ...message, entries: message.entries.map(asApplied) }));
+    }
     const isSnapshot = ({ type }: Message) => type === MessageType.snap;
     if (!messages.some(isSnapshot)) {
       peers.send(messages);

@@ -5,7 +5,7 @@
  */
 
 import type { ConfState, Entry } from "../../codec/raftpb/entry.ts";
-import type { Message, Snapshot } from "../../codec/raftpb/message.ts";
+import { type Message, MessageType, type Snapshot } from "../../codec/raftpb/message.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -52,6 +52,8 @@ export interface RaftLoopOptions {
 /** Received entries of this size are processed at once. */
 const receivedBytesMax = 512 * 1024;
 
+const bytesOf = ({ entries }: Message): number => entries.reduce((bytes, { data }) => bytes + data.length, 0);
+
 export class RaftLoop {
   readonly staleness: Staleness;
   readonly #options: RaftLoopOptions;
@@ -72,6 +74,9 @@ export class RaftLoop {
   #installing = false;
   #durableToken = 0;
   #receivedBytes = 0;
+  /** Proposals from followers that wait for the WAL to be trimmed, oldest first. */
+  readonly #forwarded: Message[] = [];
+  #forwardedBytes = 0;
   #isStoreFull = false;
   #areAppendsPaused = false;
 
@@ -126,12 +131,30 @@ export class RaftLoop {
    * Steps a message from a peer. The resulting work is batched with the rest of this event-loop iteration.
    */
   receive(message: Message): void {
+    const { node, isLogFull, proposalBytesMax = windowBytesMax } = this.#options;
+    const mustWait = message.type === MessageType.prop && (this.#forwarded.length > 0 || isLogFull());
+    // The followers' windows make them wait before this limit, unless they have more memory.
+    if (mustWait && this.#forwardedBytes < node.confState.voters.length * proposalBytesMax) {
+      this.#forwarded.push(message);
+      this.#forwardedBytes += bytesOf(message);
+    } else this.#step(message);
+  }
+
+  #stepForwarded(): void {
+    while (this.#forwarded.length > 0 && !this.#options.isLogFull()) {
+      const message = this.#forwarded.shift()!;
+      this.#forwardedBytes -= bytesOf(message);
+      this.#step(message);
+    }
+  }
+
+  #step(message: Message): void {
     this.withNode((node) => {
       node.step(message);
       this.#outbox.received(message);
     });
-    // One iteration can read many megabytes from a socket before `throttleAppends` would see any of them.
-    for (const { data } of message.entries) this.#receivedBytes += data.length;
+    // One iteration can read many megabytes from a socket before `#throttleAppends` would see any of them.
+    this.#receivedBytes += bytesOf(message);
     if (this.#receivedBytes >= receivedBytesMax) this.process();
   }
 
@@ -171,6 +194,7 @@ export class RaftLoop {
     this.#turnScheduled = false;
     if (this.#stopped) return;
     try {
+      this.#stepForwarded();
       this.#queue.flush();
     } catch (error) {
       this.#fail(error);
@@ -201,7 +225,7 @@ export class RaftLoop {
         this.#needsRerun = false;
         while (!this.#stopped && this.#options.node.hasReady()) this.#handleReady();
       } while (this.#needsRerun);
-      this.throttleAppends();
+      this.#throttleAppends();
     } catch (error) {
       this.#fail(error);
     } finally {
@@ -212,14 +236,14 @@ export class RaftLoop {
   /** Reports whether the state machine waits for its backend. */
   setStoreFull(isFull: boolean): void {
     this.#isStoreFull = isFull;
-    this.throttleAppends();
+    this.#throttleAppends();
   }
 
   /**
    * Makes the leader wait for this member's state machine. Only committed entries count, because committing or
    * replacing uncommitted ones may take further appends.
    */
-  throttleAppends(): void {
+  #throttleAppends(): void {
     const { node, pauseAppends, isLogFull, proposalBytesMax = windowBytesMax } = this.#options;
     const backlogBytesMax = this.#areAppendsPaused ? proposalBytesMax / 2 : proposalBytesMax;
     const shouldPause = this.#isStoreFull || node.backlogBytes > backlogBytesMax || isLogFull();
@@ -332,7 +356,7 @@ export class RaftLoop {
       this.#fail(error);
       return;
     }
-    if (this.#queue.isBlocked) this.#runSoon();
+    if (this.#queue.isBlocked || this.#forwarded.length > 0) this.#runSoon();
     this.process();
   }
 
@@ -346,6 +370,7 @@ export class RaftLoop {
         this.staleness.tick();
         this.#logReads.tick();
         onTick();
+        this.#stepForwarded();
       } catch (error) {
         this.#fail(error);
         return;

@@ -13,6 +13,7 @@ export const deleteRange: RequestKind<DeleteRangeRequest, DeleteRangeResponse> =
   touchesData: true,
   audit: { listChanges: (changes, request, response) => changes.deleteRange(request, response) },
   addedBytes: addsNothing,
+  deletes: (request) => [request],
   authorize({ auth }, request, caller) {
     checkDeleteRange(auth.state, caller, request);
     return undefined;

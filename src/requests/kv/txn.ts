@@ -1,5 +1,5 @@
 import { checkTxn, leasesOfPuts } from "../../auth/permission.ts";
-import type { Compare, RequestOp, TxnRequest, TxnResponse } from "../../codec/kv.ts";
+import type { Compare, DeleteRangeRequest, RequestOp, TxnRequest, TxnResponse } from "../../codec/kv.ts";
 import { decodeTxnRequest } from "../../codec/txn-request.ts";
 import { errors } from "../../errors/table.ts";
 import { authorizeLeaseKeys } from "../authorize.ts";
@@ -17,6 +17,7 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
   touchesData: true,
   audit: { listChanges: (changes, request, response) => changes.txn(request, response) },
   addedBytes: txnBytes,
+  deletes: deletesOf,
   authorize(state, request, caller) {
     checkTxn(state.auth.state, caller, request);
     return authorizeLeaseKeys(state, caller, leasesOfPuts(request));
@@ -59,6 +60,12 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
 export function everyOp(request: TxnRequest, predicate: (op: RequestOp) => boolean): boolean {
   const check = (op: RequestOp): boolean => (op.kind === "txn" ? everyOp(op.txn, predicate) : predicate(op));
   return request.success.every(check) && request.failure.every(check);
+}
+
+function deletesOf(request: TxnRequest): DeleteRangeRequest[] {
+  const found: DeleteRangeRequest[] = [];
+  everyOp(request, (op) => op.kind !== "deleteRange" || found.push(op.deleteRange) > 0);
+  return found;
 }
 
 function txnBytes({ success, failure }: TxnRequest): number {

@@ -204,9 +204,8 @@ export class CorruptionPolicy implements EntryRejections {
     if (this.#isStored) this.#record({ event: "disarmed" });
   }
 
-  hasRejectedBefore(index: RaftIndex): boolean {
-    const [first = index] = this.#rejected;
-    return first < index;
+  get hasRejected(): boolean {
+    return this.#rejected.size > 0;
   }
 
   isRejected(index: RaftIndex): boolean {

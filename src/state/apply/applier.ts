@@ -32,7 +32,7 @@ export class Applier {
   apply(entry: Entry): DiskSteps<void> | undefined {
     const { index, term } = entry;
     if (entry.type !== EntryType.normal) {
-      applyConfChange(this.#context, entry, !this.#context.rejections?.hasRejectedBefore(index));
+      applyConfChange(this.#context, entry);
       return undefined;
     }
     if (this.#context.rejections?.isRejected(index)) {

@@ -2,17 +2,14 @@
 
 import { decodeConfChange, decodeConfChangeV2 } from "../../codec/conf-change-wire.ts";
 import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
-import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { EtcdError } from "../../errors/etcd-error.ts";
 import { noMember } from "../../lib/ids.ts";
 import type { MemberChange } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import type { MembershipContext } from "./apply-context.ts";
 
-/**
- * Applies a configuration change entry. If `mayGrow` is false, adding a member is rejected, because a new
- * member would diverge by replaying the log.
- */
-export function applyConfChange(context: MembershipContext, entry: Entry, mayGrow = true): void {
+/** Applies a configuration change entry. */
+export function applyConfChange(context: MembershipContext, entry: Entry): void {
   const { store, cluster, proposals } = context;
   // etcd proposes only ConfChange. A ConfChangeV2 comes from Raft itself, to leave a joint configuration.
   if (entry.type === EntryType.confChangeV2) {
@@ -30,12 +27,6 @@ export function applyConfChange(context: MembershipContext, entry: Entry, mayGro
   const proposal = proposals.find(wire.id);
   try {
     cluster.validate(change);
-    if (!mayGrow && cluster.member(change.nodeId) === undefined) {
-      throw new EtcdError(
-        GrpcCode.failedPrecondition,
-        "etclite: corruption has made this member reject writes; run `etclite utl repair` before adding members",
-      );
-    }
   } catch (error) {
     if (!(error instanceof EtcdError)) throw error;
     // Raft waits for every configuration change in its log to be applied, so a rejected one is applied as a

@@ -15,8 +15,10 @@ import type { Proposals } from "./proposal.ts";
 export interface EntryRejections {
   /** False if peers apply the same entries. */
   readonly isSingleMember: boolean;
-  /** Whether an entry before `index` was rejected. If so, the log no longer reproduces the state on another member. */
-  hasRejectedBefore(index: RaftIndex): boolean;
+  /** Whether any entry was rejected. Peers must receive such entries as empty ones. */
+  readonly hasRejected?: boolean;
+  /** Describes the corruption that this member currently has, if any. */
+  readonly alarm?: string | undefined;
   isRejected(index: RaftIndex): boolean;
   /**
    * Returns a promise after which the entry must be applied again, or undefined if `error` is final. `mayFail` is false if the

@@ -36,6 +36,8 @@ export interface DataDisk {
 export interface DiskSpaceListener {
   /** Called after each measurement of the free space. */
   onMeasured?(): void;
+  /** Returns the part of the free space on the store's disk that new data may take. */
+  spareBytes?(): number | undefined;
   /** Called when a disk becomes full. */
   onFull?(): void;
   /** Frees disk space, and resolves to whether any was freed. Called repeatedly while a disk is full. */
@@ -53,7 +55,7 @@ const fullPollIntervalMs = 2_000;
 /** Poll interval while space is being reclaimed, so that writes resume as soon as possible. */
 const reclaimPollIntervalMs = 50;
 /** Free space that the store leaves for the WAL. */
-const walBytesMin = 512 * 1024;
+const walBytesMin = 256 * 1024;
 /** Delay before a write to a full disk is retried. */
 const retryMs = 1_000;
 const dayMs = 24 * 3_600_000;
@@ -102,6 +104,11 @@ export class DiskSpaceMonitor {
     return this.#isFull;
   }
 
+  /** Whether a write is waiting for disk space. */
+  get isWaiting(): boolean {
+    return this.#waits.size > 0;
+  }
+
   /** The free space of each disk at the last poll. */
   get spaces(): readonly { readonly dir: string; readonly space: DiskSpace }[] {
     return this.#disks.flatMap(({ disk: { dir }, space }) => (space ? [{ dir, space }] : []));
@@ -110,7 +117,12 @@ export class DiskSpaceMonitor {
   /** The free space for the store and for the WAL at the last measurement; Infinity if it is unknown. */
   get freeBytes(): { readonly store: number; readonly wal: number } {
     const on = (index: number) => this.#disks.at(index)?.space?.availableBytes ?? Number.POSITIVE_INFINITY;
-    return { store: on(0), wal: on(-1) };
+    return { store: on(0), wal: Math.min(on(-1), this.#spareBytes(this.#disks.at(-1))) };
+  }
+
+  #spareBytes(monitored: MonitoredDisk | undefined): number {
+    const listeners = monitored === this.#disks[0] ? this.#listeners : [];
+    return Math.min(...listeners.map((each) => each.spareBytes?.() ?? Number.POSITIVE_INFINITY));
   }
 
   /**
@@ -160,7 +172,7 @@ export class DiskSpaceMonitor {
   }
 
   async #waitForSpace(storeBytes: number): Promise<void> {
-    while (this.#isFull && (await this.#availableBytes()) < 2 * storeBytes + walBytesMin) {
+    while (this.#isFull && (await this.#availableBytes()) < storeBytes + walBytesMin) {
       if (!this.#signal.aborted) await this.#wait();
       if (this.#signal.aborted) throw new Error("the disk is full");
     }
@@ -256,10 +268,13 @@ export class DiskSpaceMonitor {
         if (!supportsReserve) continue;
         const reserved = await disk.reservedBytes();
         if (isReserveIntact(disk, reserved)) continue;
-        if (space !== undefined && space.availableBytes < 2 * disk.reserveBytes) {
+        const freeBytes = Math.min(
+          space?.availableBytes ?? Number.POSITIVE_INFINITY,
+          this.#spareBytes(monitored),
+        );
+        if (freeBytes < 2 * disk.reserveBytes) {
           // On a disk that never had space for a reserve, the member continues without one.
-          if (reserved === undefined && space.availableBytes >= Math.min(disk.reserveBytes / 2, resumeBytes))
-            continue;
+          if (reserved === undefined && freeBytes >= Math.min(disk.reserveBytes / 2, resumeBytes)) continue;
           return false;
         }
         if (!(await disk.createReserve(this.#signal))) return false;

@@ -30,7 +30,7 @@ class HeldBackend extends MemoryBackend {
 
 const defaultLimits = { generationBytes: 1000, generationDelayMs: 50, overlayBytesMax: 10_000 };
 
-function setUp(limits: StoreWriterLimits = defaultLimits) {
+function setUp(limits: StoreWriterLimits = defaultLimits, beforeWrite?: () => Promise<void>) {
   const backend = new HeldBackend({});
   const store = new MvccStore({ backend, leases: { has: () => false } });
   const clock = new FakeClock();
@@ -41,6 +41,7 @@ function setUp(limits: StoreWriterLimits = defaultLimits) {
     clock,
     limits,
     entriesMax: 5,
+    ...(beforeWrite && { beforeWrite }),
     onFatal: (error) => fatal.push(error.message),
     onFull: () => {},
     onCapacity: () => {},
@@ -70,6 +71,18 @@ const entry: Entry = {
 const full = new Error("no space left");
 
 describe("StoreWriter", () => {
+  it("halts while it waits for disk space, and writes nothing afterwards", async () => {
+    const space = Promise.withResolvers<void>();
+    const { backend, writer, clock, fatal, put } = setUp(defaultLimits, () => space.promise);
+    put();
+    clock.advance(defaultLimits.generationDelayMs);
+    const later = () => new Promise((resolve) => setImmediate(resolve, "waiting"));
+    assert.equal(await Promise.race([writer.halt(), later()]), undefined);
+    space.resolve();
+    await later();
+    assert.deepEqual([backend.lastIndex, fatal], [0, []]);
+  });
+
   it("writes larger generations while writes follow each other closely", async () => {
     // Each put adds 201 bytes.
     const limits = {

@@ -67,6 +67,10 @@ interface HoldWaiter {
   readonly reject: (error: Error) => void;
 }
 
+/** A low estimate, because a write that does not fit after all only fails and is repeated. */
+const diskBytesOf = ({ versions }: Generation): number =>
+  versions.reduce((bytes, { key, value }) => bytes + 2 * (key.length + 32) + value.length, 16_384);
+
 function nothingToRelease(): void {
   // A halted writer has nothing to hold.
 }
@@ -76,6 +80,7 @@ export class StoreWriter {
   readonly #pace = new WritePace();
   #timer: Timer | undefined;
   #writing = false;
+  #isWaiting = false;
   #writeStartMs = Number.NEGATIVE_INFINITY;
   #full = false;
   /**
@@ -187,7 +192,7 @@ export class StoreWriter {
     this.#halted = true;
     this.#timer?.cancel();
     for (const { resolve } of this.#holdWaiters.splice(0)) resolve(nothingToRelease);
-    if (!this.#writing || this.#failure) return Promise.resolve();
+    if (!this.#writing || this.#isWaiting || this.#failure) return Promise.resolve();
     return new Promise((resolve) => {
       this.#onHalted = resolve;
     });
@@ -231,10 +236,11 @@ export class StoreWriter {
   }
 
   async #writeWithRetry(generation: Generation): Promise<void> {
-    const { backend, clock, onCommitTime, whenFull, beforeWrite, store } = this.#options;
-    for (;;) {
-      const mayWrite = beforeWrite?.(store.overlayBytes);
-      if (mayWrite) await mayWrite;
+    const { backend, clock, onCommitTime, whenFull, beforeWrite } = this.#options;
+    // Each attempt that fails wears the disk, so the next one waits for more space.
+    for (let bytes = diskBytesOf(generation); ; bytes *= 1.25) {
+      const mayWrite = beforeWrite?.(bytes);
+      if (mayWrite) await this.#waitForSpace(mayWrite);
       const startMs = clock.monotonicMs();
       try {
         await backend.write(generation);
@@ -243,12 +249,22 @@ export class StoreWriter {
       } catch (error) {
         // A failed write leaves no part of the generation in the store, so it can be retried.
         if (!isStoreFull(error) || !whenFull) throw error;
-        await whenFull(error);
+        await this.#waitForSpace(whenFull(error));
       }
     }
   }
 
+  /** `halt` does not wait for this, because the snapshot that replaces the store may be what frees the space. */
+  async #waitForSpace(wait: Promise<void>): Promise<void> {
+    this.#isWaiting = true;
+    this.#onHalted?.();
+    await wait;
+    if (this.#halted) throw new Error("the store was replaced");
+    this.#isWaiting = false;
+  }
+
   #failed(error: Error, retry: Retry): void {
+    if (this.#halted && this.#isWaiting) return;
     this.#failure = error;
     for (const { reject } of this.#holdWaiters.splice(0)) reject(error);
     this.#onHalted?.();

@@ -302,6 +302,54 @@ describe("a single member", () => {
     }
   });
 
+  it("starts again by itself when its database becomes readable", slow, async () => {
+    const member = await prepared("unreadable");
+    const intact = readFileSync(member.database);
+    member.zeroPageAt(0);
+    const ports = { clientPort: await freePort(), peerPort: await freePort() };
+    const halted = new MemberProcess({ name: "unreadable", dir: root, ...ports });
+    halted.start([]);
+    try {
+      await until("the member halts", () => /member halted by corruption/.test(halted.log()));
+      writeFileSync(member.database, intact);
+      await until(
+        "it serves",
+        async () => (await halted.call("kv/range", key("a")))["count"] === "1",
+        60_000,
+      );
+    } finally {
+      await halted.stop("SIGKILL");
+    }
+  });
+
+  it(
+    "accepts a new member after a transient error, which does not apply the rejected write",
+    slow,
+    async () => {
+      const [first, second] = [new Member("first"), new Member("second")];
+      const urls = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+      const settings = (at: number) => ({
+        name: `m${at}`,
+        listenPeerUrls: urls[at],
+        initialAdvertisePeerUrls: urls[at],
+        initialCluster: urls
+          .slice(0, at + 1)
+          .map((url, i) => `m${i}=${url}`)
+          .join(),
+        initialClusterState: at === 0 ? "new" : "existing",
+      });
+      await (await first.start(settings(0))).call("kv/put", put("bad"));
+      await first.stop();
+      first.replace("value of bad", "value of BAD");
+      await first.start(settings(0));
+      await assert.rejects(first.call("kv/put", { ...put("bad", "rejected"), prev_kv: true }), corrupt);
+      await first.stop();
+      first.replace("value of BAD", "value of bad");
+      await (await first.start(settings(0))).call("cluster/member/add", { peerURLs: [urls[1]] });
+      assert.deepEqual(await (await second.start(settings(1))).keys(), ["bad@2"]);
+    },
+  );
+
   it("keeps acknowledged writes when a corrupt page makes the database unwritable", slow, async () => {
     const member = await prepared("unwritable");
     await member.zeroTable("leased");

@@ -1,16 +1,18 @@
 /** Runs members on small ext4 loop devices, and checks the formula for disk space in docs/scale.md. Requires root on Linux. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { statfsSync } from "node:fs";
+import { readFileSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { flagsOf, leaderOf, MemberProcess, until } from "../../integration/processes/member-process.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
+import { mustExec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import type { Report } from "../../support/report.ts";
 
 const MiB = 1024 * 1024;
-/** The formula: the free space that a member with a database of `bytes` needs. */
-const spaceFor = (bytes: number, copies: 1 | 2) => (copies + 0.25) * bytes + 8 * MiB;
+/** The formula: the free space that a member with a database of `bytes` needs. The keys have about 10 bytes. */
+const spaceFor = (bytes: number, copies: 1 | 2, keys: number) =>
+  1.25 * bytes + Math.max(4 * (10 + 32) * keys, (copies - 1) * bytes) + 8 * MiB;
 
 interface Host {
   readonly member: MemberProcess;
@@ -59,7 +61,7 @@ export async function diskBudgetTrials(
     "a 3 MB database runs on the documented space if other files take the rest of a large disk",
     [600],
     async (hosts) => {
-      await hosts[0]!.disk.fill(spaceFor(3e6, 1));
+      await hosts[0]!.disk.fill(spaceFor(3e6, 1, smallValues.keys));
       await alone(smallValues)(hosts);
     },
   );
@@ -87,7 +89,9 @@ export async function diskBudgetTrials(
   await trial("a member on 16 MiB takes a long backlog from larger disks", [600, 600, 16], (hosts) =>
     outage(hosts, largeValues),
   );
-  await trial("a single member reaches its quota on the documented space", [80], fillQuota);
+  await trial("a single member reaches its quota on the documented space", [110], fillQuota);
+  await trial("a leader on 16 MiB takes a burst through its followers", [16, 600, 600], forwardBurst);
+  await trial("defragmentation does not write back a page that was read wrongly", [32], misreadPage);
   for (const valueBytes of [200, 2_100]) {
     await trial(
       `a member installs a snapshot on the documented space (${valueBytes}-byte values)`,
@@ -193,9 +197,48 @@ async function outage(hosts: readonly Host[], load: Load): Promise<void> {
   await caughtUp(last, first);
 }
 
+async function forwardBurst(hosts: readonly Host[]): Promise<void> {
+  await start(hosts);
+  const members = hosts.map(({ member }) => member);
+  const { header } = await members[0]!.call<{ header: { member_id: string } }>("maintenance/status");
+  await (await leaderOf(members)).call("maintenance/transfer-leadership", { targetID: header.member_id });
+  const compare = [{ key: btoa("absent"), target: "VERSION", version: 1 }];
+  const success = [{ request_put: { key: btoa("key"), value: randomBytes(300_000).toString("base64") } }];
+  const client = async (_: unknown, at: number) => {
+    for (let i = 0; i < 3; i++) await members[1 + (at % 2)]!.call("kv/txn", { compare, success });
+  };
+  await Promise.all(Array.from({ length: 64 }, client));
+}
+
+/** The kernel caches a wrong byte of a value, as after a bad read, while the device holds the right one. */
+async function misreadPage(hosts: readonly Host[]): Promise<void> {
+  const { member } = hosts[0]!;
+  const [image, database] = [`${member.dataDir}.img`, join(member.dataDir, "member", "store", "store.db")];
+  const dropCache = () => mustExec("dd", [`if=${database}`, "iflag=nocache", "count=0"]);
+  const setOnDevice = (from: string, to: string) =>
+    writeFileSync(image, readFileSync(image, "latin1").replaceAll(from, to), {
+      encoding: "latin1",
+      flag: "r+",
+    });
+  await start(hosts);
+  // The compacted version leaves unused bytes in the page, so defragmentation rewrites it.
+  for (const value of ["first value", "second value"]) await member.put("key", value);
+  await member.call("kv/compaction", { revision: 3, physical: true });
+  await member.stop();
+  setOnDevice("second value", "second vAlue");
+  await dropCache();
+  assert.match(readFileSync(database, "latin1"), /second vAlue/);
+  setOnDevice("second vAlue", "second value");
+  await start(hosts);
+  await until("it is defragmented", () => member.call("maintenance/defragment").then(() => true));
+  await member.stop();
+  await dropCache();
+  assert.doesNotMatch(readFileSync(database, "latin1"), /second vAlue|first value/);
+}
+
 async function fillQuota(hosts: readonly Host[]): Promise<void> {
   const [host, quotaBytes] = [hosts[0]!, 40 * MiB];
-  await host.disk.fill(spaceFor(quotaBytes, 1));
+  await host.disk.fill(spaceFor(quotaBytes, 1, quotaBytes / 330));
   await start(hosts, [`--quota-backend-bytes=${quotaBytes}`]);
   await assert.rejects(
     overwrite(host, { keys: 1e6, valueBytes: 250, writtenBytes: 2 * quotaBytes }),
@@ -238,7 +281,7 @@ async function installSnapshot(hosts: readonly Host[], valueBytes: number): Prom
   });
   assert.equal(old.kvs.length, 1);
 
-  await last.disk.free(spaceFor(bytes, 2) - usedBytes - Math.floor(bytes / 3));
+  await last.disk.free(spaceFor(bytes, 2, keys) - usedBytes - Math.floor(bytes / 3));
   await caughtUp(last, first);
   assert.match(await get(last.member, "metrics"), /^etclite_snapshot_missing_disk_bytes 0$/m);
   assert.equal(logged(leader, /"sent database snapshot"/), 1);

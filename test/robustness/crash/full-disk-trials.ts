@@ -15,6 +15,13 @@ const noSpace = /database space exceeded/;
 const big = "x".repeat(700_000);
 const timeoutMs = 240_000;
 
+const shapes = [
+  { name: "tiny values", keyBytes: 30, valueBytes: 10, lease: 0 },
+  { name: "long leased keys", keyBytes: 200, valueBytes: 10, lease: 7 },
+  { name: "large values", keyBytes: 30, valueBytes: 1_000_000, lease: 0 },
+];
+type Shape = (typeof shapes)[number];
+
 interface TrialOptions {
   readonly binary: string;
   readonly dir: string;
@@ -29,6 +36,18 @@ export async function fullDiskTrials(report: Report, options: TrialOptions): Pro
   await report.check(
     "a member with a full disk serves reads, restarts, and accepts writes again once keys are deleted",
     () => onDisks(options, ["alone"], fillAndEmpty),
+    timeoutMs,
+  );
+  for (const [at, shape] of shapes.entries()) {
+    await report.check(
+      `delete, compact and defragment end a full disk after a burst of ${shape.name}`,
+      () => onDisks(options, [`burst${at}`], (mounted) => burstAndEmpty(mounted[0]!, shape), 24),
+      timeoutMs,
+    );
+  }
+  await report.check(
+    "a deletion that other files have left no space for is rejected, and smaller ones end the full disk",
+    () => onDisks(options, ["crowded"], (mounted) => deleteInPortions(mounted[0]!), 32),
     timeoutMs,
   );
   await report.check(
@@ -47,13 +66,14 @@ async function onDisks(
   { binary, dir }: TrialOptions,
   names: readonly string[],
   run: (mounted: readonly MemberOnDisk[]) => Promise<void>,
+  sizeMiB = 128,
 ): Promise<void> {
   const membersOnDisks: MemberOnDisk[] = [];
   try {
     for (const name of names) {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
       const member = new MemberProcess({ name, dir: join(dir, "full"), binary, ...ports });
-      membersOnDisks.push({ member, disk: await SmallDisk.mount(member.dataDir, 128 * MiB) });
+      membersOnDisks.push({ member, disk: await SmallDisk.mount(member.dataDir, sizeMiB * MiB) });
     }
     await run(membersOnDisks);
   } finally {
@@ -102,6 +122,63 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
   });
   assert.equal(await value("small"), "2");
   assert.equal(await member.stop(), 0);
+}
+
+async function startWithReserve(member: MemberProcess): Promise<void> {
+  member.start(flagsOf([member]));
+  await member.ready();
+  await until("the reserve file exists", () => existsSync(join(member.dataDir, "member", "reserve")));
+}
+
+/** Writes new keys in scattered order from eight clients. The keys start with `k` and a digit. */
+async function burst(
+  member: MemberProcess,
+  { keyBytes, valueBytes, lease }: Shape,
+  keys: number,
+): Promise<void> {
+  let count = 0;
+  const value = btoa("v".repeat(valueBytes));
+  const put = () => {
+    const key = `k${String((count++ * 618_031) % 1e6).padStart(6, "0")}`;
+    return { request_put: { key: btoa(key.padEnd(keyBytes, "x")), value, lease } };
+  };
+  const length = Math.min(128, Math.ceil(100_000 / valueBytes));
+  const client = async () => {
+    while (count < keys) await member.call("kv/txn", { success: Array.from({ length }, put) });
+  };
+  for (const result of await Promise.allSettled(Array.from({ length: 8 }, client)))
+    if (result.status === "rejected") throw result.reason;
+}
+
+async function deleteAndReclaim(member: MemberProcess, from: string, to: string): Promise<void> {
+  const range = { key: btoa(from), range_end: btoa(to) };
+  const { header } = await member.call<{ header: { revision: string } }>("kv/deleterange", range);
+  await member.call("kv/compaction", { revision: header.revision, physical: true });
+  await member.call("maintenance/defragment");
+}
+
+const untilWritable = (member: MemberProcess) =>
+  until("writes are accepted again", () => member.put("small", "1").then(() => true));
+
+async function burstAndEmpty({ member }: MemberOnDisk, shape: Shape): Promise<void> {
+  await startWithReserve(member);
+  await member.call("lease/grant", { ID: 7, TTL: 3600 });
+  await assert.rejects(burst(member, shape, 1e6), noSpace);
+  await deleteAndReclaim(member, "k", "l");
+  await untilWritable(member);
+}
+
+async function deleteInPortions({ member, disk }: MemberOnDisk): Promise<void> {
+  await startWithReserve(member);
+  await burst(member, { ...shapes[0]!, valueBytes: 300 }, 25_000);
+  await member.call("maintenance/defragment");
+  await disk.fill(0);
+  await assert.rejects(async () => {
+    for (let i = 0; i < 10; i++) await member.put("big", big.slice(0, 100_000));
+  }, noSpace);
+  await assert.rejects(deleteAndReclaim(member, "k", "l"), /too full to delete 25\d+ keys at once/);
+  for (let digit = 0; digit < 10; digit++) await deleteAndReclaim(member, `k${digit}`, `k${digit}:`);
+  await untilWritable(member);
 }
 
 async function fillLeaderDisk(mounted: readonly MemberOnDisk[]): Promise<void> {

@@ -19,7 +19,7 @@ export class SmallDisk {
     process.prependOnceListener("exit", this.#onExit);
   }
 
-  /** Rejects with the output of `mount` if mounting is not permitted. */
+  /** An ext4 disk's image is `<dir>.img`. Rejects with the output of `mount` if mounting is not permitted. */
   static async mount(dir: string, sizeBytes: number, type: "tmpfs" | "ext4" = "tmpfs"): Promise<SmallDisk> {
     mkdirSync(dir, { recursive: true });
     if (type === "tmpfs") {
@@ -28,7 +28,7 @@ export class SmallDisk {
       const image = `${dir}.img`;
       // Without blocks reserved for root, which would hide a full disk from a server that runs as root.
       await mustExec("mkfs.ext4", ["-q", "-m", "0", image, `${sizeBytes / 1024}k`]);
-      await mustExec("mount", ["-o", "loop", image, dir]).finally(() => rm(image));
+      await mustExec("mount", ["-o", "loop", image, dir]);
     }
     return new SmallDisk(dir);
   }
@@ -62,6 +62,7 @@ export class SmallDisk {
   /** Unmounts the disk, which must no longer be in use, and drops its contents. */
   async discard(): Promise<void> {
     await mustExec("umount", [this.#dir]);
+    await rm(`${this.#dir}.img`, { force: true });
     process.removeListener("exit", this.#onExit);
   }
 

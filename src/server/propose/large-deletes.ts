@@ -1,0 +1,63 @@
+/**
+ * Rejects a deletion whose tombstones the disk cannot take, because it would block the compaction that frees the space. This happens
+ * only if other files, or the writes of a leader with a larger disk, have used the space that the backend keeps for deletions.
+ */
+import { headroomBytesMin } from "../../backend/backend.ts";
+import type { DeleteRangeRequest } from "../../codec/kv.ts";
+import { emptyRangeRequest } from "../../codec/range.ts";
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import type { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
+import type { Proposer } from "./proposer.ts";
+
+/** Left for the WAL and for the compaction. */
+const keptBytes = 384 * 1024;
+
+/** Whether a request needs `proposeDeletion`. One without permission does not, because the error would reveal the number of keys. */
+export function mayDeleteTooMuch(proposed: ProposedRequest, machine: StateMachine): boolean {
+  const { spareBytes } = machine.storage.backend.sizes();
+  if (spareBytes === undefined) return false;
+  const isRisky = ({ rangeEnd }: DeleteRangeRequest) => spareBytes < 0 || rangeEnd.length > 0;
+  return proposed.kind.deletes?.(proposed.request).some(isRisky) === true && machine.isPermitted(proposed);
+}
+
+/** Proposes a deletion unless it is known not to fit. Never rejects. */
+export async function proposeDeletion<Request, Result>(
+  request: ProposedRequest<Request, Result>,
+  done: ProposalDone<Result>,
+  proposer: Proposer,
+  machine: StateMachine,
+  diskSpace: DiskSpaceMonitor,
+): Promise<void> {
+  const error = await checkDeletion(request, machine, diskSpace).catch(() => undefined);
+  if (error) done(error);
+  else proposer.propose(request, done);
+}
+
+/** Resolves with the error for the client, if the request's keys cannot be deleted at once. Rejects if they cannot be counted. */
+async function checkDeletion(
+  { kind, request }: ProposedRequest,
+  { storage: { backend, store, admission }, scheduler }: StateMachine,
+  diskSpace: DiskSpaceMonitor,
+): Promise<EtcdError | undefined> {
+  await diskSpace.measure();
+  if (diskSpace.freeBytes.store > (backend.sizes().deletionBytes ?? 0) + headroomBytesMin) return undefined;
+  await admission.requireSpace(0);
+  // That may have released the reserve.
+  await backend.sync();
+  const { spareBytes = 0, deletionBytes = 0 } = backend.sizes();
+  if (store.keyCount === undefined || deletionBytes === 0) return undefined;
+  const freeBytes = spareBytes + deletionBytes + headroomBytesMin - keptBytes - store.overlayBytes;
+  const keysMax = Math.max(0, Math.floor((store.keyCount * freeBytes) / deletionBytes));
+  let keys = 0;
+  for (const { key, rangeEnd } of kind.deletes!(request))
+    keys += (
+      await scheduler.toPromise(store.range({ ...emptyRangeRequest(), key, rangeEnd, countOnly: true }))
+    ).count;
+  if (keys <= keysMax || spareBytes >= 0) return undefined;
+  return new EtcdError(
+    GrpcCode.resourceExhausted,
+    `etclite: the disk is too full to delete ${keys} keys at once; it has space for ${keysMax}; compact or free disk space for more`,
+  );
+}

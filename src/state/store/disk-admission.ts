@@ -1,0 +1,86 @@
+/**
+ * Admits only the new data that the disk can take. Every entry in the log must reach the backend before a later compaction can
+ * run, so a member that accepted more could never free any space again.
+ */
+import { type Backend, headroomBytesMin } from "../../backend/backend.ts";
+import type { Entry } from "../../codec/raftpb/entry.ts";
+import { errors } from "../../errors/table.ts";
+import { humanBytes } from "../../lib/human-bytes.ts";
+import { Proposal, type Proposals } from "../apply/proposal.ts";
+import type { DiskSpaceMonitor } from "./disk-space-monitor.ts";
+
+/** Disk space per byte of an entry or of the overlay, in the worst case: only keys, which also enlarge the backend's headroom. */
+const worstFactor = 10;
+/** A write is rejected only if it does not fit once in the WAL and once in the backend. */
+const leastFactor = 2;
+
+export interface DiskAdmissionOptions {
+  readonly backend: Pick<Backend, "sizes" | "sync">;
+  readonly store: { readonly overlayBytes: number };
+  readonly writer: { flush(): Promise<void> };
+  readonly diskSpace: Pick<DiskSpaceMonitor, "isFull" | "whenFull">;
+  readonly proposals: Pick<Proposals, "failEntries">;
+}
+
+const addedBytesOf = ({ decoded }: Entry): number =>
+  (decoded instanceof Proposal && decoded.request?.kind.addedBytes(decoded.request.request)) || 0;
+
+export class DiskAdmission {
+  readonly #options: DiskAdmissionOptions;
+  #isChecking = false;
+
+  constructor(options: DiskAdmissionOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns how many leading entries may be proposed now, in addition to `pendingBytes` of entries that are not applied yet. On a
+   * full disk, fails the proposals that add data.
+   */
+  admit(entries: readonly Entry[], pendingBytes: number): number {
+    const { store, diskSpace, proposals } = this.#options;
+    let spareBytes = this.#spareBytes - worstFactor * (store.overlayBytes + pendingBytes);
+    const isTooMuch = (entry: Entry) => {
+      spareBytes -= worstFactor * entry.data.length;
+      return (spareBytes < 0 || diskSpace.isFull) && addedBytesOf(entry) > 0;
+    };
+    const count = entries.findIndex(isTooMuch);
+    if (count !== 0) return count < 0 ? entries.length : count;
+    if (diskSpace.isFull) {
+      // The queue drops only leading entries whose proposals have failed.
+      const end = entries.findIndex((entry) => addedBytesOf(entry) === 0);
+      proposals.failEntries(end < 0 ? entries : entries.slice(0, end), errors.noSpace);
+      return 0;
+    }
+    if (pendingBytes > 0) return 0;
+    const neededBytes = leastFactor * addedBytesOf(entries[0]!);
+    if (worstFactor * store.overlayBytes + neededBytes <= this.#spareBytes) return 1;
+    // A failed write is reported by the writer.
+    if (!this.#isChecking) this.#check(neededBytes).catch(() => {});
+    return 0;
+  }
+
+  get #spareBytes(): number {
+    return this.#options.backend.sizes().spareBytes ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Replaces the estimate for the overlay with a measurement. */
+  async #check(neededBytes: number): Promise<void> {
+    this.#isChecking = true;
+    try {
+      await this.#options.writer.flush();
+      await this.requireSpace(neededBytes);
+    } finally {
+      this.#isChecking = false;
+    }
+  }
+
+  /** Measures the spare space, and declares the disk full if that is less than `bytes`. */
+  async requireSpace(bytes: number): Promise<void> {
+    const { backend, diskSpace } = this.#options;
+    await backend.sync();
+    if (this.#spareBytes >= bytes || diskSpace.isFull) return;
+    const kept = humanBytes(headroomBytesMin + (backend.sizes().deletionBytes ?? 0));
+    await diskSpace.whenFull(new Error(`no space left, apart from ${kept} that deletions need`));
+  }
+}
