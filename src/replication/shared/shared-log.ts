@@ -29,7 +29,7 @@ import { ConfirmedReads } from "./confirmed-reads.ts";
 import { problemOf } from "./forwarded-entries.ts";
 import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
 import { SharedLogReader } from "./log-reader.ts";
-import { type LogRead, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
+import { CorruptLogError, type LogRead, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
 import { departure, idsAfter, notOnSharedLog, SharedMembers } from "./members.ts";
 import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
@@ -405,7 +405,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
         this.#handleReady();
       }
     } catch (error) {
-      this.#listener.failed(error instanceof Error ? error : new Error(String(error)));
+      // The startup bypasses a corrupt record with a snapshot.
+      if (error instanceof CorruptLogError)
+        this.#listener.failed(new RestartError(error.message, this.#admission.lost));
+      else this.#listener.failed(error instanceof Error ? error : new Error(String(error)));
     } finally {
       this.#isRunning = false;
     }
@@ -469,7 +472,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   /** Even a permanent error is retried: an operator may fix a password or a privilege while the member serves stale reads. */
   #callFailed(error: Error): void {
-    if (!(error instanceof LogStoreError)) throw error;
+    if (!(error instanceof LogStoreError) || error instanceof CorruptLogError) throw error;
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
     if (nowMs >= this.#nextWarningMs) {

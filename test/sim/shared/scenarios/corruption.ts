@@ -1,4 +1,4 @@
-/** New members start although a snapshot or a record in the store is corrupt. */
+/** Members catch up although a snapshot or a record in the store is corrupt. */
 import assert from "node:assert/strict";
 import type { Tables } from "../../../support/memory-log-store.ts";
 import type { SimMember } from "../../world/sim-member.ts";
@@ -36,23 +36,41 @@ async function joins(stage: Stage, limitMs: number): Promise<void> {
   assert.equal(await stage.client.get(member, "k"), "last");
 }
 
-export const corruption: readonly Scenario[] = Object.entries(faults).map(
-  ([what, [hasFallback, change]]) => ({
-    name: `starts a new member, and uploads a new snapshot, if ${what}`,
-    size: 1,
-    options: smallLog,
-    async run(stage, leader) {
-      const { client, database } = stage;
-      await stage.snapshot(leader);
-      await stage.snapshot(leader);
-      for (const value of ["first", "last"]) await client.put(leader, "k", value);
-      database.corrupt(change);
-      const bad = newest(database.tables);
-      await joins(stage, hasFallback ? 1_000 : 40_000);
-      const isReplaced = () =>
-        newest(database.tables) !== bad && !database.tables.snapshots.at(-1)!.isSuspect;
-      await stage.until("a new snapshot", isReplaced, 31_000);
-      await joins(stage, 1_000);
+const newMembers: readonly Scenario[] = Object.entries(faults).map(([what, [hasFallback, change]]) => ({
+  name: `starts a new member, and uploads a new snapshot, if ${what}`,
+  size: 1,
+  options: smallLog,
+  async run(stage, leader) {
+    const { client, database } = stage;
+    await stage.snapshot(leader);
+    await stage.snapshot(leader);
+    for (const value of ["first", "last"]) await client.put(leader, "k", value);
+    database.corrupt(change);
+    const bad = newest(database.tables);
+    await joins(stage, hasFallback ? 1_000 : 40_000);
+    const isReplaced = () => newest(database.tables) !== bad && !database.tables.snapshots.at(-1)!.isSuspect;
+    await stage.until("a new snapshot", isReplaced, 31_000);
+    await joins(stage, 1_000);
+  },
+}));
+
+export const corruption: readonly Scenario[] = [
+  ...newMembers,
+  {
+    name: "brings a running follower past a corrupt record",
+    size: 2,
+    async run(stage, leader, follower) {
+      follower.clock!.freeze();
+      await stage.client.put(leader, "k", "v");
+      stage.database.corrupt(({ records }) => ({ records: records.with(-1, flipped(records.at(-1)!)) }));
+      const { incarnation } = follower;
+      follower.clock!.thaw();
+      await stage.until(
+        "a restart",
+        () => follower.incarnation !== incarnation && follower.isServing,
+        40_000,
+      );
+      assert.equal(await stage.client.get(follower, "k"), "v");
     },
-  }),
-);
+  },
+];
