@@ -32,6 +32,9 @@ export interface MemberChange {
 /** The context of a removal from a shared log's member list that no operator requested. That list may become empty. */
 export const departureContext = "silent";
 
+/** As the ID in such a removal: empties the list. */
+export const everyMember = 0xffff_ffff_ffff_ffffn as MemberId;
+
 /** etcd's bucket and key names for membership. */
 export const membershipBuckets = {
   members: "members",
@@ -45,6 +48,9 @@ export interface DowngradeInfo {
   readonly enabled: boolean;
   readonly targetVersion: string;
 }
+
+const removesAll = ({ nodeId, context }: MemberChange): boolean =>
+  nodeId === everyMember && context === departureContext;
 
 export class Cluster {
   readonly id: ClusterId;
@@ -149,6 +155,7 @@ export class Cluster {
   validate(change: MemberChange): void {
     const { nodeId } = change;
     if (this.#removed.has(nodeId)) throw errors.memberNotFound();
+    if (removesAll(change)) return;
     switch (change.type) {
       case ConfChangeType.addNode:
       case ConfChangeType.addLearnerNode:
@@ -204,6 +211,7 @@ export class Cluster {
   /** Applies a change that passed `validate` and returns the rows to store. */
   apply(change: MemberChange): MetaChange[] {
     const { nodeId } = change;
+    if (removesAll(change)) return this.members().flatMap(({ id }) => this.apply({ ...change, nodeId: id }));
     switch (change.type) {
       case ConfChangeType.addNode:
       case ConfChangeType.addLearnerNode: {

@@ -29,7 +29,7 @@ import { compaction } from "./kv/compaction.ts";
 import { deleteRange } from "./kv/delete-range.ts";
 import { put } from "./kv/put.ts";
 import { range } from "./kv/range.ts";
-import { revisionJump } from "./kv/revision-jump.ts";
+import { jumpKinds } from "./kv/revision-jump.ts";
 import { txn } from "./kv/txn.ts";
 import { leaseCheckpoint } from "./lease/lease-checkpoint.ts";
 import { leaseGrant } from "./lease/lease-grant.ts";
@@ -73,7 +73,7 @@ export const requestKinds: { readonly [Name in RequestName]: RequestKind<unknown
 };
 
 /** Requests that etcd does not have. They occur only in a shared log, which no etcd member reads. */
-const sharedLogKinds: readonly RequestKind<unknown, unknown>[] = [revisionJump];
+const sharedLogKinds: readonly RequestKind<unknown, unknown>[] = jumpKinds;
 
 const byField: ReadonlyMap<number, RequestKind<unknown, unknown>> = new Map(
   [...Object.values(requestKinds), ...sharedLogKinds].map((kind) => [kind.field, kind]),

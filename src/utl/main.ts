@@ -136,6 +136,16 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./kine/import-kine.ts")).importKineCommand(call),
     },
     {
+      use: "mark-restored --shared-log {URL}",
+      short: "Raises and compacts the revision of a shared log whose database has been restored",
+      flags: [
+        { ...text("shared-log", "Required. The postgres:// URL of the restored log."), isRequired: true },
+        text("shared-log-password-file", "File that contains the password for --shared-log"),
+      ],
+      checkArgs: (args) => (args.length === 0 ? undefined : `accepts 0 arg(s), received ${args.length}`),
+      run: async (call) => (await import("./mark-restored.ts")).markRestored(call),
+    },
+    {
       use: "migrate",
       short: "Migrates schema of etcd data dir files to make them compatible with different etcd version",
       flags: [

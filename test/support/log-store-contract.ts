@@ -132,6 +132,18 @@ const creation = [
     assert.equal(pulses.size, 3);
   }),
 
+  check("settles a log with or without a record, one caller at a time", async (store, connect) => {
+    await createTestLog(store);
+    assert.equal((await store.read(13 as RaftIndex, 0)).move, undefined);
+    await store.settle(() => undefined);
+    const stores = [store, await connect(), await connect()];
+    await Promise.all(
+      stores.map((one) => one.settle(({ end }) => testRecord(end.index + 1, end.index + 1, end.term + 1))),
+    );
+    const { end, move } = await store.read(13 as RaftIndex, 0);
+    assert.deepEqual([end, move], [positionAt(16, 4), undefined]);
+  }),
+
   check("lets one of several simultaneous creators win", async (store, connect) => {
     const stores = [store, await connect(), await connect()];
     const results = await Promise.all(
@@ -194,6 +206,8 @@ const appending = [
 
   check("runs overlapping calls in order", async (store) => {
     await store.create(testClusterId, testRecord(1));
+    // The first read on a connection may take several statements.
+    await readFrom(store, 1);
     const calls = [appendTo(store, testRecord(2)), firstIndexes(store, 1), appendTo(store, testRecord(3))];
     assert.deepEqual(await Promise.all(calls), [true, [1, 2], true]);
   }),

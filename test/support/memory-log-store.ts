@@ -11,6 +11,8 @@ import {
   type LogStore,
   LogStoreError,
   type LogSummary,
+  type LogTail,
+  type Move,
   type NewSnapshot,
   type StoredSnapshot,
 } from "../../src/replication/shared/log-store.ts";
@@ -31,6 +33,7 @@ interface SnapshotRow {
 /** The contents of a database. A change replaces the whole value, so an earlier one can serve as a lagging replica. */
 export interface Tables {
   readonly clusterId: ClusterId | undefined;
+  readonly move?: Move | undefined;
   /** Sorted by index, like `snapshots`. */
   readonly records: readonly LogRecord[];
   readonly snapshots: readonly SnapshotRow[];
@@ -70,7 +73,16 @@ export class MemoryDatabase {
 export type AppendStep = "locked" | "blocked" | "inserted";
 
 export interface Statement<T> {
-  readonly name: "inspect" | "create" | "append" | "read" | "put part" | "get part" | "publish" | "trim";
+  readonly name:
+    | "inspect"
+    | "create"
+    | "append"
+    | "read"
+    | "settle"
+    | "put part"
+    | "get part"
+    | "publish"
+    | "trim";
   /** Ending the iterator early rolls the statement back. */
   readonly start: (database: MemoryDatabase) => Iterator<AppendStep, T>;
 }
@@ -82,6 +94,8 @@ export type Session = <T>(statement: Statement<T>) => Promise<T>;
 export type StoreRule = "tail lock" | "publish guard" | "trim guard";
 
 const readRecordsMax = 1000;
+/** The Unix time at which the clock of a database starts. */
+export const epochMs = 1_800_000_000_000;
 
 export class MemoryLogStore implements LogStore {
   readonly displayName = "the test database";
@@ -170,9 +184,21 @@ export class MemoryLogStore implements LogStore {
         clusterId: tables.clusterId!,
         records,
         pulse,
+        move: tables.move,
         end: { index: tail.lastIndex, term: tail.term },
       };
     });
+  }
+
+  settle(decide: (tail: LogTail) => LogRecord | undefined): Promise<void> {
+    function* start(database: MemoryDatabase): Generator<AppendStep, void> {
+      while (database.locked.length + database.uncommitted.size > 0) yield "blocked";
+      const { records, move } = database.tables;
+      const { lastIndex: index, term } = records.at(-1)!;
+      const record = decide({ end: { index, term }, move, nowMs: epochMs + database.nowMs() });
+      database.update({ move: undefined, records: record ? [...records, copyOf(record)] : records });
+    }
+    return this.#run({ name: "settle", start });
   }
 
   async putSnapshot({ position, parts }: NewSnapshot): Promise<boolean> {

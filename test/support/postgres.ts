@@ -337,6 +337,42 @@ export class PostgresServer {
     return standby;
   }
 
+  /**
+   * Takes a base backup, and resolves to a function that returns this server to the present state by point-in-time recovery.
+   * "hidden target" removes the target afterwards, as some tools do. "no recovery" starts the copy like a disk snapshot.
+   */
+  async backUp(): Promise<(variant?: "hidden target" | "no recovery") => Promise<void>> {
+    const backup = join(newDir(dirname(this.dir)), "data");
+    const flags = [`--pgdata=${backup}`, "--checkpoint=fast", "--no-sync", "--wal-method=fetch"];
+    await runIn(
+      this.dir,
+      postgresBinary("pg_basebackup"),
+      "--host=127.0.0.1",
+      `--port=${this.port}`,
+      "--username=postgres",
+      ...flags,
+    );
+    const [row] = await this.sql<{ now: string }>("SELECT clock_timestamp()::text AS now");
+    return async (variant) => {
+      await this.stop();
+      const archive = "mkdir -p archive && cp data/pg_wal/0* archive && rm -r data";
+      await runIn(this.dir, "sh", "-c", `${archive} && cp -a ${backup} data`);
+      if (variant === "no recovery") return this.restart();
+      this.#appendSettings({
+        restore_command: "cp ../archive/%f %p",
+        recovery_target_time: row!.now,
+        recovery_target_timeline: "current",
+        recovery_target_action: "promote",
+      });
+      writePrivate(join(this.dir, "data", "recovery.signal"), "");
+      await this.restart();
+      await this.#waitUntil("the recovery ends", "SELECT WHERE NOT pg_is_in_recovery()", []);
+      if (variant !== "hidden target") return;
+      this.#appendSettings({ recovery_target_time: "" });
+      await this.restart();
+    };
+  }
+
   /** Waits until this standby has replayed everything that `primary` has committed. */
   async catchUpWith(primary: PostgresServer): Promise<void> {
     const [row] = await primary.sql<{ lsn: string }>("SELECT pg_current_wal_flush_lsn() AS lsn");

@@ -5,8 +5,8 @@
 
 import type { ConfChange } from "../../codec/conf-change.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { noMember } from "../../lib/ids.ts";
-import { ConfChangeType } from "../../membership/cluster.ts";
+import { noMember, type Revision } from "../../lib/ids.ts";
+import { ConfChangeType, everyMember } from "../../membership/cluster.ts";
 import { formatId, fromUtf8, memberFromJson } from "../../membership/member.ts";
 import { revisionJump } from "../../requests/kv/revision-jump.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
@@ -76,11 +76,16 @@ export class Admission {
     proposals.sent([entry], node.last.term);
   }
 
-  /** Call for each membership change that is applied. A rejected change has the node ID `noMember`. */
-  changeApplied(change: ConfChange): void {
+  /** Call for each membership change that is applied, with the current revision. A rejected change has the node ID `noMember`. */
+  changeApplied(change: ConfChange, revision: Revision): void {
     const { plan, node, clock, listener } = this.#options;
     const restart = (reason: string) => listener.failed(new RestartError(reason, this.#lost));
-    if (change.id === plan.changeId) {
+    if (change.nodeId === everyMember) {
+      // The restore mark has made the jump already. The request for revision 0 has no further effect.
+      if (this.#lost && this.#lost.revision < revision)
+        this.#lost = { ...this.#lost, revision: 0 as Revision };
+      if (this.#hasJoined && !this.isLeaving) restart("the shared log has been marked as restored");
+    } else if (change.id === plan.changeId) {
       if (this.#hasJoined) return;
       this.#hasJoined = change.nodeId !== noMember;
       if (this.#hasJoined) node.joined();

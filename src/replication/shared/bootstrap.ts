@@ -5,13 +5,14 @@ import { formatId, type Member } from "../../membership/member.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 import { firstTerm } from "../initial-members.ts";
-import { type LogFactory, requestTimeoutMs, type Timing } from "../log.ts";
+import { electionTimeoutMs, type LogFactory, requestTimeoutMs, type Timing } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";
 import { applyBacklog, type CatchUpOptions, SnapshotLoader } from "./catch-up.ts";
 import { LogNode, type LogNodeConfig } from "./log-node.ts";
 import { CorruptLogError, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
 import { foldMembers, type JoinPlan, planJoin, storedMembers } from "./members.ts";
 import { decodeRecord, firstRecord } from "./record.ts";
+import { settleMove } from "./restore.ts";
 import { type RetryOptions, retrying } from "./retry.ts";
 import { checkCluster, SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
 import { progressReporter } from "./snapshots.ts";
@@ -22,6 +23,8 @@ const readBytesMax = 256 * 1024;
 const idleMs = 10_000;
 /** A member that has never reached the store gives up after this long, because its URL may be wrong. */
 const firstConnectMs = 15_000;
+/** Every running member reads the log within this time. */
+const witnessMs = 1.5 * idleMs;
 
 /**
  * Returns the cluster ID of the log in `store`. `known` is the cluster that this member's data belongs to; a member without
@@ -78,9 +81,33 @@ export interface PreparedMember {
 export async function prepareMember(options: PrepareOptions): Promise<PreparedMember> {
   const { stores, settings, peerUrls, random64 } = options;
   const isNew = stores.current.position.appliedIndex === 0;
+  await retrying(options, () => settleAtStart(options, isNew));
   const loader = new SnapshotLoader(options);
   const { members, endIndex } = await retrying(options, () => catchUp(options, loader));
   return { plan: planJoin(members, { name: settings.name, peerUrls }, random64), endIndex, isNew };
+}
+
+/**
+ * Only a member with data can tell whether a promotion has lost entries. One without data gives the others time to do so, and
+ * otherwise assumes a restore.
+ */
+async function settleAtStart(options: PrepareOptions, isNew: boolean): Promise<void> {
+  const { store, settings, clock, logger, signal } = options;
+  const readEnd = () => readAfter(store, Number.MAX_SAFE_INTEGER as RaftIndex, 0);
+  const first = await readEnd();
+  checkCluster(store, first.clusterId, options.clusterId);
+  if (first.move === undefined) return;
+  if (isNew && first.move === "promotion") {
+    logger.info("the database server has changed; waiting for a member that can confirm the end of the log");
+    for (const endMs = clock.monotonicMs() + witnessMs; clock.monotonicMs() < endMs; ) {
+      await new Promise<void>((resolve) => clock.after(electionTimeoutMs(settings), resolve));
+      signal?.throwIfAborted();
+      const { move, end } = await readEnd();
+      // A busy leader appends without reading.
+      if (move === undefined || end.index > first.end.index) return;
+    }
+  }
+  await settleMove(options, (move) => move === "restore" || (isNew && move === "promotion"));
 }
 
 export interface SharedMemberOptions

@@ -9,7 +9,7 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { noMember } from "../../lib/ids.ts";
 import { parseVersion } from "../../lib/versions.ts";
-import { ConfChangeType } from "../../membership/cluster.ts";
+import { ConfChangeType, everyMember } from "../../membership/cluster.ts";
 import { fromUtf8, memberFromJson } from "../../membership/member.ts";
 import { checkPutRequest, checkRange } from "../../mvcc/check/check-request.ts";
 import { checkTxn } from "../../mvcc/check/check-txn.ts";
@@ -18,7 +18,7 @@ import { detectDowngrade } from "../../requests/cluster/detect-downgrade.ts";
 import { clusterVersionSet } from "../../requests/cluster/version-set.ts";
 import { put } from "../../requests/kv/put.ts";
 import { range } from "../../requests/kv/range.ts";
-import { revisionJump } from "../../requests/kv/revision-jump.ts";
+import { restoreJump, revisionJump } from "../../requests/kv/revision-jump.ts";
 import { txn } from "../../requests/kv/txn.ts";
 
 /** Revisions are exact only below 2^53. */
@@ -45,6 +45,7 @@ function checkRequest(data: Uint8Array): void {
   else if (field === txn.field) checkTxn(txn.decode(bytes), Number.POSITIVE_INFINITY);
   else if (field === range.field) checkRange(range.decode(bytes));
   else if (field === clusterVersionSet.field) checkVersion(clusterVersionSet.decode(bytes).ver);
+  else if (field === restoreJump.field) throw new Error("a restore mark");
   else if (field !== revisionJump.field) kindOf(field).decode(bytes);
   else if (revisionJump.decode(bytes).revision > lostRevisionMax)
     throw new Error("a lost revision above 2^52");
@@ -58,6 +59,7 @@ function checkVersion(version: string): void {
 function checkMemberChange(data: Uint8Array): void {
   const { type, nodeId, context } = decodeConfChange(data);
   const text = fromUtf8(context);
+  if (nodeId === everyMember) throw new Error("a restore mark");
   if (type === ConfChangeType.removeNode) return;
   if (type !== ConfChangeType.addNode && type !== ConfChangeType.updateNode)
     throw new Error(`a configuration change of type ${type}`);

@@ -15,7 +15,7 @@ import { RecordHistory } from "./record-history.ts";
 
 const recordBytesMax = 1024 * 1024;
 /** A claim raises the term by a random amount up to this, so that a term that the store has lost is not used again. */
-const termStepMax = 2 ** 24;
+export const termStepMax = 2 ** 24;
 /** A follower polls the log once it has missed this many heartbeats. */
 const pollAfterTicks = 2;
 

@@ -12,6 +12,19 @@ export interface LogRecord {
   readonly data: Uint8Array;
 }
 
+/**
+ * What has happened to the log since it was last settled. A "restore" has put back an earlier copy. After a "promotion",
+ * another server holds the log, with or without its latest entries. "unrecorded": the log has never been settled.
+ */
+export type Move = "restore" | "promotion" | "unrecorded";
+
+export interface LogTail {
+  readonly end: LogPosition;
+  readonly move: Move | undefined;
+  /** Unix time on the store's clock. */
+  readonly nowMs: number;
+}
+
 export interface LogRead {
   /** The cluster to which the log belongs now. It differs if someone has replaced the log. */
   readonly clusterId: ClusterId;
@@ -24,6 +37,8 @@ export interface LogRead {
   readonly end: LogPosition;
   /** Changes with each read by a leader. It shows a process that the leader cannot reach that the leader is alive. */
   readonly pulse: string;
+  /** Set as far as the store can recognize a move. */
+  readonly move: Move | undefined;
 }
 
 /** A snapshot to store: the state at `position`. */
@@ -89,6 +104,9 @@ export interface LogStore {
    * more. With `omitsKnown`, a record that ends at or before `index` has empty data and does not count towards `bytesMax`.
    */
   read(index: RaftIndex, bytesMax: number, omitsKnown?: boolean, isLeader?: boolean): Promise<LogRead>;
+
+  /** Atomically clears the log's move and appends the record that `decide` returns, if any. Other writers wait meanwhile. */
+  settle(decide: (tail: LogTail) => LogRecord | undefined): Promise<void>;
 
   /**
    * Uploads and publishes a snapshot. Resolves to false, without publishing it, unless all parts are stored, the log has that

@@ -7,7 +7,13 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { type ClusterId, type MemberId, noMember } from "../../lib/ids.ts";
-import { Cluster, ConfChangeType, departureContext, membershipBuckets } from "../../membership/cluster.ts";
+import {
+  Cluster,
+  ConfChangeType,
+  departureContext,
+  everyMember,
+  membershipBuckets,
+} from "../../membership/cluster.ts";
 import {
   compareIds,
   fromUtf8,
@@ -88,6 +94,7 @@ export function foldMembers(cluster: Cluster, entry: Entry): void {
 
 /** Returns the members' IDs after a validated change, sorted. */
 export function idsAfter(cluster: Cluster, { type, nodeId }: ConfChange): MemberId[] {
+  if (nodeId === everyMember) return [];
   const others = cluster.members().flatMap(({ id }) => (id === nodeId ? [] : id));
   const isListed = nodeId !== noMember && type !== ConfChangeType.removeNode;
   return (isListed ? [...others, nodeId] : others).sort(compareIds);

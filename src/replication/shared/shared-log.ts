@@ -18,6 +18,7 @@ import {
   electionTimeoutMs,
   type LogListener,
   type LogReader,
+  linearize,
   type ReplicatedLog,
   requestTimeoutMs,
   type Timing,
@@ -33,6 +34,7 @@ import { CorruptLogError, type LogRead, type LogStore, LogStoreError, readAfter 
 import { departure, idsAfter, notOnSharedLog, SharedMembers } from "./members.ts";
 import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
+import { settleMove } from "./restore.ts";
 import { SnapshotUploader } from "./snapshots.ts";
 import { StoreMonitor } from "./store-monitor.ts";
 
@@ -61,6 +63,7 @@ export interface SharedLogOptions extends Pick<AdmissionOptions, "plan" | "lost"
   readonly settings: SharedLogSettings;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly random64: () => bigint;
   readonly metrics: Pick<ServerMetrics, "leaderChanges">;
   readonly sharedMetrics?: SharedLogMetrics | undefined;
 }
@@ -215,8 +218,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   async leave(): Promise<void> {
     const { cluster } = this.#machine;
-    if (!this.#admission.isComplete) return;
+    if (!this.#admission.isComplete || !this.#node.isConnected) return;
     this.#admission.isLeaving = true;
+    // A read settles a recent promotion, which a successor without data would have to take for a restore.
+    await linearize(this).catch(() => {});
     // The proposal is lost if the leader changes, as it does when several members stop at once.
     while (!this.#isStopped && this.#node.isConnected && !cluster.isRemoved(cluster.localId))
       await this.reconfiguration.remove(cluster.localId, departureContext).catch(() => {});
@@ -316,7 +321,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     if (!("nodeId" in change)) throw new Error("a shared log cannot contain a joint configuration change");
-    this.#admission.changeApplied(change);
+    this.#admission.changeApplied(change, this.#machine.storage.store.revision);
     return { ...emptyConfState, voters: idsAfter(this.#machine.cluster, change) };
   }
 
@@ -467,7 +472,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     const { store, readBytesMax } = this.#options;
     const read = await readAfter(store, after, readBytesMax, this.isLeader);
     checkCluster(store, read.clusterId, this.#machine.cluster.id);
-    return read;
+    if (read.move === undefined) return read;
+    // After a promotion, the node compares the log with what this member has applied.
+    await settleMove(this.#options, (move) => move === "restore");
+    return this.#read(after);
   }
 
   /** Even a permanent error is retried: an operator may fix a password or a privilege while the member serves stale reads. */

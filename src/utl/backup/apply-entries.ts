@@ -20,7 +20,7 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { Replay } from "../../replication/raft/replay.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
 import { textOf } from "../../requests/describe.ts";
-import { revisionJump } from "../../requests/kv/revision-jump.ts";
+import { jumpKinds } from "../../requests/kv/revision-jump.ts";
 import type { RequestKind } from "../../requests/request-kind.ts";
 import { collectNow } from "../../runtime/release-memory.ts";
 
@@ -161,5 +161,7 @@ function dataRequestOf({ type, data }: Entry): DataRequest | undefined {
   const { body } = decodeRaftRequest(data);
   if (body.kind !== "request") return undefined;
   const kind = kindOf(body.field);
-  return kind.touchesData || kind.field === revisionJump.field ? { kind, bytes: body.bytes } : undefined;
+  return kind.touchesData || jumpKinds.some(({ field }) => field === kind.field)
+    ? { kind, bytes: body.bytes }
+    : undefined;
 }

@@ -18,12 +18,23 @@ import { kineChecks } from "./kine.ts";
 import { logChecks } from "./logs.ts";
 import { objectChecks } from "./objects.ts";
 import { clusterChecks, restartChecks } from "./outages.ts";
+import { restoreChecks } from "./restores.ts";
 import { buildStorageTests, sharedLogWrapper, storageTests } from "./storage-tests.ts";
 import { shortIntervalFlags, storeChecks } from "./store.ts";
 import { watchChecks } from "./watches.ts";
 import { kubeBinaries, stopStore, World } from "./world.ts";
 
-const groups = ["api", "uncached", "encryption", "cluster", "joins", "controllers", "kine", "storage"];
+const groups = [
+  "api",
+  "uncached",
+  "encryption",
+  "cluster",
+  "joins",
+  "restores",
+  "controllers",
+  "kine",
+  "storage",
+];
 const { values: options } = parseArgs({
   options: {
     ...commonOptions,
@@ -105,6 +116,7 @@ if (only.includes("joins")) {
   if (sharedLog) report.skipped("kubeadm adds members", "members of a shared log join without MemberAdd");
   else await joinChecks(world, report);
 }
+if (only.includes("restores") && sharedLog) await restoreChecks(world, sharedLog, newReport("restores"));
 if (only.includes("controllers")) await controllerChecks(world, newReport("controllers"));
 if (only.includes("kine")) await kineChecks(world, newReport);
 if (only.includes("storage")) {

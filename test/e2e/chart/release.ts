@@ -20,6 +20,7 @@ export class Release {
   readonly pods = new Map<string, Pod>();
   readonly #options: ReleaseOptions;
   #values: Values;
+  #scaled = 0;
   #objects: readonly KubeObject[] = [];
 
   private constructor(options: ReleaseOptions) {
@@ -157,9 +158,16 @@ export class Release {
       return stdout;
     } else if (binary === "kubectl" && verb === "rollout") {
       await this.ready();
+    } else if (binary === "kubectl" && verb === "scale") {
+      const replicas = Number(args.at(-1)!.split("=")[1]);
+      await Promise.all([...this.pods.keys()].slice(replicas).map((name) => this.stopPod(name)));
+      while (this.pods.size < replicas) await this.start(`etclite-scaled-${this.#scaled++}`);
     } else if (binary === "kubectl" && verb === "wait") {
-      // `upgrade` has already waited for the deletion.
-      assert.ok(!this.pods.has(args.at(-1)!.split("/")[1]!), line);
+      // `upgrade` and `scale` have already waited for the deletion.
+      assert.ok(
+        args.includes("pod") ? this.pods.size === 0 : !this.pods.has(args.at(-1)!.split("/")[1]!),
+        line,
+      );
     } else if (binary === "kubectl" && verb === "delete" && args[2]!.startsWith("statefulset/")) {
       for (const name of [...this.pods.keys()]) await this.stopPod(name);
     } else if (binary === "kubectl" && verb === "delete") {

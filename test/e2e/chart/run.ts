@@ -58,7 +58,7 @@ if (only.includes("pods") || only.includes("shared-log")) {
     mkdirSync(join(dir, "node"));
     const suite = { helm, node: await Node.start(join(dir, "node"), image), dir };
     if (only.includes("pods")) await podChecks({ ...suite, report: pods });
-    if (only.includes("shared-log")) await sharedLogPodChecks({ ...suite, report: sharedLog });
+    if (only.includes("shared-log")) await sharedLogPodChecks({ ...suite, report: sharedLog }, binary);
   } else pods.skipped("members", missing);
 }
 if (kubernetes) await installationChecks({ helm, binary, dir, kubernetes, report: installations });

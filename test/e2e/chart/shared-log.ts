@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type { KubeObject } from "../../compat/kubernetes/kube-client.ts";
+import { CodeBlocks } from "../../support/document-session.ts";
 import { ownerPassword, PostgresServer, postgresBinDir } from "../../support/postgres.ts";
 import { eventually, type Report } from "../../support/report.ts";
+import { runRestoreStep } from "../../support/restore-procedure.ts";
 import { chartDir, find, type Helm, type Values } from "./helm.ts";
 import { gateway, workloadOf } from "./node.ts";
 import { assertOnlyMembersReachPeerPort } from "./peer-port.ts";
@@ -67,7 +69,10 @@ export async function sharedLogRenderingChecks(helm: Helm, report: Report): Prom
   });
 }
 
-export async function sharedLogPodChecks({ helm, node, report }: PodSuite): Promise<void> {
+export async function sharedLogPodChecks(
+  { helm, node, report, dir }: PodSuite,
+  binary: string,
+): Promise<void> {
   if (postgresBinDir() === undefined) return report.skipped("members", "PostgreSQL is not installed");
   const postgres = await PostgresServer.start({ tls: true, settings: { listen_addresses: "*" } });
   // The server's certificate does not list the address at which the Pods reach it.
@@ -111,6 +116,27 @@ export async function sharedLogPodChecks({ helm, node, report }: PodSuite): Prom
     await pod.ready();
     assert.equal(await ctl("get --prefix etclite- --print-value-only"), "kept\n".repeat(3));
   });
+  await report.check(
+    "the documented restore works with Pods that may not create a log",
+    async () => {
+      await release.render({ initialClusterState: "existing" });
+      const site = { server: postgres, schema: "etclite", binary, dir };
+      const run = async (excerpt: string) => {
+        for (const line of new CodeBlocks("docs/shared-log.md").take(excerpt).trim().split("\n"))
+          await release.command(line);
+      };
+      await runRestoreStep("pg_dump", site);
+      const { revision } = JSON.parse(await ctl("put etclite-lost lost -w json")).header;
+      await run("--replicas=0");
+      await runRestoreStep("pg_restore", site);
+      await runRestoreStep("utl mark-restored", site);
+      await run("--replicas=2");
+      assert.equal(await ctl("get --prefix etclite- --print-value-only"), "kept\n".repeat(3));
+      await assert.rejects(ctl(`get etclite-lost --rev=${revision}`), /has been compacted/);
+      assert.match(await ctl("endpoint health --cluster"), /^(.* is healthy.*\n){2}$/);
+    },
+    120_000,
+  );
   await release.uninstall();
   await postgres.stop();
 }

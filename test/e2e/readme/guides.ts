@@ -167,7 +167,11 @@ ${page.take("mvn test")}`;
 function sharedLog(page: CodeBlocks): string {
   const script = `cp "$DATABASE_CA" db-ca.crt
 psql --host db.example.com --username postgres --command 'DROP DATABASE etclite' --command 'DROP ROLE etclite'
-${page.take("CREATE ROLE", "member list", "rm -r m1.etcd", "12379 etclite ctl get", "snapshot restore", "--force-new-cluster")}
+${page.take("CREATE ROLE", "member list", "rm -r m1.etcd", "12379 etclite ctl get", "pg_dump")}
+etclite ctl put greeting mistake
+${page.take("kill $m1 $m2 &&", "pg_restore", "mark-restored", "; start 2")}
+etclite ctl get greeting --print-value-only | sed 's/^/restored: /'
+${page.take("snapshot restore", "--force-new-cluster")}
 url="$url&schema=moved"
 start 3
 ETCDCTL_ENDPOINTS=127.0.0.1:32379 etclite ctl get greeting --print-value-only | sed 's/^/moved: /'`;
@@ -180,7 +184,9 @@ export const guides: readonly Document[] = [
     workDir: "empty",
     hasPostgres: true,
     script: sharedLog,
+    notRun: { "--replicas=0": "the chart suite runs it", "--replicas=2": "the chart suite runs it" },
     expected: {
+      "a restore undoes a later write": /^restored: hello again$/m,
       "both members are listed": /(?:^\w+, started, m[12], .*\n){2}/m,
       "a member without data reads the write that it missed": /^ok\ngreeting\nhello again$/m,
       "a member's cache becomes a Raft cluster": /^greeting\nhello again\nreplication\nraft$/m,

@@ -11,6 +11,7 @@ import { laggingStandby } from "./members/lagging.ts";
 import { connections, outages } from "./members/outages.ts";
 import { partitions } from "./members/partitions.ts";
 import { processFailures } from "./members/processes.ts";
+import { restores } from "./members/restores.ts";
 import { smoke } from "./members/smoke.ts";
 import { snapshots } from "./members/snapshots.ts";
 import { migrationByBackup } from "./migration/backups.ts";
@@ -45,6 +46,7 @@ const parts: Readonly<Record<string, Part>> = {
   "members/outages": outages,
   "members/connections": connections,
   "members/lagging": laggingStandby,
+  "members/restores": restores,
   "members/snapshots": snapshots,
   "members/errors": memberErrors,
 };

@@ -13,7 +13,7 @@ import type { LeaseId, RaftIndex } from "../../../src/lib/ids.ts";
 import { compaction } from "../../../src/requests/kv/compaction.ts";
 import { deleteRange } from "../../../src/requests/kv/delete-range.ts";
 import { put } from "../../../src/requests/kv/put.ts";
-import { revisionJump } from "../../../src/requests/kv/revision-jump.ts";
+import { restoreJump, revisionJump } from "../../../src/requests/kv/revision-jump.ts";
 import { txn } from "../../../src/requests/kv/txn.ts";
 import { leaseGrant } from "../../../src/requests/lease/lease-grant.ts";
 import { leaseRevoke } from "../../../src/requests/lease/lease-revoke.ts";
@@ -71,6 +71,8 @@ export class Truth {
   compactRevision = -1;
   /** The target of the latest revision jump, or 0. */
   jumpRevision = 0;
+  /** The target of the latest restore mark, or 0. */
+  markRevision = 0;
   readonly #minTtlSeconds: number;
 
   constructor(minTtlSeconds: number) {
@@ -115,6 +117,7 @@ export class Truth {
     this.revision = 1;
     this.compactRevision = -1;
     this.jumpRevision = 0;
+    this.markRevision = 0;
     for (const { entry, atMs } of kept) this.committed(entry, "the log", atMs);
   }
 
@@ -221,12 +224,22 @@ export class Truth {
       case revisionJump.field: {
         const lost = Number(revisionJump.decode(bytes).revision);
         if (this.compactRevision > lost + jumpRevisions / 2) break;
-        this.jumpRevision = Math.max(lost, this.revision) + jumpRevisions;
-        this.revision = this.jumpRevision;
-        this.compactRevision = this.jumpRevision;
+        this.#jump(Math.max(lost, this.revision) + jumpRevisions);
+        break;
+      }
+      case restoreJump.field: {
+        const nowUs = Number(restoreJump.decode(bytes).revision);
+        this.#jump(nowUs > this.revision ? nowUs : this.revision + jumpRevisions);
+        this.markRevision = this.revision;
         break;
       }
     }
+  }
+
+  #jump(revision: number): void {
+    this.jumpRevision = revision;
+    this.revision = revision;
+    this.compactRevision = revision;
   }
 
   #txn(request: TxnRequest): void {

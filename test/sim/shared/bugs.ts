@@ -129,6 +129,7 @@ export const bugs = {
   noJump: { name: "the revision does not jump", omits: "revision jump" },
   noHigherTerm: { name: "the term stays below the lost one", omits: "higher term" },
   noMarker: { name: "the marker does not record the loss", omits: "marker" },
+  noDetection: { name: "the store does not reveal a restore", omits: "restore detection" },
   noTailLock: { name: "an append does not lock the last record", omits: "tail lock" },
   noLockingRead: { name: "a read does not wait for the standby", omits: "locking read" },
   noWarning: { name: "a result counts despite a warning", omits: "warning" },

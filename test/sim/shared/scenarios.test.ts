@@ -7,12 +7,13 @@ import { election } from "./scenarios/election.ts";
 import { lostEntries } from "./scenarios/lost-entries.ts";
 import { members } from "./scenarios/members.ts";
 import { pauses } from "./scenarios/pauses.ts";
+import { restores } from "./scenarios/restores.ts";
 import { store } from "./scenarios/store.ts";
 import { play } from "./stage.ts";
 
 /** The timeout is generous, for busy hosts. */
 const limits = { timeout: 120_000 };
-const scenarios = [...election, ...members, ...store, ...pauses, ...corruption, ...lostEntries];
+const scenarios = [...election, ...members, ...store, ...pauses, ...corruption, ...lostEntries, ...restores];
 
 describe("a cluster on a shared log", () => {
   for (const scenario of scenarios) {

@@ -7,7 +7,7 @@ import type { SharedServer } from "../../../src/embed/shared-server.ts";
 import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import type { LogNode } from "../../../src/replication/shared/log-node.ts";
 import { decodeRecord } from "../../../src/replication/shared/record.ts";
-import type { Tables } from "../../support/memory-log-store.ts";
+import { epochMs, type Tables } from "../../support/memory-log-store.ts";
 import { MembersCheck } from "../check/members-check.ts";
 import { jumpRevisions, Truth } from "../check/truth.ts";
 import { Violation } from "../check/violation.ts";
@@ -30,6 +30,10 @@ export class SharedCheck {
   readonly #diverged = new Map<SimMember, { readonly revision: number; readonly term: number }>();
   /** The same, once the member has discarded its data and so cannot detect the divergence again. */
   readonly #owed = new Map<SimMember, { readonly revision: number; readonly term: number }>();
+  /** The highest revision before the latest rollback. */
+  #issued = 0;
+  /** Set if that rollback was a restore: processes that start later must serve higher revisions. */
+  #restored: { readonly revision: number; readonly earlier: ReadonlySet<LogNode> } | undefined;
   readonly counts = { elections: 0, hashesCompared: 0, repairedEntries: 0, rebuilds: 0 };
 
   constructor(nowMs: () => number) {
@@ -56,7 +60,14 @@ export class SharedCheck {
     }
   }
 
-  onRollback({ records }: Tables): void {
+  onRollback({ records }: Tables, isRestore: boolean): void {
+    this.#issued = Math.max(this.#issued, this.truth.revision);
+    // A jump for lost entries shortly after a mark outruns the clock, which a later mark cannot know.
+    const isBelowClock = this.#issued < (epochMs + this.#nowMs()) * 1000;
+    this.#restored =
+      isRestore && isBelowClock
+        ? { revision: this.#issued, earlier: new Set(this.#nodes.values()) }
+        : undefined;
     const { lastIndex } = records.at(-1)!;
     for (const { entry } of this.truth.entries.slice(lastIndex)) this.#lost.add(keyOf(entry));
     this.truth.rewind(lastIndex);
@@ -121,10 +132,21 @@ export class SharedCheck {
 
   /** Called when a member starts to serve clients. */
   onServing(member: SimMember, { store, log }: SharedServer): void {
+    const restored = this.#restored;
+    if (
+      restored &&
+      !restored.earlier.has(this.#nodes.get(member)!) &&
+      store.compactRevision <= restored.revision
+    )
+      throw new Violation(
+        "restore",
+        `${member.name} serves revision ${store.revision} after ${restored.revision}`,
+      );
     const owed = this.#owed.get(member);
     this.#owed.delete(member);
     if (owed === undefined) return;
-    if (store.compactRevision < owed.revision + jumpRevisions / 2)
+    const isMarked = this.truth.markRevision > owed.revision && store.compactRevision > owed.revision;
+    if (!isMarked && store.compactRevision < owed.revision + jumpRevisions / 2)
       throw new Violation(
         "revision jump",
         `${member.name} lost revision ${owed.revision}, and serves ${store.revision}`,

@@ -15,6 +15,7 @@ const sharedFaultKinds = [
   "standby away",
   "failover",
   "rollback",
+  "restore",
   "lose data",
   "replace",
   "join",
@@ -99,7 +100,8 @@ export class SharedFaults {
         database.failOver(random.chance(0.5));
         return true;
       case "rollback":
-        return this.#rollBack(victim);
+      case "restore":
+        return this.#rollBack(victim, kind);
       case "lose data":
         world.wipe(victim);
         return this.#later(1_000, () => victim.start());
@@ -125,20 +127,28 @@ export class SharedFaults {
   }
 
   /** A member that is up to date usually repairs the log at once, so all but `survivor` may be killed or paused first. */
-  #rollBack(survivor: SimMember): boolean {
+  #rollBack(survivor: SimMember, kind: "rollback" | "restore"): boolean {
     const { world, random, onRollback } = this.#options;
     const { version } = world.database;
-    if (version < 2 || this.counts.get("rollback") === rollbacksMax) return false;
-    const interruption = random.pick(["none", "none", "kill", "pause"]);
+    if (version < 2 || this.counts.get(kind) === rollbacksMax) return false;
+    const interruption = random.pick([
+      "none",
+      "none",
+      "kill",
+      "pause",
+      ...(kind === "restore" ? ["wipe", "wipe"] : []),
+    ]);
     const spares = random.chance(0.3);
     for (const member of world.cluster.running) {
       if (spares && member === survivor) continue;
       if (interruption === "pause") this.#pause(member);
-      if (interruption !== "kill") continue;
-      member.crash("kill");
+      if (interruption === "wipe") world.wipe(member);
+      else if (interruption === "kill") member.crash("kill");
+      else continue;
       this.#later(3_000, () => member.start());
     }
-    world.rollBack(Math.max(1, version - 1 - Math.floor(random.float() ** 3 * 300)));
+    const how = kind === "restore" ? kind : random.pick(["promotion", "hidden"] as const);
+    world.rollBack(Math.max(1, version - 1 - Math.floor(random.float() ** 3 * 300)), how);
     onRollback();
     return true;
   }

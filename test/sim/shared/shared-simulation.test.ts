@@ -9,7 +9,10 @@ const limits = { timeout: 300_000 };
 /** A change to the order of random draws moves an effect to other seeds, so each test tries several. */
 const seedsMax = 60;
 
-const faults = { members: [], shared: ["rollback", "replace", "lose data", "bad store links"] } as const;
+const faults = {
+  members: [],
+  shared: ["rollback", "restore", "replace", "lose data", "bad store links"],
+} as const;
 
 /** The events that the seeds must include between them. */
 const countsOf = ({ snapshots, leaseExpiries, watchCompactions, recovery }: SharedReport) => {

@@ -3,9 +3,11 @@
 import type { SharedServer } from "../../../src/embed/shared-server.ts";
 import type { RaftIndex } from "../../../src/lib/ids.ts";
 import { Prng } from "../../../src/lib/prng.ts";
+import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { LogNode, type LogNodeConfig, type LogReady } from "../../../src/replication/shared/log-node.ts";
 import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
 import { DivergedError, RestartError } from "../../../src/replication/shared/restart-error.ts";
+import { settleMove } from "../../../src/replication/shared/restore.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
 import { Violation } from "../check/violation.ts";
 import { Runner } from "../runner.ts";
@@ -13,7 +15,7 @@ import { SimCluster } from "../world/sim-cluster.ts";
 import { electionTicks, type SimMember, tickMs } from "../world/sim-member.ts";
 import type { SharedBug } from "./bugs.ts";
 import { SharedCheck } from "./shared-check.ts";
-import { SimDatabase } from "./sim-database.ts";
+import { type Rollback, SimDatabase } from "./sim-database.ts";
 import { SimSharedHost } from "./sim-shared-host.ts";
 
 export interface SharedWorldOptions {
@@ -42,11 +44,13 @@ export class SharedWorld {
   /** How often a member has restarted itself and kept its data. */
   restarts = 0;
   readonly #options: SharedWorldOptions;
+  readonly #random: Prng;
   readonly #hosts = new Map<SimMember, SimSharedHost>();
 
   constructor(options: SharedWorldOptions) {
     const { seed, settings = {}, bug, log } = options;
     this.#options = options;
+    this.#random = new Prng(seed, 12);
     this.cluster = new SimCluster({
       seed,
       size: 0,
@@ -107,10 +111,18 @@ export class SharedWorld {
     this.check.onWiped(member);
   }
 
-  /** Fails over to a replica that has only reached `version`. */
-  rollBack(version: number): void {
-    this.database.rollBack(version);
-    this.check.onRollback(this.database.tables);
+  /** @see SimDatabase.rollBack */
+  rollBack(version: number, how: Rollback = "hidden"): void {
+    this.database.rollBack(version, how);
+    this.check.onRollback(this.database.tables, how === "restore");
+  }
+
+  /** Runs `utl mark-restored`. */
+  markRestored(): Promise<void> {
+    const random64 = () => BigInt(this.#random.below(2 ** 24));
+    return this.database.operate((store) =>
+      settleMove({ store, logger: silentLogger, random64 }, () => true),
+    );
   }
 
   async #start(member: SimMember, open: () => Promise<RaftServerOptions>): Promise<SharedServer> {

@@ -17,7 +17,9 @@ import type { Events } from "../world/events.ts";
 import type { SimMember } from "../world/sim-member.ts";
 
 /** The rules that a test can remove from the store and its connections. */
-export type DatabaseRule = StoreRule | "locking read" | "warning" | "terminate";
+export type DatabaseRule = StoreRule | "locking read" | "warning" | "terminate" | "restore detection";
+
+export type Rollback = "promotion" | "restore" | "hidden";
 
 /** What happens to one statement. A delay may be infinite. */
 export interface StatementFault {
@@ -174,14 +176,30 @@ export class SimDatabase {
     old.isAlive = oldResponds;
     if (!oldResponds) for (const backend of old.backends) backend.abort();
     this.#primary = new Primary(old.nowMs);
+    const { clusterId, move = "promotion" } = this.tables;
+    // The durable state shows the move too, so that a further failover keeps it.
+    if (clusterId !== undefined) this.#versions[this.version] = { ...this.tables, move };
     this.#primary.tables = this.tables;
   }
 
-  /** Promotes a replica that has only reached `version`. No response that was in transit arrives. */
-  rollBack(version: number): void {
+  /**
+   * Returns to `version`: on a lagging replica, by a restore, or by a restore that the store does not reveal. No response that
+   * was in transit arrives.
+   */
+  rollBack(version: number, how: Rollback): void {
     this.#versions.length = version + 1;
     this.#rollbacks++;
     this.failOver();
+    if (how === "promotion") return;
+    const move = how === "restore" && this.#has("restore detection") ? how : undefined;
+    this.#primary.update({ move });
+    this.#versions[version] = this.#primary.tables;
+  }
+
+  /** A connection of the operator's, without delays or faults. */
+  async operate(action: (store: LogStore) => Promise<void>): Promise<void> {
+    await action(this.#primary.connect());
+    this.#replicate(this.#primary);
   }
 
   // A statement's path.

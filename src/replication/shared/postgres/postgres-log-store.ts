@@ -3,15 +3,33 @@
 import { randomUUID } from "node:crypto";
 import type { LogPosition } from "../../../codec/raftpb/entry.ts";
 import type { ClusterId, RaftIndex, Term } from "../../../lib/ids.ts";
-import type { LogRead, LogRecord, LogStore, LogSummary, NewSnapshot, StoredSnapshot } from "../log-store.ts";
+import type {
+  LogRead,
+  LogRecord,
+  LogStore,
+  LogSummary,
+  LogTail,
+  Move,
+  NewSnapshot,
+  StoredSnapshot,
+} from "../log-store.ts";
 import { corrupt } from "../record.ts";
 import { checkSchema, type SchemaState } from "./check-schema.ts";
 import { permanent, transient } from "./failures.ts";
+import { moveOf, type OriginRow } from "./origin.ts";
 import { type ConnectionOptions, type Outcome, PrimaryConnection, type Query } from "./primary-connection.ts";
-import { logStatements, schemaStatements, snapshotStatements, trimStatements, vacuum } from "./statements.ts";
+import {
+  logStatements,
+  originStatements,
+  schemaStatements,
+  snapshotStatements,
+  trimStatements,
+  vacuum,
+} from "./statements.ts";
 
 interface ReadHead {
   readonly id: string | null;
+  readonly stamp: string;
   readonly pulse: string;
   readonly end_index: number;
   readonly end_term: number;
@@ -43,6 +61,8 @@ export class PostgresLogStore implements LogStore {
   readonly #schema: string;
   readonly #log: ReturnType<typeof logStatements>;
   readonly #snapshots: ReturnType<typeof snapshotStatements>;
+  readonly #origin: ReturnType<typeof originStatements>;
+  #checked: { readonly key: string; readonly move: Move | undefined } | undefined;
   /** The last upload that is certain never to be published. */
   #abandoned: Upload | undefined;
 
@@ -51,6 +71,7 @@ export class PostgresLogStore implements LogStore {
     this.displayName = this.#connection.displayName;
     this.#schema = options.url.schema;
     this.#log = logStatements(this.#schema);
+    this.#origin = originStatements(this.#schema);
     this.#snapshots = snapshotStatements(this.#schema);
   }
 
@@ -79,6 +100,7 @@ export class PostgresLogStore implements LogStore {
       if (state === "missing") await query(statements.createSchema);
       await query(statements.createTables);
       await query(statements.insertFirst, [...columnsOf(first), clusterId]);
+      await query(this.#origin.record);
       if (snapshot === undefined) return true;
       const upload: Upload = [snapshot.position.index, randomUUID()];
       const parts = await this.#putParts(query, upload, snapshot);
@@ -100,14 +122,24 @@ export class PostgresLogStore implements LogStore {
       omitsKnown,
       isLeader,
     );
-    const [[json, sizes, data]] = await this.#lockingRead<Uint8Array[]>(this.#connection.query, text);
-    const head: ReadHead = JSON.parse(new TextDecoder().decode(json));
+    const { head, sizes, data, move } = await this.#checkedRead(text);
     const end = positionOf(head.end_index, head.end_term);
     const records = recordsOf(head.first_index!, sizes!, data!);
     if (records[0] !== undefined && records[0].lastIndex < Math.min(index, end.index)) {
       throw corrupt("record", index, `entry ${index} is missing`);
     }
-    return { clusterId: this.#clusterId(head), records, end, pulse: head.pulse };
+    return { clusterId: this.#clusterId(head), records, end, pulse: head.pulse, move };
+  }
+
+  settle(decide: (tail: LogTail) => LogRecord | undefined): Promise<void> {
+    return this.#connection.transaction(this.#origin.lock, async (query) => {
+      const row = await this.#describeOrigin(query);
+      const end = positionOf(row.end_index, row.end_term);
+      const record = decide({ end, move: moveOf(row), nowMs: Number(row.now_ms) });
+      if (record !== undefined) await query(this.#log.append, [...columnsOf(record), end.term]);
+      if (!row.has_column) await query(this.#origin.addColumn);
+      await query(this.#origin.record);
+    });
   }
 
   async putSnapshot(snapshot: NewSnapshot): Promise<boolean> {
@@ -147,6 +179,26 @@ export class PostgresLogStore implements LogStore {
 
   #checkSchema(query: Query): Promise<SchemaState> {
     return checkSchema(query, this.#schema, (cause) => this.#connection.error(cause));
+  }
+
+  /** Checks the schema and the origin on each new connection or stamp, and then reads again: a restore may have been under way. */
+  async #checkedRead(text: string) {
+    const { query } = this.#connection;
+    for (let attempt = 0; attempt <= lockAttemptsMax; attempt++) {
+      const [[json, sizes, data]] = await this.#lockingRead<Uint8Array[]>(query, text);
+      const head: ReadHead = JSON.parse(new TextDecoder().decode(json));
+      const key = `${this.#connection.sessions}/${head.stamp}`;
+      if (key === this.#checked?.key) return { head, sizes, data, move: this.#checked.move };
+      this.#checked = { key, move: moveOf(await this.#describeOrigin(query)) };
+    }
+    throw this.#connection.error(transient("consecutive statements reach different servers or connections"));
+  }
+
+  async #describeOrigin(query: Query): Promise<OriginRow> {
+    await this.#checkSchema(query);
+    const [row] = (await query<OriginRow>(this.#origin.describe)).rows;
+    if (row === undefined) throw this.#connection.error(permanent("the log is empty; restore the database"));
+    return row;
   }
 
   /**

@@ -37,6 +37,8 @@ const pendingMax = 1_024;
 export class PrimaryConnection {
   readonly displayName: string;
   receivedBytes = 0;
+  /** The number of connections opened so far. */
+  sessions = 0;
   readonly #options: ConnectionOptions;
   /** The first is the current host. `failures` selects which of a host's addresses is tried first. */
   readonly #hosts: (PostgresHost & { failures: number })[];
@@ -223,6 +225,7 @@ export class PrimaryConnection {
     });
     const session = new Session(socket, login, (message) => this.#warn(message));
     this.#session = session;
+    this.sessions++;
     this.#limitSilence();
     const loggingIn = session.logIn();
     socket.on("data", ({ length }) => {

@@ -78,7 +78,8 @@ export function logStatements(schema: string) {
     /**
      * Follows the records by primary key, so the cost does not depend on the length of the log. Returns no row if nothing was
      * locked. Otherwise one: a `ReadHead` in JSON, the last index, term and size of each record, and their data.
-     * A leader also locks the row of `cluster`, which stores the ID of its transaction in `xmax`.
+     * A leader also locks the row of `cluster`, which stores the ID of its transaction in `xmax`. `stamp` changes whenever the
+     * origin may have changed, even behind a connection pooler.
      */
     read: (index: number, bytesMax: number, omitsKnown: boolean, isLeader: boolean) =>
       binary(`
@@ -91,6 +92,7 @@ export function logStatements(schema: string) {
           LATERAL (SELECT first_index, last_index, term, data FROM ${log} WHERE first_index = found.last_index + 1 LIMIT 1) next
         WHERE bytes < ${bytesMax} AND n < ${readRecordsMax(bytesMax)}),
       head AS (SELECT (SELECT id::text FROM "${schema}".cluster ${isLeader ? "FOR KEY SHARE" : ""}) AS id,
+        (SELECT concat_ws('/', tableoid, xmin, date_part('epoch', pg_postmaster_start_time())) FROM "${schema}".cluster) AS stamp,
         (SELECT xmax FROM "${schema}".cluster) AS pulse, tail.last_index AS end_index, tail.term AS end_term,
         (SELECT min(first_index) FROM found) AS first_index FROM tail)
       SELECT convert_to(to_json(head)::text, 'UTF8'),
@@ -174,6 +176,29 @@ export function trimStatements(schema: string): string[] {
  */
 export const vacuum = (schema: string): string => `VACUUM (TRUNCATE false) "${schema}".log, "${schema}".part`;
 
+/** The statements on a log's origin, which DESIGN.md describes. */
+export function originStatements(schema: string) {
+  const cluster = `"${schema}".cluster`;
+  // A provider may withhold these functions.
+  const identifyServer = `
+    DO $$ BEGIN PERFORM set_config('etclite.server',
+      (pg_control_system()).system_identifier || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8), true);
+    EXCEPTION WHEN OTHERS THEN END $$`;
+  const origin = (transactionId: string) => `
+    ARRAY[tableoid || '/' || ${transactionId}, coalesce(current_setting('etclite.server', true), ''),
+      (SELECT coalesce(string_agg(setting, ''), '') FROM pg_settings WHERE name ~ '^recovery_target(_lsn|_name|_time|_xid)?$')]`;
+  return {
+    lock: `BEGIN ISOLATION LEVEL READ COMMITTED; SELECT ${durably}; LOCK "${schema}".log IN EXCLUSIVE MODE`,
+    describe: `${identifyServer};
+      SELECT to_jsonb(c) -> 'origin' AS recorded, to_jsonb(c) ? 'origin' AS has_column, ${origin("xmin")} AS current,
+        end_index, end_term, extract(epoch FROM clock_timestamp()) * 1000 AS now_ms
+      FROM ${cluster} c, (SELECT last_index AS end_index, term AS end_term FROM "${schema}".log
+        ORDER BY first_index DESC LIMIT 1) tail`,
+    addColumn: `ALTER TABLE ${cluster} ADD origin text[]`,
+    record: `${identifyServer}; UPDATE ${cluster} SET origin = ${origin("txid_current() % 4294967296")}`,
+  };
+}
+
 /** The statements that create a schema's log, and that identify it. */
 export function schemaStatements(schema: string) {
   const name = `"${schema}"`;
@@ -184,7 +209,7 @@ export function schemaStatements(schema: string) {
     createSchema: `CREATE SCHEMA ${name}`,
     /** EXTERNAL turns compression off, which would cost more time than the append itself. */
     createTables: `
-      CREATE TABLE ${name}.cluster (id numeric(20) PRIMARY KEY, format integer NOT NULL);
+      CREATE TABLE ${name}.cluster (id numeric(20) PRIMARY KEY, format integer NOT NULL, origin text[]);
       CREATE TABLE ${name}.log (first_index bigint PRIMARY KEY, last_index bigint NOT NULL, term bigint NOT NULL,
         data bytea NOT NULL);
       CREATE TABLE ${name}.snapshot (last_index bigint PRIMARY KEY, term bigint NOT NULL, upload uuid NOT NULL,

@@ -60,6 +60,8 @@ async function diverge(scene: Scene) {
   const seen = await status(member.url);
   member.pause();
   await scene.database.failOverToLagging();
+  // Otherwise the new member would see the promotion, and raise the revision itself.
+  await scene.database.primary.sql("UPDATE etclite.cluster SET origin = NULL");
   const other = await scene.start();
   await put(other, "new", "1");
   assert.ok((await status(other.url)).raftTerm < seen.raftTerm);

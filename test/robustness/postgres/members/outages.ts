@@ -77,6 +77,8 @@ const oldPrimary: Check = {
     // The pause keeps the member from noticing the failover before it reads.
     member.pause();
     await database.promote();
+    // Otherwise the new member, which no other member reaches, would assume a restore.
+    await database.primary.sql("UPDATE etclite.cluster SET origin = NULL");
     await put(await scene.start(undefined, { "shared-log": database.primary.url() }), "key", "new");
     member.resume();
     assert.equal(await retried(() => get(member, "key")), "new");

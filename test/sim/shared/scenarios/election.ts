@@ -1,6 +1,8 @@
 /** Failures of members and of the links between them. */
 import assert from "node:assert/strict";
 import { errors } from "../../../../src/errors/table.ts";
+import type { RaftIndex, Term } from "../../../../src/lib/ids.ts";
+import { firstRecord } from "../../../../src/replication/shared/record.ts";
 import { healthyNetwork } from "../../world/network.ts";
 import { bugs } from "../bugs.ts";
 import type { Scenario } from "../stage.ts";
@@ -83,13 +85,13 @@ export const election: readonly Scenario[] = [
   },
   {
     name: "ignores the heartbeats of a leader that has not noticed the end of its term",
+    size: 2,
     detects: [[bugs.anyHeartbeat, /follows the old leader/]],
-    async run(stage, leader, follower, third) {
-      // The leader does not notice that this process is cut off, because the one that it replaces still responds.
-      const newcomer = stage.replace(third);
-      stage.isolate(newcomer);
-      await stage.serving(newcomer);
-      newcomer.crash("kill");
+    async run(stage, leader, follower) {
+      // The claim of a process that has died since.
+      const { term, commitIndex } = leader.server!.log;
+      const claim = firstRecord({ index: (commitIndex + 1) as RaftIndex, term: (term + 1) as Term });
+      await stage.database.operate(async (store) => assert.ok(await store.append(claim, term)));
       await stage.client.get(follower, "k");
       assert.ok(leader.server!.isLeader);
       assert.notEqual(follower.server!.log.leader, leader.id, "follows the old leader");

@@ -65,6 +65,8 @@ export const store: readonly Scenario[] = [
       const { client, database } = stage;
       await client.put(old, "k", "old");
       database.failOver(true);
+      // Otherwise the new member would assume a restore.
+      await database.operate((store) => store.settle(() => undefined));
       const newcomer = stage.add();
       stage.isolate(newcomer);
       await client.put(await stage.serving(newcomer), "k", "new");

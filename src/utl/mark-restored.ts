@@ -1,0 +1,27 @@
+/** `etcdutl mark-restored`: marks a shared log after its database has been restored. */
+import type { CommandCall } from "../lib/command-line/command.ts";
+import { openLogStore } from "../replication/shared/open-store.ts";
+import { settleMove } from "../replication/shared/restore.ts";
+import { randomU64 } from "../runtime/random.ts";
+import { ExitCode, failWith } from "./exit-codes.ts";
+import { loggerTo } from "./log-lines.ts";
+
+export async function markRestored({ flags, output }: CommandCall): Promise<number> {
+  const logger = loggerTo(output);
+  const [url, passwordFile] = [flags.string("shared-log"), flags.string("shared-log-password-file")];
+  try {
+    const store = await openLogStore({ url, passwordFile, timeoutMs: 10_000, logger });
+    try {
+      if ((await store.inspect()) === undefined)
+        throw new Error(
+          `${store.displayName} has no log: check --shared-log, and restore the database first`,
+        );
+      await settleMove({ store, logger, random64: randomU64 }, () => true);
+    } finally {
+      await store.close();
+    }
+    return ExitCode.success;
+  } catch (error) {
+    return failWith(output, ExitCode.error, error);
+  }
+}
