@@ -30,6 +30,7 @@ import type { RaftIndex, Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
 import { Replay } from "../../replication/raft/replay.ts";
+import { idsAfter } from "../../replication/shared/members.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
@@ -101,7 +102,8 @@ export async function restoreStore(
   await importSnapshot(await DatabaseFile.open(nodeDisk, path, checksums), snapshot, dir);
   const backend = await openBackend({ kind: "sqlite", dir, sync: false });
   try {
-    const replay = new Replay({ backend, clock: systemClock, logger });
+    // The member list of a shared log may become empty, which Raft forbids. The restore replaces the members anyway.
+    const replay = new Replay({ backend, clock: systemClock, logger, votersAfter: idsAfter });
     const reached = await applyEntries(target, plan, snapshot, goal, replay);
     await replay.finish();
     const { index, revision } = reached.point;
