@@ -30,8 +30,13 @@ export interface StreamListener {
   onEnd(error: EtcdError | undefined, isUnprocessed: boolean): void;
 }
 
+/** Called when a channel has gained or lost a connection, or has failed to connect with `error`. */
+export type ChannelListener = (error?: Error) => void;
+
 export interface CallChannel {
   readonly endpoints: readonly string[];
+  /** Whether at least one endpoint can take calls. */
+  readonly isConnected: boolean;
   /** A current connection error, or undefined if there is none. */
   readonly connectError: string | undefined;
   /** The connection that the latest call used, if the channel has connections. */

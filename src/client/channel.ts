@@ -9,7 +9,7 @@ import type { ConnectionOptions } from "node:tls";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { IoAwareTimer } from "../lib/io-aware-timer.ts";
-import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-channel.ts";
+import type { CallChannel, CallOptions, ChannelListener, OpenCall, StreamListener } from "./call-channel.ts";
 import { ConnectionClosingError, SendLimitError } from "./client-error.ts";
 import { type Endpoint, parseEndpoint, usesTls } from "./endpoint.ts";
 import { ClientConnection, type KeepAlive } from "./http2/connection.ts";
@@ -19,6 +19,8 @@ import { HeaderBlockCache } from "./http2/header-block-cache.ts";
 export interface ChannelOptions {
   /** TLS options. If undefined, only endpoints with a TLS scheme such as `https` use TLS. */
   readonly tls?: ConnectionOptions | undefined;
+  /** Replaces `tls` for each connection attempt, so that a renewed certificate is used. A failure fails the attempt. */
+  readonly loadTls?: ((signal: AbortSignal) => Promise<ConnectionOptions | undefined>) | undefined;
   readonly keepAlive?: KeepAlive;
   /** Larger requests are rejected without being sent. Default: 2 MiB. */
   readonly maxSendBytes?: number;
@@ -33,6 +35,7 @@ export interface ChannelOptions {
    * endpoint. Once all endpoints are abandoned, calls fail immediately.
    */
   readonly onConnect?: ((endpoint: Endpoint, error: Error | undefined) => unknown) | undefined;
+  readonly onChange?: ChannelListener;
 }
 
 const connectTimeoutMs = 20_000;
@@ -45,13 +48,12 @@ const pollIntervalMs = 60_000;
 const backoff = { firstMs: 1_000, factor: 1.6, maxMs: 120_000, jitter: 0.2 } as const;
 /** Delay between the first connection attempts to successive endpoints. */
 const staggerMs = 250;
+/**
+ * A connection is replaced when its member has been unavailable for `firstMs`. The time doubles with each replacement,
+ * because a cluster without a quorum has no better member. Failures more than `gapMs` apart are separate outages.
+ */
+const redial = { firstMs: 2_000, maxMs: 30_000, gapMs: 30_000 } as const;
 const noKeepAlive: KeepAlive = { timeMs: 0, timeoutMs: 20_000 };
-
-/** The connection chosen for a call. */
-interface Picked {
-  readonly connection: ClientConnection;
-  readonly headerBlocks: HeaderBlockCache;
-}
 
 /** Maintains the connection to one endpoint. */
 class Subchannel {
@@ -65,6 +67,8 @@ class Subchannel {
   readonly #onChange: (subchannel: Subchannel) => void;
   readonly #closed = new AbortController();
   #isStarted = false;
+  #outage = { lastMs: Number.NEGATIVE_INFINITY, redialAtMs: 0, waitMs: 0 };
+  #redial: (() => void) | undefined;
 
   constructor(endpoint: Endpoint, options: ChannelOptions, onChange: (subchannel: Subchannel) => void) {
     this.endpoint = endpoint;
@@ -88,6 +92,21 @@ class Subchannel {
     void this.#run();
   }
 
+  /**
+   * Records that the member cannot serve calls although it is connected. If that lasts, dials again, because a load
+   * balancer or a DNS name may lead to another member. The old connection stays in use until the new one is ready.
+   */
+  onUnavailable(): void {
+    const now = performance.now();
+    const outage = this.#outage;
+    const isNew = now - outage.lastMs > redial.gapMs;
+    outage.lastMs = now;
+    if (!isNew && now < outage.redialAtMs) return;
+    outage.waitMs = isNew ? redial.firstMs : Math.min(redial.maxMs, 2 * outage.waitMs);
+    outage.redialAtMs = now + outage.waitMs;
+    if (!isNew) this.#redial?.();
+  }
+
   /** Connects, and reconnects whenever the connection is lost, until `close` is called. */
   async #run(): Promise<void> {
     const { firstRetryMs = backoff.firstMs, maxRetryMs = backoff.maxMs } = this.#options;
@@ -96,18 +115,25 @@ class Subchannel {
       const startedMs = performance.now();
       try {
         const connection = await this.#connect();
+        const replaced = this.connection;
         this.connection = connection;
+        replaced?.drain();
         this.#options.onConnect?.(this.endpoint, undefined);
         this.lastError = undefined;
         waitMs = firstRetryMs;
         this.#onChange(this);
-        await connection.retired;
-        this.connection = undefined;
+        this.#options.onChange?.();
+        await new Promise<void>((resolve) => {
+          this.#redial = resolve;
+          void connection.retired.then(resolve);
+        });
+        this.#options.onChange?.();
         continue;
       } catch (error) {
         if (this.#closed.signal.aborted) return;
         this.lastError = (error as Error).message;
         this.#onChange(this);
+        this.#options.onChange?.(error as Error);
         this.isAbandoned = (await this.#options.onConnect?.(this.endpoint, error as Error)) === true;
         if (this.isAbandoned) {
           this.#onChange(this);
@@ -123,8 +149,9 @@ class Subchannel {
 
   /** Opens a connection. `close` aborts it in every state: dialing, awaiting the preface, ready or draining. */
   async #connect(): Promise<ClientConnection> {
-    const { tls, keepAlive = noKeepAlive } = this.#options;
+    const { loadTls, keepAlive = noKeepAlive } = this.#options;
     const { signal } = this.#closed;
+    const tls = (await loadTls?.(signal)) ?? this.#options.tls;
     const socket = await dial(this.endpoint, { tls, timeoutMs: connectTimeoutMs, signal });
     const close = (): void => connection.close();
     const connection = new ClientConnection(socket, keepAlive, () =>
@@ -195,6 +222,10 @@ export class Channel implements CallChannel {
     this.#wake();
   }
 
+  get isConnected(): boolean {
+    return this.#subchannels.some(({ connection }) => connection?.isUsable);
+  }
+
   /** A current connection error in grpc-go's format, or undefined if there is none. */
   get connectError(): string | undefined {
     const text = this.#subchannels.find(({ lastError }) => lastError !== undefined)?.lastError;
@@ -222,8 +253,9 @@ export class Channel implements CallChannel {
     return picked && this.#openOn(picked, path, listener, options);
   }
 
-  #openOn(picked: Picked, path: string, listener: StreamListener, options: CallOptions): OpenCall {
-    this.latest = picked.connection;
+  #openOn(picked: Subchannel, path: string, listener: StreamListener, options: CallOptions): OpenCall {
+    const connection = picked.connection!;
+    this.latest = connection;
     const { deadlineMs, signal } = options;
     if (signal?.aborted) throw errors.contextCanceled();
     const remainingMs = deadlineMs === undefined ? undefined : deadlineMs - performance.now();
@@ -233,21 +265,24 @@ export class Channel implements CallChannel {
       deadline.timer?.cancel();
       signal?.removeEventListener("abort", onAbort);
     };
-    const stream = picked.connection.open(
+    const stream = connection.open(
       picked.headerBlocks.blockOf(path, options.metadata, timeoutText(remainingMs)),
       {
         onMessage: (message) => listener.onMessage(message),
         onEnd: (error, isUnprocessed) => {
           cleanUp();
+          const isUnavailable =
+            error?.code === GrpcCode.unavailable || error?.reason === "notSupportedForLearner";
+          if (isUnavailable && connection.isUsable) picked.onUnavailable();
           listener.onEnd(error, isUnprocessed);
         },
       },
     );
     stream.maxMessageBytes = this.#options.maxReceiveBytes ?? 0x7fffffff;
-    const abort = (error: EtcdError): void => {
+    const abort = (error: EtcdError, isUnprocessed = !stream.hasSentMessage): void => {
       cleanUp();
       stream.cancel();
-      listener.onEnd(error, false);
+      listener.onEnd(error, isUnprocessed);
     };
     const onAbort = (): void => abort(errors.contextCanceled());
     if (remainingMs !== undefined && remainingMs < 0x7fffffff) {
@@ -257,7 +292,7 @@ export class Channel implements CallChannel {
     return {
       send: (message, isLast) => {
         const limit = this.#options.maxSendBytes ?? 2 * 1024 * 1024;
-        if (message.length > limit) abort(new SendLimitError(message.length, limit));
+        if (message.length > limit) abort(new SendLimitError(message.length, limit), false);
         else stream.send(message, isLast);
       },
       halfClose: () => stream.halfClose(),
@@ -270,18 +305,19 @@ export class Channel implements CallChannel {
   }
 
   /** Returns the next ready connection. One that has stopped responding is chosen only if there is no other. */
-  #pick(): Picked | undefined {
-    let suspect: Picked | undefined;
+  #pick(): Subchannel | undefined {
+    let suspect: Subchannel | undefined;
     for (let tried = 0; tried < this.#subchannels.length; tried++) {
-      const { connection, headerBlocks } = this.#subchannels[this.#nextIndex++ % this.#subchannels.length]!;
-      if (!connection?.isUsable) continue;
-      if (!connection.isSuspect) return { connection, headerBlocks };
-      suspect = { connection, headerBlocks };
+      const subchannel = this.#subchannels[this.#nextIndex++ % this.#subchannels.length]!;
+      if (!subchannel.connection?.isUsable) continue;
+      if (!subchannel.connection.isSuspect) return subchannel;
+      suspect = subchannel;
     }
+    suspect?.onUnavailable();
     return suspect;
   }
 
-  async #waitForConnection(options: CallOptions): Promise<Picked> {
+  async #waitForConnection(options: CallOptions): Promise<Subchannel> {
     const { deadlineMs, signal } = options;
     for (;;) {
       if (this.#isClosed) throw new ConnectionClosingError();

@@ -5,10 +5,8 @@ import type { ErrorReason } from "../errors/reasons.ts";
 import { errors, goStatusText } from "../errors/table.ts";
 
 /**
- * A failed call. Unless it is an `OutcomeUnknownError`, the request was not applied.
- *
- * `message` is what Go's clientv3 prints: the bare text for an etcd error, otherwise gRPC's `rpc error: ...`
- * form.
+ * A failed call. Unless it is an `OutcomeUnknownError`, the request was not applied. Errors of `client.raw` have the
+ * message that Go's clientv3 prints.
  */
 export class ClientError extends Error {
   /** The gRPC status code. */
@@ -43,9 +41,9 @@ export class OutcomeUnknownError extends ClientError {
 export class CompactedError extends ClientError {
   override name = "CompactedError";
   /** The oldest revision that is still available. The server reports it only to watches. */
-  readonly compactRevision: bigint | undefined;
+  readonly compactRevision: number | undefined;
 
-  constructor(compactRevision?: bigint, message?: string) {
+  constructor(compactRevision?: number, message?: string) {
     super(errors.compacted(), message);
     this.compactRevision = compactRevision;
   }
@@ -110,7 +108,7 @@ export function clientError(error: unknown, isContextDone: boolean, isSentWrite 
 }
 
 /** ResourceExhausted is absent, because gRPC and proxies also report an oversized response with it. */
-const rejectionCodes: readonly GrpcCode[] = [
+export const rejectionCodes: readonly GrpcCode[] = [
   GrpcCode.invalidArgument,
   GrpcCode.notFound,
   GrpcCode.alreadyExists,

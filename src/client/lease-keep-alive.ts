@@ -5,6 +5,7 @@ import type { LeaseKeepAliveResponse } from "../gen/tables/etcdserverpb/rpc.ts";
 import { ClientError, LeaseLostError } from "./client-error.ts";
 import { leaseKeepAlive } from "./methods/lease.ts";
 import { type RequestOptions, type RpcClient, throwIfContextDone } from "./rpc-client.ts";
+import { leaseText } from "./text.ts";
 import { childController, pause, remainingMs, timerMsMax } from "./waiting.ts";
 
 /** A renewal without a response is sent again after a tenth of the TTL, or after this long if that is sooner. */
@@ -34,7 +35,8 @@ export async function keepAliveOnce(
       if (!hasNewToken && (client.needsNewToken(error.reason) || error.reason === "permissionDenied")) {
         hasNewToken = true;
         client.discardToken();
-      } else if (options.failsOver && client.isTransient(error)) {
+      } else if (options.failsOver && client.isTransient(error, true)) {
+        client.reportRetry(error);
         await pause(failoverDelayMs, options.signal);
         throwIfContextDone(options);
       } else throw error;
@@ -154,7 +156,10 @@ export class LeaseRenewer {
         },
         (error: unknown) => {
           if (hasReason(error, "leaseNotFound")) this.#lose("has expired or was revoked", error);
-          else if (!round.signal.aborted) this.#lastError = error;
+          else if (!round.signal.aborted) {
+            this.#lastError = error;
+            this.#client.reportRetry(error);
+          }
         },
       );
       await pause(Math.min(retryMsMax, this.#ttlMs / 10), round.signal);
@@ -183,6 +188,6 @@ export class LeaseRenewer {
 
   #lose(problem: string, cause?: unknown): void {
     if (!this.#ended.signal.aborted)
-      this.stop(new LeaseLostError(`lease ${this.#id.toString(16)} ${problem}`, cause));
+      this.stop(new LeaseLostError(`lease ${leaseText(this.#id)} ${problem}`, cause));
   }
 }

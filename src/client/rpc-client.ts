@@ -9,7 +9,7 @@ import type { CallChannel, CallOptions, OpenCall, StreamListener } from "./call-
 import { ClientError, ConnectionClosingError, clientError } from "./client-error.ts";
 import { MessageStream } from "./message-stream.ts";
 import type { Method } from "./methods/method.ts";
-import { childController, pause, remainingMs } from "./waiting.ts";
+import { callApplication, childController, pause, remainingMs, repeat } from "./waiting.ts";
 
 export interface User {
   readonly name: string;
@@ -20,7 +20,7 @@ export interface RpcOptions {
   readonly user?: User | undefined;
   /**
    * An auth token to use instead of `user`. A string is never renewed. A function is called for the first
-   * token and whenever the server rejects one.
+   * token, whenever the server rejects one, and again after it has failed.
    */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /**
@@ -28,6 +28,8 @@ export interface RpcOptions {
    * the call is retried or fails.
    */
   readonly onFailedAttempt?: ((attempt: FailedAttempt) => unknown) | undefined;
+  /** Called for every error that is retried instead of reaching a caller. Must not throw. */
+  readonly onRetry?: ((error: unknown) => void) | undefined;
 }
 
 export interface FailedAttempt {
@@ -47,7 +49,7 @@ export interface RequestOptions {
   readonly requireLeader?: boolean | undefined;
   /**
    * Retries until the deadline instead of at most 100 times, and also retries a write that a member rejected
-   * because it had no leader.
+   * because it had no leader or is a learner.
    */
   readonly failsOver?: boolean | undefined;
   /**
@@ -83,6 +85,8 @@ export class RpcClient {
   #isTokenStale: boolean;
   /** The token request in flight, which all calls share. */
   #tokenRequest: Promise<void> | undefined;
+  /** Why the token function has not produced a token yet. */
+  #tokenError: EtcdError | undefined;
 
   /** Does not authenticate a `user` until the server demands it. */
   constructor(channel: CallChannel, options: RpcOptions = {}) {
@@ -137,6 +141,7 @@ export class RpcClient {
         throw clientError(causedBy(error, previous), isContextDone(options), isSent && !method.isRepeatable);
       }
       previous = error;
+      this.reportRetry(error);
       await this.#backOff(number + 1, options, error);
     }
   }
@@ -201,13 +206,17 @@ export class RpcClient {
     await onFailedAttempt({ path, number, error, peer });
   }
 
+  reportRetry(error: unknown): void {
+    if (!this.closed.aborted) this.#options.onRetry?.(error);
+  }
+
   #isRetryable(
     method: Method<MethodKind, unknown, unknown>,
     error: EtcdError,
     options: RequestOptions,
   ): boolean {
+    if (options.failsOver && hasReason(error, "noLeader", "notSupportedForLearner")) return true;
     if (error.reason === "notSupportedForLearner") return this.endpoints.length > 1;
-    if (error.reason === "noLeader" && options.failsOver) return true;
     if (!method.isRepeatable) return false;
     if (error.code === GrpcCode.deadlineExceeded || error.code === GrpcCode.canceled)
       return !isContextDone(options);
@@ -215,10 +224,10 @@ export class RpcClient {
   }
 
   /** Whether a stream that failed with `error` may work when it is reopened, possibly on another member. */
-  isTransient(error: unknown): boolean {
+  isTransient(error: unknown, failsOver = false): boolean {
     if (!(error instanceof ClientError) || this.closed.aborted || isFatal(error)) return false;
     const { code, reason } = error;
-    if (reason === "notSupportedForLearner") return this.endpoints.length > 1;
+    if (reason === "notSupportedForLearner") return failsOver || this.endpoints.length > 1;
     if (reason === "tooManyRequests") return true;
     return code === GrpcCode.unavailable || code === GrpcCode.internal || code === GrpcCode.canceled;
   }
@@ -252,43 +261,50 @@ export class RpcClient {
 
   /** Replaces a stale token. If another call is already doing so, waits for it and takes over if it fails. */
   async #renewToken(options: RequestOptions): Promise<void> {
-    while (this.#isTokenStale && this.#tokenRequest !== undefined) {
+    const { token } = this.#options;
+    while (this.#isTokenStale) {
+      if (this.closed.aborted) throw new ClientError(new ConnectionClosingError());
+      if (this.#tokenRequest === undefined) {
+        const request = typeof token === "function" ? this.#callTokenFunction(token) : this.#signIn(options);
+        this.#tokenRequest = request.finally(() => {
+          this.#tokenRequest = undefined;
+        });
+        if (typeof token !== "function") return this.#tokenRequest;
+      }
       await pause(remainingMs(options.deadlineMs), options.signal, this.#tokenRequest);
-      throwIfContextDone(options);
+      throwIfContextDone(options, this.#tokenError);
     }
-    if (!this.#isTokenStale) return;
-    this.#tokenRequest = this.#fetchToken(options)
-      .then((token) => {
-        this.#metadata = metadataFor(token);
-        this.#isTokenStale = false;
-      })
-      .finally(() => {
-        this.#tokenRequest = undefined;
-      });
-    await this.#tokenRequest;
   }
 
-  async #fetchToken(options: RequestOptions): Promise<string | undefined> {
-    const { user, token } = this.#options;
-    if (typeof token === "function") return this.#callTokenFunction(token, options);
+  #setToken(token: string | undefined): void {
+    this.#metadata = metadataFor(token);
+    this.#isTokenStale = false;
+    this.#tokenError = undefined;
+  }
+
+  async #signIn(options: RequestOptions): Promise<void> {
+    const { name, password } = this.#options.user!;
     const { authenticate } = await import("./methods/auth.ts");
     try {
-      return (await this.unary(authenticate, { name: user?.name, password: user?.password }, options)).token;
+      this.#setToken((await this.unary(authenticate, { name, password }, options)).token);
     } catch (error) {
-      if (hasReason(error, "authNotEnabled")) return undefined;
-      throw error;
+      if (!hasReason(error, "authNotEnabled")) throw error;
+      this.#setToken(undefined);
     }
   }
 
-  /** The application's function may never return, so the wait also ends with the call and with the client. */
-  async #callTokenFunction(token: () => unknown, options: RequestOptions): Promise<string> {
-    const provided = Promise.resolve(this.closed.aborted ? undefined : token());
-    const wait = childController(options.signal, this.closed);
-    await pause(remainingMs(options.deadlineMs), wait.signal, provided);
-    wait.abort();
-    throwIfContextDone(options);
-    if (this.closed.aborted) throw new ClientError(new ConnectionClosingError());
-    return checkToken("the result of the token function", await provided);
+  /** Calls the function until it returns a token or the client closes, whatever the deadlines of the waiting calls. */
+  #callTokenFunction(token: () => unknown): Promise<void> {
+    const done = childController(this.closed);
+    const call = async () => checkToken("its result", await token());
+    const step = async (): Promise<void> => {
+      this.#setToken(await callApplication("the token function", call, done.signal));
+      done.abort();
+    };
+    return repeat(step, done.signal, (error) => {
+      this.#tokenError = EtcdError.from(error);
+      this.reportRetry(error);
+    });
   }
 
   /**
@@ -379,11 +395,9 @@ function isContextDone({ deadlineMs, signal }: RequestOptions): boolean {
   return signal?.aborted === true || remainingMs(deadlineMs) <= 2;
 }
 
-/** @throws ClientError if the signal has aborted or the deadline has passed. */
-export function throwIfContextDone(options: RequestOptions): void {
+/** @throws ClientError if the signal has aborted or the deadline has passed. `previous` explains a timeout. */
+export function throwIfContextDone(options: RequestOptions, previous?: EtcdError): void {
   if (!isContextDone(options)) return;
-  throw clientError(
-    options.signal?.aborted ? errors.contextCanceled() : errors.contextDeadlineExceeded(),
-    true,
-  );
+  const error = options.signal?.aborted ? errors.contextCanceled() : errors.contextDeadlineExceeded();
+  throw clientError(causedBy(error, previous), true);
 }

@@ -17,3 +17,7 @@ export function joinBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
   joined.set(second, first.length);
   return joined;
 }
+
+/** Formats a lease ID as etcdctl does, with Go's `%016x`. */
+export const leaseText = (id: bigint): string =>
+  id < 0n ? `-${(-id).toString(16).padStart(15, "0")}` : id.toString(16).padStart(16, "0");

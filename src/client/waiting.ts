@@ -42,3 +42,41 @@ export function childController(...parents: readonly (AbortSignal | undefined)[]
   follow();
   return child;
 }
+
+/** How long a function of the application may take before it counts as failed, and is called again. */
+const applicationTimeoutMs = 15_000;
+
+/** Calls a function that the application supplied. Its error, or its silence, becomes an Error that names it. */
+export async function callApplication<T>(
+  name: string,
+  run: () => Promise<T>,
+  signal: AbortSignal,
+): Promise<T> {
+  const result = run();
+  await pause(applicationTimeoutMs, signal, result);
+  try {
+    return await Promise.race([
+      result,
+      Promise.reject(new Error(`no result within ${applicationTimeoutMs} ms`)),
+    ]);
+  } catch (cause) {
+    throw new Error(`${name} failed: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+  }
+}
+
+const repeatMs = { first: 100, max: 5_000 } as const;
+
+/** Runs `step` until `signal` aborts, and reports its errors. The delay between runs grows while they are short. */
+export async function repeat(
+  step: () => Promise<unknown>,
+  signal: AbortSignal,
+  report: (error: unknown) => void,
+): Promise<void> {
+  for (let waitMs = 0; !signal.aborted; ) {
+    const startedMs = performance.now();
+    await step().catch((error: unknown) => signal.aborted || report(error));
+    const wasShort = performance.now() - startedMs < repeatMs.max;
+    waitMs = (wasShort && Math.min(repeatMs.max, 2 * waitMs)) || repeatMs.first;
+    await pause(waitMs * (0.5 + Math.random() / 2), signal);
+  }
+}

@@ -1,10 +1,9 @@
 /**
  * Multiplexes watches over one stream. If the stream breaks, it is reopened and each watch resumes after the
  * last revision that it received. A response always holds all events of its revisions, so none is lost or
- * repeated. A watch that the server cancels is not resumed. A watch that is not read pauses the stream.
+ * repeated. A watch that the server cancels is not resumed. The stream is open only while it has watches.
  */
 
-import type { PlainInit } from "../codec/message-table.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { parseReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
@@ -15,7 +14,7 @@ import type {
   WatchResponse,
 } from "../gen/tables/etcdserverpb/rpc.ts";
 import type { Event } from "../gen/tables/mvccpb/kv.ts";
-import { ClientError, CompactedError } from "./client-error.ts";
+import { ClientError, CompactedError, ConnectionClosingError } from "./client-error.ts";
 import type { MessageStream } from "./message-stream.ts";
 import { range as rangeMethod } from "./methods/kv.ts";
 import { watch as watchMethod } from "./methods/watch.ts";
@@ -57,25 +56,28 @@ export interface WatchRange {
   readonly knownRevision?: bigint;
   readonly prevKv?: boolean;
   readonly progressNotify?: boolean;
+  /** Cancels the watch. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface WatcherOptions {
   /** Whether to leave a member that has no leader, and so may not receive new events. Default: true. */
   readonly requireLeader?: boolean | undefined;
-  /** Closes the watcher. */
-  readonly signal?: AbortSignal | undefined;
   /**
-   * Requests progress at this interval, which keeps the resume revision of an idle watch ahead of
-   * compaction. Default: never.
+   * For watches that must outlast every outage: requests progress, which keeps the resume revision of an idle watch
+   * ahead of compaction, and retries on a learner, and with new tokens, without a limit.
    */
-  readonly progressIntervalMs?: number;
+  readonly failsOver?: boolean;
 }
 
 /** The delay before reopening a stream. It doubles while streams fail without a response. */
-const resumeMs = { first: 25, max: 400 } as const;
-/** The number of unread responses of one watch at which the stream is paused. */
-const unreadMax = 2;
-/** A watch fails after this many consecutive token rejections. */
+const resumeMs = { first: 25, max: 1_000 } as const;
+const progressIntervalMs = 30_000;
+/** A watch receives no more responses while this many bytes are unread. */
+const unreadBytesMax = 4 * 1024 * 1024;
+/** Counted for each response and event, in addition to its keys and values. */
+const overheadBytes = 128;
+/** A new watch fails after this many consecutive token rejections. */
 const tokenRetriesMax = 10;
 const noRevision: ResponseHeader = { cluster_id: 0n, member_id: 0n, revision: 0n, raft_term: 0n };
 
@@ -88,21 +90,30 @@ export class Watch implements AsyncIterable<WatchEvent> {
   nextRevision: bigint;
   /** The latest existing revision that the consumer depends on. Undefined if rollbacks are not detected. */
   knownRevision: bigint | undefined;
+  /** The ID on the current stream; undefined while the server does not have the watch. */
   id: bigint | undefined;
-  /** Whether the server has created the watch at least once. */
-  isCreated = false;
+  /** The member's revision when it last created the watch; undefined until then. */
+  createdRevision: bigint | undefined;
+  /** Whether the watch was taken off the stream until its consumer has caught up. */
+  isSuspended = false;
+  unreadBytes = 0;
   readonly #created = Promise.withResolvers<void>();
   /** Resolves when the server has created the watch, or when the watch has ended without that. */
   readonly created: Promise<void> = this.#created.promise;
-  readonly #queue: WatchEvent[] = [];
-  #onRead: (() => void) | undefined;
-  #isEnded = false;
+  readonly #queue: { readonly event: WatchEvent; readonly bytes: number }[] = [];
+  readonly #ended: AbortController;
+  readonly #onCaughtUp: () => void;
   #wake: (() => void) | undefined;
-  readonly #cancel: (watch: Watch) => void;
 
-  constructor(range: WatchRange, cancel: (watch: Watch) => void) {
+  constructor(range: WatchRange, onCaughtUp: () => void) {
     const { key, rangeEnd, startRevision = 0n, prevKv = false, progressNotify = false } = range;
-    this.#cancel = cancel;
+    this.#onCaughtUp = onCaughtUp;
+    this.#ended = childController(range.signal);
+    this.ended.addEventListener("abort", () => {
+      this.#created.resolve();
+      this.#wake?.();
+    });
+    if (this.ended.aborted) this.#created.resolve();
     this.nextRevision = startRevision;
     this.knownRevision = range.knownRevision;
     // The keys are sent again on every resumption, and the caller may reuse its arrays.
@@ -118,52 +129,59 @@ export class Watch implements AsyncIterable<WatchEvent> {
     };
   }
 
+  /** Aborts when no more responses will be added. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  get isFull(): boolean {
+    return this.unreadBytes >= unreadBytesMax;
+  }
+
   push(event: WatchEvent): void {
-    if (this.#isEnded) return;
-    this.#queue.push(event);
-    if (event.isCanceled) this.end();
+    if (this.ended.aborted) return;
+    let bytes = overheadBytes;
+    for (const { kv, prev_kv } of event.events) bytes += overheadBytes + sizeOf(kv) + sizeOf(prev_kv);
+    this.unreadBytes += bytes;
+    this.#queue.push({ event, bytes });
+    if (event.isCanceled) this.cancel();
     this.#wake?.();
   }
 
   onCreated(id: bigint, revision: bigint): void {
     this.id = id;
-    this.isCreated = true;
+    this.createdRevision = revision;
     if (this.nextRevision === 0n) this.nextRevision = revision + 1n;
-    this.onReached(revision < this.nextRevision ? revision : this.nextRevision - 1n);
+    this.#onReached(revision < this.nextRevision ? revision : this.nextRevision - 1n);
     this.#created.resolve();
   }
 
-  onReached(revision: bigint): void {
+  onResponse(response: WatchResponse): void {
+    // The header has the store's revision, which is ahead of the events while history is replayed.
+    const last = response.events.at(-1)?.kv?.mod_revision ?? response.header?.revision ?? 0n;
+    // etcd queues create responses separately, so progress that predates this watch can follow its creation.
+    const mayPredate = response.watch_id === -1n && last <= this.createdRevision!;
+    if (!response.canceled && !mayPredate && last >= this.nextRevision) {
+      this.nextRevision = last + 1n;
+      this.#onReached(last);
+    }
+    this.push(eventFrom(response));
+  }
+
+  #onReached(revision: bigint): void {
     if (this.knownRevision !== undefined && revision > this.knownRevision) this.knownRevision = revision;
   }
 
-  get isFull(): boolean {
-    return this.#queue.length >= unreadMax && !this.#isEnded;
-  }
-
-  /** Resolves when the consumer has read a response or the watch has ended. */
-  nextRead(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#onRead = resolve;
-    });
-  }
-
-  end(): void {
-    this.#isEnded = true;
-    this.#created.resolve();
-    this.#onRead?.();
-    this.#wake?.();
-  }
-
   async next(): Promise<WatchEvent | undefined> {
-    for (;;) {
-      const event = this.#queue.shift();
-      this.#onRead?.();
-      if (event !== undefined || this.#isEnded) return event;
+    while (this.#queue.length === 0 && !this.ended.aborted) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
     }
+    const first = this.#queue.shift();
+    this.unreadBytes -= first?.bytes ?? 0;
+    if (this.#queue.length === 0 && !this.ended.aborted) this.#onCaughtUp();
+    return first?.event;
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void, undefined> {
@@ -175,40 +193,43 @@ export class Watch implements AsyncIterable<WatchEvent> {
   }
 
   cancel(): void {
-    this.end();
-    this.#cancel(this);
+    this.#ended.abort();
   }
 }
+
+const sizeOf = (kv: Event["kv"]): number => (kv === undefined ? 0 : kv.key.length + kv.value.length);
 
 type Stream = MessageStream<WatchRequest, WatchResponse>;
 
 export class Watcher {
   readonly #client: RpcClient;
   readonly #options: WatcherOptions;
-  readonly #closed: AbortController;
   readonly #watches = new Set<Watch>();
+  readonly #byId = new Map<bigint, Watch>();
   /** Watches that await their create response on this stream, in request order. */
   #pendingCreates: Watch[] = [];
   #stream: Stream | undefined;
-  #isRunning = false;
+  /** Stops the loop that keeps a stream open. Undefined while there are no watches. */
+  #running: AbortController | undefined;
+  #resumeReading: (() => void) | undefined;
   #isProgressPending = false;
 
   constructor(client: RpcClient, options: WatcherOptions = {}) {
     this.#client = client;
     this.#options = options;
-    this.#closed = childController(options.signal);
-    this.#closed.signal.addEventListener("abort", () => this.#onClosed());
   }
 
   watch(range: WatchRange): Watch {
-    const watch = new Watch(range, (ended) => this.#remove(ended));
-    if (this.#closed.signal.aborted) {
-      watch.end();
-      return watch;
-    }
+    const watch: Watch = new Watch(range, () => this.#onCaughtUp(watch));
+    if (watch.ended.aborted) return watch;
+    watch.ended.addEventListener("abort", () => this.#remove(watch));
     this.#watches.add(watch);
-    if (this.#stream !== undefined) this.#create(this.#stream, watch);
-    this.#start();
+    this.#create(watch);
+    this.#resumeReading?.();
+    if (this.#running === undefined) {
+      this.#running = childController(this.#client.closed);
+      void this.#run(this.#running);
+    }
     return watch;
   }
 
@@ -216,143 +237,150 @@ export class Watcher {
   requestProgress(): void {
     if (this.#stream === undefined) this.#isProgressPending = true;
     else this.#stream.send({ progress_request: {} });
-    this.#start();
   }
 
+  /** Cancels all watches. */
   close(): void {
-    this.#closed.abort();
+    for (const watch of this.#watches) watch.cancel();
   }
 
-  #onClosed(): void {
-    this.#stream?.cancel();
-    for (const watch of this.#watches) watch.end();
-    this.#watches.clear();
-  }
-
-  #start(): void {
-    if (this.#isRunning || this.#closed.signal.aborted) return;
-    this.#isRunning = true;
-    void this.#run().finally(() => {
-      this.#isRunning = false;
-    });
-  }
-
-  async #run(): Promise<void> {
-    const { signal } = this.#closed;
-    const { requireLeader = true } = this.#options;
-    let tokenRetries = 0;
-    let waitMs = 0;
+  async #run(running: AbortController): Promise<void> {
+    const { signal } = running;
+    const { requireLeader = true, failsOver } = this.#options;
+    const retries = { waitMs: 0, tokens: 0 };
     while (!signal.aborted) {
-      let progressTimer: ReturnType<typeof setInterval> | undefined;
       try {
         const stream = await this.#client.duplex(watchMethod, { requireLeader, signal, keepsToken: true });
-        this.#attach(stream);
-        progressTimer = this.#startProgressTimer();
-        for await (const response of stream) {
-          // All watches move to a new stream if a new one is rejected because the stream's token has expired.
-          if (response.canceled && tokenRetries < tokenRetriesMax) {
-            const failure = failureOf(response);
-            if (this.#client.needsNewToken(failure.reason)) throw failure;
-          }
-          tokenRetries = 0;
-          waitMs = 0;
-          this.#onResponse(stream, response);
-          if (response.created) await this.#detectRollback(response);
-          for (const watch of this.#watches) while (watch.isFull) await watch.nextRead();
-        }
+        if (!signal.aborted) await this.#read(stream, signal, retries);
       } catch (error) {
+        if (signal.aborted) break;
         const isToken = error instanceof ClientError && this.#client.needsNewToken(error.reason);
-        if (isToken && ++tokenRetries <= tokenRetriesMax) this.#client.discardToken();
-        else if (!this.#client.isTransient(error)) return this.#endAll(error as Error);
-      } finally {
-        clearInterval(progressTimer);
-        this.#stream = undefined;
+        if (isToken && (++retries.tokens <= tokenRetriesMax || failsOver)) this.#client.discardToken();
+        else if (!this.#client.isTransient(error, failsOver)) {
+          // etclite ends a stream when all of its watches are denied, which says nothing about the others.
+          this.#fail(this.#byId.size > 0 ? this.#byId.values() : this.#watches, error as Error);
+        }
+        if (!signal.aborted) this.#client.reportRetry(error);
       }
-      await pause(waitMs, signal);
-      waitMs = Math.min(resumeMs.max, 2 * waitMs || resumeMs.first);
+      if (signal.aborted) break;
+      this.#detach();
+      await pause(retries.waitMs, signal);
+      retries.waitMs = Math.min(resumeMs.max, 2 * retries.waitMs || resumeMs.first);
+    }
+    if (this.#running === running) this.#fail(this.#watches, new ClientError(new ConnectionClosingError()));
+  }
+
+  /** Creates the watches on `stream`, and delivers its responses until it ends. */
+  async #read(stream: Stream, signal: AbortSignal, retries: { waitMs: number; tokens: number }) {
+    this.#stream = stream;
+    for (const watch of this.#watches) if (!watch.isSuspended) this.#create(watch);
+    if (this.#isProgressPending) stream.send({ progress_request: {} });
+    this.#isProgressPending = false;
+    const onInterval = () => this.#resumeReading ?? this.requestProgress();
+    const timer = this.#options.failsOver ? setInterval(onInterval, progressIntervalMs) : undefined;
+    /** A revision that the cluster has reached since the stream was opened. */
+    let confirmed = 0n;
+    try {
+      for await (const response of stream) {
+        if (signal.aborted) return;
+        if (this.#needsNewToken(response, retries.tokens)) throw failureOf(response);
+        retries.tokens = 0;
+        retries.waitMs = 0;
+        if (response.created) confirmed = await this.#onCreated(response, confirmed, signal);
+        else this.#deliver(response);
+        // Flow control would stop every watch on the stream, so it can hold back only a single one.
+        while (this.#watches.size === 1 && this.#byId.get(response.watch_id)?.isFull) {
+          await new Promise<void>((resolve) => {
+            this.#resumeReading = resolve;
+          });
+          this.#resumeReading = undefined;
+        }
+      }
+    } finally {
+      clearInterval(timer);
     }
   }
 
-  #startProgressTimer(): ReturnType<typeof setInterval> | undefined {
-    const { progressIntervalMs } = this.#options;
-    if (progressIntervalMs === undefined) return undefined;
-    return setInterval(() => {
-      if (![...this.#watches].some(({ isFull }) => isFull)) this.requestProgress();
-    }, progressIntervalMs);
+  /** Whether all watches must move to a new stream, because one was rejected for this stream's token. */
+  #needsNewToken(response: WatchResponse, retries: number): boolean {
+    if (!response.canceled || !this.#client.needsNewToken(failureOf(response).reason)) return false;
+    const isResumed = this.#pendingCreates[0]?.createdRevision !== undefined;
+    return retries < tokenRetriesMax || (isResumed && this.#options.failsOver === true);
   }
 
-  #attach(stream: Stream): void {
-    this.#stream = stream;
+  #detach(): void {
+    for (const watch of this.#byId.values()) watch.id = undefined;
+    this.#byId.clear();
     this.#pendingCreates = [];
-    for (const watch of this.#watches) this.#create(stream, watch);
-    if (this.#isProgressPending) stream.send({ progress_request: {} });
-    this.#isProgressPending = false;
+    this.#stream = undefined;
   }
 
-  #create(stream: Stream, watch: Watch): void {
-    watch.id = undefined;
+  #create(watch: Watch): void {
+    if (this.#stream === undefined) return;
     this.#pendingCreates.push(watch);
-    const request: PlainInit<WatchCreateRequest> = { ...watch.request, start_revision: watch.nextRevision };
-    stream.send({ create_request: request });
+    this.#stream.send({ create_request: { ...watch.request, start_revision: watch.nextRevision } });
+  }
+
+  /** Also needed after a compaction: the server keeps such a watch, and it would block progress for all others. */
+  #cancel(watch: Watch): void {
+    if (watch.id === undefined) return;
+    this.#stream?.send({ cancel_request: { watch_id: watch.id } });
+    this.#byId.delete(watch.id);
+    watch.id = undefined;
   }
 
   #remove(watch: Watch): void {
     this.#watches.delete(watch);
-    if (watch.id !== undefined) this.#stream?.send({ cancel_request: { watch_id: watch.id } });
-  }
-
-  #onResponse(stream: Stream, response: WatchResponse): void {
-    if (response.created) {
-      this.#onCreated(stream, response);
+    this.#resumeReading?.();
+    if (this.#watches.size > 0) {
+      this.#cancel(watch);
       return;
     }
-    const progressForAll = response.watch_id === -1n;
-    for (const watch of [...this.#watches]) {
-      if (watch.id === undefined || !(progressForAll || watch.id === response.watch_id)) continue;
-      // The header has the store's revision, which is ahead of the events while history is replayed.
-      const last = response.events.at(-1)?.kv?.mod_revision ?? response.header?.revision ?? 0n;
-      if (!response.canceled && last >= watch.nextRevision) {
-        watch.nextRevision = last + 1n;
-        watch.onReached(last);
-      }
-      if (response.canceled) this.#watches.delete(watch);
-      watch.push(eventFrom(response));
-    }
+    this.#detach();
+    this.#running?.abort();
+    this.#running = undefined;
   }
 
-  #onCreated(stream: Stream, response: WatchResponse): void {
-    const watch = this.#pendingCreates.shift();
-    if (watch === undefined) return;
-    if (response.canceled && response.cancel_reason !== "") {
-      this.#watches.delete(watch);
-      watch.push(canceledEvent(response.cancel_reason, failureOf(response)));
-    } else if (!this.#watches.has(watch)) {
-      stream.send({ cancel_request: { watch_id: response.watch_id } });
-    } else {
-      watch.onCreated(response.watch_id, response.header?.revision ?? 0n);
+  #onCaughtUp(watch: Watch): void {
+    this.#resumeReading?.();
+    if (watch.isSuspended) this.#create(watch);
+    watch.isSuspended = false;
+  }
+
+  #deliver(response: WatchResponse): void {
+    const { watch_id } = response;
+    for (const watch of watch_id === -1n ? [...this.#byId.values()] : [this.#byId.get(watch_id)]) {
+      if (watch?.isFull && !response.canceled) {
+        watch.isSuspended = true;
+        this.#cancel(watch);
+      } else watch?.onResponse(response);
     }
   }
 
   /**
-   * Fails a watch that was just created in a cluster that has been restored or reset. The server accepts a future
-   * revision, and would skip all changes before it. A linearizable read rules out a member that only lags.
+   * Handles a create response, and fails the watch if the cluster has been restored or reset: the server accepts a
+   * future revision, and would skip all changes before it. Returns the new value of `confirmed`.
    */
-  async #detectRollback({ watch_id, header }: WatchResponse): Promise<void> {
-    const watch = [...this.#watches].find(({ id }) => id === watch_id);
-    const known = watch?.knownRevision;
-    if (watch === undefined || known === undefined || (header?.revision ?? 0n) >= known) return;
+  async #onCreated(response: WatchResponse, confirmed: bigint, signal: AbortSignal): Promise<bigint> {
+    const watch = this.#pendingCreates.shift();
+    if (response.canceled) watch?.push(canceledEvent(response.cancel_reason, failureOf(response)));
+    if (response.canceled || watch === undefined) return confirmed;
+    watch.onCreated(response.watch_id, response.header?.revision ?? 0n);
+    this.#byId.set(response.watch_id, watch);
+    if (watch.ended.aborted) this.#cancel(watch);
+    const known = watch.knownRevision ?? 0n;
+    if (known <= watch.createdRevision! || known <= confirmed) return confirmed;
+    // A linearizable read rules out a member that only lags.
     const request = { key: watch.request.key, count_only: true };
-    const options = { signal: this.#closed.signal, requireLeader: true, failsOver: true };
+    const options = { signal, requireLeader: true, failsOver: true };
     const { revision } = (await this.#client.unary(rangeMethod, request, options)).header!;
-    if (revision >= known) return;
     const message = `the cluster was rolled back to revision ${revision}, but the watch had reached ${known}`;
-    watch.push(canceledEvent(message, new CompactedError(undefined, message)));
-    this.#remove(watch);
+    if (revision < known) watch.push(canceledEvent(message, new CompactedError(undefined, message)));
+    return revision;
   }
 
-  #endAll(error: Error): void {
-    for (const watch of this.#watches) watch.push(canceledEvent(error.message, error));
-    this.#watches.clear();
+  #fail(watches: Iterable<Watch>, error: Error): void {
+    for (const watch of [...watches]) watch.push(canceledEvent(error.message, error));
   }
 }
 
@@ -386,7 +414,7 @@ function eventFrom(response: WatchResponse): WatchEvent {
 }
 
 function failureOf({ compact_revision, cancel_reason }: WatchResponse): ClientError {
-  if (compact_revision !== 0n) return new CompactedError(compact_revision);
+  if (compact_revision !== 0n) return new CompactedError(Number(compact_revision));
   const text = cancel_reason.replace(/^rpc error: code = \w+ desc = /, "") || errors.watchCanceled.text;
   const reason = parseReason(text);
   return new ClientError(reason ? errors[reason]() : new EtcdError(GrpcCode.failedPrecondition, text));

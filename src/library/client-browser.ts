@@ -1,4 +1,5 @@
 /** Exports of "etclite/client" in browsers. The types and documentation are those of client.ts. */
+import "../client/web/async-dispose.ts";
 import {
   type ConnectOptions,
   connectOptionsOf,
@@ -16,6 +17,8 @@ export async function connect(target: ConnectOptions | string | readonly string[
   if (options.tls !== undefined) {
     throw new TypeError("options.tls is not available in a browser; expected https:// endpoints instead");
   }
+  if (options.autoSyncIntervalMs !== undefined)
+    throw new TypeError("options.autoSyncIntervalMs is not available in a browser");
   const { location } = globalThis as { location?: { origin: string; protocol: string } };
   const scheme = location?.protocol === "https:" ? "https:" : "http:";
   const urls = splitEndpoints(options.endpoints ?? location?.origin ?? "").map((endpoint) => {
@@ -23,5 +26,9 @@ export async function connect(target: ConnectOptions | string | readonly string[
     return origin + pathname.replace(/\/$/, "");
   });
   const expected = "a server that offers gRPC-web, such as etclite, and allows this page's origin (--cors)";
-  return openClient(new WebChannel(urls), options, () => expected);
+  return openClient(
+    (onChange) => new WebChannel(urls, onChange),
+    options,
+    () => expected,
+  );
 }

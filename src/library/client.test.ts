@@ -1,9 +1,7 @@
 /** "etclite/client" on a network that fails. The contract that all transports share is in test/e2e/typed-client. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { type AddressInfo, createConnection, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
@@ -11,12 +9,12 @@ import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import { Queue, QueueEntry } from "../client/concurrency/queue.ts";
 import { Session } from "../client/concurrency/session.ts";
+import { type OnMessage, proxyTo, scripted } from "../client/testing/faulty-network.ts";
 import { decode, encode } from "../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import * as wire from "../gen/tables/etcdserverpb/rpc.ts";
-import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
-import { TestServer } from "../transport/testing/test-server.ts";
+import type { GrpcCall } from "../transport/grpc.ts";
 import { waitFor } from "../transport/testing/wait-for.ts";
 import {
   CompactedError,
@@ -36,81 +34,6 @@ const run = promisify(execFile);
 const connectTo = (...endpoints: string[]) =>
   connect({ endpoints, connectTimeoutMs: timeout, timeoutMs: timeout });
 
-type OnMessage = (call: GrpcCall, message: Uint8Array) => void;
-
-/** A server that responds to `connect` and has one handler for each of `methods`, such as "KV/Put". */
-async function scripted(methods: Readonly<Record<string, OnMessage>>) {
-  const all: typeof methods = { "Cluster/MemberList": (call) => call.respond(new Uint8Array(0)), ...methods };
-  const routes = Object.entries(all).map(([name, onMessage]): [string, GrpcHandler] => [
-    `/etcdserverpb.${name}`,
-    /Watch|KeepAlive/.test(name)
-      ? {
-          kind: "stream",
-          open: (call) => ({ onMessage: (message) => onMessage(call, message), onHalfClose() {} }),
-        }
-      : { kind: "single", onRequest: onMessage },
-  ]);
-  const server = await TestServer.start({ routes: new Map(routes) });
-  return {
-    url: `http://127.0.0.1:${server.port}`,
-    [Symbol.asyncDispose]: () => server.stop().then(() => {}),
-  };
-}
-
-/** A TCP proxy. `filter` sees each chunk with its direction, and drops it by returning false. */
-async function proxyTo(url: string) {
-  const sockets = new Set<Socket>();
-  const server = createServer((client) => {
-    const upstream = createConnection(Number(new URL(proxy.target).port), "127.0.0.1");
-    for (const [from, to] of [
-      [client, upstream],
-      [upstream, client],
-    ] as const) {
-      sockets.add(from.setNoDelay());
-      from.on("data", (chunk: Buffer) => proxy.filter(chunk, from === client, to) && to.write(chunk));
-      from.on("error", () => {}).on("close", () => to.destroy());
-    }
-  }).listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const proxy = {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    target: url,
-    filter: (_chunk: Buffer, _isRequest: boolean, _to: Socket): boolean => true,
-    disconnect(): void {
-      for (const socket of sockets) socket.destroy();
-    },
-    /** Closes the connection after forwarding `count` more bytes of responses. */
-    truncateAfter(count: number): void {
-      proxy.filter = (chunk, isRequest, to) => {
-        if (isRequest) return true;
-        if (chunk.length > count) {
-          to.end(chunk.subarray(0, count));
-          proxy.filter = (_chunk, _isRequest, other) => other !== to;
-          return false;
-        }
-        count -= chunk.length;
-        return true;
-      };
-    },
-    /** Forwards the next request that contains `text`, and calls `action` instead of forwarding its response. */
-    afterRequest(text: string, action: () => void): void {
-      let isSent = false;
-      proxy.filter = (chunk, isRequest) => {
-        isSent ||= isRequest && chunk.includes(text);
-        if (isRequest || !isSent || !chunk.includes(text)) return true;
-        proxy.filter = () => true;
-        action();
-        return false;
-      };
-    },
-    [Symbol.dispose](): void {
-      proxy.disconnect();
-      server.close();
-    },
-  };
-  return proxy;
-}
-
 describe("connect", () => {
   it("returns the class of the embedded client", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
@@ -128,7 +51,7 @@ describe("connect", () => {
       [{ endpoints: "a:1", tls: { ca: "ca.crt" } }, /options.tls.ca must be PEM contents/],
       [{ endpoints: "http://a:1", tls: {} }, /an https:\/\/ endpoint was expected/],
       [{ endpoints: "a:1", token: "abc\n" }, /options.token must be printable ASCII/],
-      [{ endpoints: "a:1", token: () => "abc\n" }, /token function must be printable ASCII/],
+      [{ endpoints: "a:1", tls: { caFile: "none" } }, /options.tls.caFile must name a readable PEM file/],
       [{ endpoints: "a:1", user: { name: "a" } }, /password must be a string/],
     ] as const) {
       await assert.rejects(connect(options as never), { name: "TypeError", message });
@@ -206,7 +129,7 @@ describe("a write", () => {
     });
     using proxy = await proxyTo(server.url);
     await using client = await connectTo(proxy.url);
-    assert.equal(await client.kv.put("k", "v"), 3n);
+    assert.equal(await client.kv.put("k", "v"), 3);
     proxy[Symbol.dispose]();
     await waitFor("a connection error", () => client.raw.channel.connectError !== undefined);
     await assert.rejects(client.kv.put("k", "v", { timeoutMs: 20 }), TimeoutError);
@@ -221,7 +144,7 @@ describe("a write", () => {
       client.kv.update("k", () => "new-value"),
       OutcomeUnknownError,
     );
-    assert.equal((await client.kv.get("k"))?.version, 1n);
+    assert.equal((await client.kv.get("k"))?.version, 1);
   });
 
   it("shares one token request with concurrent calls", { timeout }, async () => {
@@ -257,7 +180,7 @@ describe("a token function", () => {
     token = () => new Promise(() => {});
     const calls = ["a", "b"].map((key) => client.kv.get(key, { timeoutMs: Number.POSITIVE_INFINITY }));
     client.close();
-    await Promise.all(calls.map((call) => assert.rejects(call, /connection is closing/)));
+    await Promise.all(calls.map((call) => assert.rejects(call, /the client is closed/)));
   });
 });
 
@@ -343,7 +266,7 @@ describe("a watch", () => {
     using proxy = await proxyTo(etcd.endpoint);
     await using client = await connectTo(proxy.url);
     for (const value of ["1", "2", "3"]) await client.kv.put("k", value);
-    const watchers = [await client.watch("k"), await client.watch("k", { startRevision: 5n })];
+    const watchers = [await client.watch("k"), await client.watch("k", { startRevision: 5 })];
     const leaders = client.election("e").observe();
     await leaders.next();
     await reset.client.election("e").campaign("new");
@@ -367,7 +290,7 @@ describe("a watch", () => {
     });
     await using client = await connectTo(server.url);
     const { value } = await (await client.watch("k"))[Symbol.asyncIterator]().next();
-    assert.equal(value?.kv.modRevision, 6n);
+    assert.equal(value?.kv.modRevision, 6);
   });
 
   it("stops receiving while it is not read", { timeout }, async () => {
@@ -387,7 +310,7 @@ describe("a watch", () => {
       },
     });
     await using client = await connectTo(server.url);
-    await client.watch("k", { startRevision: 1n });
+    await client.watch("k", { startRevision: 1 });
     // Each round trip would let an unbounded reader receive another window of 1 MiB.
     for (let count = 0; count < 30; count++) await client.kv.get("k");
     assert.ok(sent < 80, `the server sent ${sent} responses of 100 kB`);
@@ -424,7 +347,7 @@ describe("a lock", () => {
     const keys = await etcd.client.kv.list("", { prefix: true });
     assert.deepEqual(
       keys.map(({ key, version }) => [key, version]),
-      [[lock.key, 1n]],
+      [[lock.key, 1]],
     );
   });
 

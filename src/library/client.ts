@@ -12,7 +12,12 @@ import {
 } from "../client/api/connect.ts";
 import type { EtcdClient } from "../client/api/etcd-client.ts";
 import { Channel } from "../client/channel.ts";
+import { isDowngrade } from "../client/endpoint.ts";
+import { memberList } from "../client/methods/cluster.ts";
+import type { RpcClient } from "../client/rpc-client.ts";
 import { type Bytes, toBytes, toText } from "../client/text.ts";
+import { callApplication, pause } from "../client/waiting.ts";
+import { checkNodeVersion } from "../runtime/node-version.ts";
 
 export * from "../client/api/exports.ts";
 
@@ -20,7 +25,9 @@ export * from "../client/api/exports.ts";
 const pingIntervalMs = 10_000;
 /** With several endpoints, a connection that is silent for 1 s after a request and ignores a ping is closed. */
 const failoverKeepAlive = { timeMs: pingIntervalMs, timeoutMs: 5_000, probeAfterMs: 1_000 };
-const singleKeepAlive = { timeMs: pingIntervalMs, timeoutMs: 10_000 };
+/** With one endpoint, new calls move to a new connection early, but those in progress get more time. */
+const singleKeepAlive = { ...failoverKeepAlive, timeoutMs: 10_000 };
+const syncTimeoutMs = 5_000;
 
 /**
  * Connects to an etclite or etcd cluster, and resolves once one endpoint has responded.
@@ -37,21 +44,61 @@ const singleKeepAlive = { timeMs: pingIntervalMs, timeoutMs: 10_000 };
  * @throws ClientError `authFailed` or `invalidAuthToken` if the server rejects the credentials.
  */
 export async function connect(target: ConnectOptions | string | readonly string[] = {}): Promise<EtcdClient> {
+  checkNodeVersion();
   const given = connectOptionsOf(target);
-  const options = given.endpoints === undefined ? await withEnvironment(given) : given;
-  const tls = options.tls && (await tlsOf(options.tls));
-  const tlsSource = tls && (given.tls ? "options.tls" : `ETCDCTL_${tls.ca ? "CACERT" : "CERT"}`);
+  const options = given.endpoints === undefined ? withEnvironment(given) : given;
+  const { tls: source, autoSyncIntervalMs, maxRequestBytes } = options;
+  const isFromEnvironment = given.tls === undefined;
+  const isFunction = typeof source === "function";
+  // Invalid files and options are reported at once. A function may recover, so it is retried like a connection.
+  let tls = source && (isFunction ? {} : await tlsOf(source, isFromEnvironment));
+  const loadTls = async (signal: AbortSignal) => {
+    const load = async () => tlsOf(isFunction ? await source() : source!, isFromEnvironment);
+    tls = await (isFunction ? callApplication("the tls function", load, signal) : load());
+    return tls;
+  };
+  const tlsSource = tls && (isFromEnvironment ? `ETCDCTL_${tls.ca ? "CACERT" : "CERT"}` : "options.tls");
   const endpoints = splitEndpoints(options.endpoints!).map((endpoint) => normalize(endpoint, tlsSource));
-  const channel = new Channel(endpoints, {
+  const channelOptions = {
     tls,
-    keepAlive: endpoints.length > 1 ? failoverKeepAlive : singleKeepAlive,
+    loadTls: source && loadTls,
+    keepAlive: endpoints.length > 1 || autoSyncIntervalMs ? failoverKeepAlive : singleKeepAlive,
     firstRetryMs: 100,
     maxRetryMs: 2_000,
-    ...(options.maxRequestBytes !== undefined && { maxSendBytes: options.maxRequestBytes }),
-  });
+    ...(maxRequestBytes !== undefined && { maxSendBytes: maxRequestBytes }),
+  };
   const isSecure = tls !== undefined || endpoints[0]!.startsWith("https:");
   const server = `the client port of a running etcd or etclite, ${isSecure ? "with" : "without"} TLS`;
-  return openClient(channel, options, (problem) => (isSecure && expectedOfTls(problem, tls)) || server);
+  const client = await openClient(
+    (onChange) => new Channel(endpoints, { ...channelOptions, onChange }),
+    options,
+    (problem) => (isSecure && expectedOfTls(problem, tls)) || server,
+  );
+  if (autoSyncIntervalMs) void followMembers(client.raw, tlsSource, autoSyncIntervalMs);
+  return client;
+}
+
+/** Unlike clientv3, keeps the given endpoints, because the members may advertise URLs that this host cannot reach. */
+async function followMembers(
+  rpc: RpcClient,
+  tlsSource: string | undefined,
+  intervalMs: number,
+): Promise<void> {
+  const { endpoints } = rpc;
+  const given = { endpoints, tls: tlsSource === undefined ? undefined : {} };
+  for (; !rpc.closed.aborted; await pause(intervalMs, rpc.closed)) {
+    try {
+      const options = { timeoutMs: syncTimeoutMs, requireLeader: true, failsOver: true };
+      const { members } = await rpc.unary(memberList, {}, options);
+      const learned = members
+        .flatMap(({ isLearner, clientURLs }) => (isLearner ? [] : clientURLs))
+        .filter((url) => /^https?:/.test(url) && !isDowngrade(url, given))
+        .map((url) => normalize(url, undefined));
+      rpc.channel.setEndpoints([...endpoints, ...learned]);
+    } catch (error) {
+      rpc.reportRetry(error);
+    }
+  }
 }
 
 /** Names the TLS option that can fix a connection error, which has Go's text. */
@@ -82,38 +129,54 @@ function normalize(endpoint: string, tlsSource: string | undefined): string {
   return `${protocol}//${hostname}:${port || (protocol === "http:" ? 80 : 443)}`;
 }
 
-async function withEnvironment(options: ConnectOptions): Promise<ConnectOptions> {
+function withEnvironment(options: ConnectOptions): ConnectOptions {
   const variable = (name: string): string | undefined => process.env[`ETCDCTL_${name}`] || undefined;
-  const read = (name: string) => {
-    const path = variable(name);
-    return path === undefined
-      ? undefined
-      : readFile(path).catch((cause: unknown) => {
-          throw new TypeError(`ETCDCTL_${name} must name a readable PEM file, got "${path}"`, { cause });
-        });
-  };
-  const [ca, cert, key] = options.tls ? [] : await Promise.all(["CACERT", "CERT", "KEY"].map(read));
+  const [caFile, certFile, keyFile] = ["CACERT", "CERT", "KEY"].map(variable);
   const [name, ...rest] = (options.token === undefined && variable("USER")?.split(":")) || [];
   const user = name === undefined ? undefined : { name, password: variable("PASSWORD") ?? rest.join(":") };
   return {
     ...options,
     endpoints: variable("ENDPOINTS") ?? "127.0.0.1:2379",
-    tls: options.tls ?? ((ca ?? cert ?? key) && { ca, cert, key }),
+    tls: options.tls ?? ((caFile ?? certFile ?? keyFile) ? { caFile, certFile, keyFile } : undefined),
     user: options.user ?? user,
   };
 }
 
 const pemText = (pem: Bytes): string => toText(toBytes(pem));
 const pem: Rule = [
-  "PEM contents (not a file name)",
+  "PEM contents (for a path, use caFile, certFile or keyFile)",
   (value) => rule.bytes[1](value) && pemText(value as Bytes).includes("-----BEGIN "),
 ];
 
-async function tlsOf(options: TlsOptions): Promise<ConnectionOptions> {
-  checkOptions(options, { ca: pem, cert: pem, key: pem, serverName: rule.string }, "options.tls");
-  const { ca, cert, key, serverName } = options;
+const tlsRules = {
+  ca: pem,
+  cert: pem,
+  key: pem,
+  caFile: rule.string,
+  certFile: rule.string,
+  keyFile: rule.string,
+  serverName: rule.string,
+};
+const tlsVariables = { ca: "ETCDCTL_CACERT", cert: "ETCDCTL_CERT", key: "ETCDCTL_KEY" };
+
+/** Reads the files. @throws TypeError that names the invalid option or variable. */
+async function tlsOf(options: TlsOptions, isFromEnvironment: boolean): Promise<ConnectionOptions> {
+  checkOptions(options, tlsRules, "options.tls");
+  const read = async (name: keyof typeof tlsVariables): Promise<Bytes | undefined> => {
+    const path = options[`${name}File`];
+    if (path === undefined) return options[name];
+    const source = isFromEnvironment ? tlsVariables[name] : `options.tls.${name}File`;
+    if (options[name] !== undefined)
+      throw new TypeError(`expected either options.tls.${name} or ${source}, got both`);
+    const contents = await readFile(path).catch((cause: Error) => cause);
+    if (!(contents instanceof Error) && pem[1](contents)) return contents;
+    const cause = contents instanceof Error ? contents : undefined;
+    throw new TypeError(`${source} must name a readable PEM file, got "${path}"`, { cause });
+  };
+  const [ca, cert, key] = [await read("ca"), await read("cert"), await read("key")];
+  const { serverName } = options;
   if ((cert === undefined) !== (key === undefined)) {
-    throw new TypeError("expected both options.tls.cert and options.tls.key, got only one");
+    throw new TypeError("expected both a client certificate and its key, got only one");
   }
   const tls: ConnectionOptions = {
     minVersion: "TLSv1.2",

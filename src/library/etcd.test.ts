@@ -17,21 +17,21 @@ describe("the library", () => {
     await using etcd = await Etcd.start({ memory: true });
     const { kv } = etcd.client;
     const revision = await kv.put("a", "1");
-    assert.equal(revision, 2n);
+    assert.equal(revision, 2);
     await kv.put("ab", new Uint8Array([0xff]));
     const found = await kv.get("a");
-    assert.deepEqual([found?.key, found?.value, found?.modRevision], ["a", "1", 2n]);
+    assert.deepEqual([found?.key, found?.value, found?.modRevision], ["a", "1", 2]);
     assert.equal(await kv.get("b"), undefined);
     assert.deepEqual(
       (await kv.list("a", { prefix: true })).map(({ key }) => key),
       ["a", "ab"],
     );
-    assert.equal(await kv.count("", { prefix: true }), 2n);
+    assert.equal(await kv.count("", { prefix: true }), 2);
     const other = await Client.connect({ endpoints: [etcd.endpoint] });
     const { kvs } = await other.unary(range, { key: bytes("a") }, { timeoutMs: 60_000 });
     assert.deepEqual(kvs[0]?.value, bytes("1"));
     other.close();
-    assert.equal(await kv.delete("a", { prefix: true }), 2n);
+    assert.equal(await kv.delete("a", { prefix: true }), 2);
     assert.match(etcd.metrics(), /^etcd_server_has_leader 1$/m);
   });
 
@@ -40,8 +40,8 @@ describe("the library", () => {
     const { kv } = etcd.client;
     for (const key of ["a", "b", "c"]) await kv.put(key, "");
     assert.equal((await kv.list("", { end: "c" })).length, 2);
-    assert.equal(await kv.delete("", { end: "b" }), 1n);
-    assert.equal(await kv.delete("", { prefix: true }), 2n);
+    assert.equal(await kv.delete("", { end: "b" }), 1);
+    assert.equal(await kv.delete("", { prefix: true }), 2);
     await assert.rejects(kv.delete(""), /key is not provided/);
   });
 
@@ -50,7 +50,7 @@ describe("the library", () => {
     const { kv } = etcd.client;
     await kv.put("k", "old");
     await using now = await etcd.client.watch("k", { previous: true });
-    const history = await etcd.client.watch("", { prefix: true, startRevision: 2n });
+    const history = await etcd.client.watch("", { prefix: true, startRevision: 2 });
     await kv.put("k", "new");
     await kv.delete("k");
     const seen: string[] = [];
@@ -100,7 +100,7 @@ describe("the library", () => {
       reason: "emptyKey",
       message: "etcdserver: key is not provided",
     });
-    await assert.rejects(kv.get("a", { revision: 99n }), /required revision is a future revision/);
+    await assert.rejects(kv.get("a", { revision: 99 }), /required revision is a future revision/);
     await assert.rejects(kv.get("a", { signal: AbortSignal.abort() }), { name: "AbortError" });
     await assert.rejects(Etcd.start({}), /either \{ memory: true \}/);
     await assert.rejects(Etcd.start({ memory: true, nmae: "a" } as object), /did you mean "name"/);
@@ -124,7 +124,7 @@ describe("the library", () => {
     const ended = waiting();
     await Promise.all(all.map((etcd) => etcd.close()));
     await ended;
-    await assert.rejects(first!.client.kv.get("who"), /closing/);
+    await assert.rejects(first!.client.kv.get("who"), /the client is closed/);
     await assert.rejects(fetch(`${first!.endpoint}/version`));
   });
 

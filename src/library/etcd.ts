@@ -96,7 +96,7 @@ export class Etcd implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    for (const client of [this.client, ...this.#userClients]) client.close();
+    await Promise.all([this.client, ...this.#userClients].map((client) => client.close()));
     await this.#server.stop();
   }
 

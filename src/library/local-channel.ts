@@ -28,6 +28,7 @@ export function inProcessClient(server: LocalServer, user: User | undefined): Et
 
 class LocalChannel implements CallChannel {
   readonly endpoints = ["in-process"];
+  readonly isConnected = true;
   readonly connectError = undefined;
   latest: CallChannel["latest"];
   readonly #server: LocalServer;

@@ -16,12 +16,12 @@ describe("the library's lock", () => {
       order.push("second");
       return lock;
     });
-    await waiting(etcd, 2n);
+    await waiting(etcd, 2);
     const third = client.lock("l").then((lock) => {
       order.push("third");
       return lock;
     });
-    await waiting(etcd, 3n);
+    await waiting(etcd, 3);
     assert.deepEqual(order, ["first"]);
     await first.release();
     await first.lost;
@@ -37,7 +37,7 @@ describe("the library's lock", () => {
     await using held = await client.lock("l");
     const stop = new AbortController();
     const waited = client.lock("l", { signal: stop.signal });
-    await waiting(etcd, 2n);
+    await waiting(etcd, 2);
     stop.abort(new Error("enough"));
     await assert.rejects(waited, { message: "enough" });
     assert.deepEqual(
@@ -53,7 +53,7 @@ describe("the library's lock", () => {
     await using etcd = await Etcd.start({ memory: true });
     const { client } = etcd;
     const held = await client.lock("l");
-    const lease = (await client.kv.get(held.key))!.lease;
+    const lease = (await client.kv.get(held.key))!.lease!;
     await client.lease.revoke(lease);
     await held.lost;
     await (await client.lock("l")).release();
@@ -68,11 +68,11 @@ describe("the library's lock", () => {
     ]);
     await etcd.close();
     await Promise.all(held.map(({ lost }) => lost));
-    await assert.rejects(other.kv.get("l"), /closing/);
+    await assert.rejects(other.kv.get("l"), /the client is closed/);
   });
 });
 
 /** Resolves when `count` clients hold or wait for the lock. */
-async function waiting(etcd: Etcd, count: bigint): Promise<void> {
+async function waiting(etcd: Etcd, count: number): Promise<void> {
   while ((await etcd.client.kv.count("l/", { prefix: true })) < count);
 }

@@ -91,7 +91,13 @@ export const bans: readonly Ban[] = [
     where: pure,
     in: "code",
   },
-  { pattern: /\bconsole\./, reason: "product code must use the logger", where: product, in: "code" },
+  {
+    pattern: /\bconsole\./,
+    reason: "product code must use the logger",
+    // The client runs in applications, which have no such logger.
+    where: (source) => product(source) && source.path !== "src/client/api/hooks.ts",
+    in: "code",
+  },
   { pattern: /^[ \t]*export default\b/m, reason: "use named exports", where: handwritten, in: "code" },
   {
     pattern: /^[ \t]*(?:export )?(?:declare )?(?:const )?enum \w/m,

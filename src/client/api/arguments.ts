@@ -9,13 +9,23 @@ export type Rules = Readonly<Record<string, Rule>>;
 const isUint8Array = (value: unknown): value is Uint8Array =>
   ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === "Uint8Array";
 
+/** A lease ID: hexadecimal text, as in results and in etcdctl, or the bigint of a raw call. */
+export type LeaseId = string | bigint;
+
+/** Converts an ID that satisfies `rule.id`. */
+export const leaseIdOf = (id: LeaseId): bigint =>
+  typeof id === "bigint" ? id : id.startsWith("-") ? -BigInt(`0x${id.slice(1)}`) : BigInt(`0x${id}`);
+
 export const rule = {
   boolean: ["a boolean", (value) => typeof value === "boolean"],
   bytes: ["a string or Uint8Array", (value) => typeof value === "string" || isUint8Array(value)],
   function: ["a function", (value) => typeof value === "function"],
   id: [
-    "a lease ID (a bigint)",
-    (value) => (typeof value === "bigint" ? BigInt.asIntN(64, value) === value : Number.isSafeInteger(value)),
+    "a lease ID (up to 16 hexadecimal digits, or a bigint)",
+    (value) => {
+      const id = typeof value === "string" && /^-?[\da-f]{1,16}$/i.test(value) ? leaseIdOf(value) : value;
+      return typeof id === "bigint" && BigInt.asIntN(64, id) === id;
+    },
   ],
   milliseconds: ["a positive number of milliseconds", (value) => typeof value === "number" && value > 0],
   natural: [
@@ -69,9 +79,15 @@ export function bytesOf(name: string, value: Bytes, kind: Rule = rule.bytes): Ui
   return toBytes(value);
 }
 
-export function int64Of(name: string, value: bigint | number, kind: Rule = rule.natural): bigint {
+export function int64Of(name: string, value: number | LeaseId, kind: Rule = rule.natural): bigint {
   check(name, value, kind);
-  return BigInt(value);
+  return typeof value === "number" ? BigInt(value) : leaseIdOf(value);
+}
+
+/** Converts a revision for a result. Only a restore with a huge `--bump-revision` can exceed the limit. */
+export function numberOf(revision: bigint): number {
+  if (revision <= Number.MAX_SAFE_INTEGER) return Number(revision);
+  throw new RangeError(`revision ${revision} exceeds 2^53; use client.raw, which returns bigints`);
 }
 
 /** @throws TypeError if JSON cannot represent `value`. */

@@ -1,25 +1,33 @@
 /** The part of `connect` that all platforms share: validating the options and the first contact. */
 import { GrpcCode } from "../../errors/etcd-error.ts";
-import type { CallChannel } from "../call-channel.ts";
+import type { CallChannel, ChannelListener } from "../call-channel.ts";
 import { ClientError, ConnectionError } from "../client-error.ts";
 import { memberList } from "../methods/cluster.ts";
 import { checkToken, RpcClient, type User } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
 import { check, checkOptions, type Rule, type Rules, rule } from "./arguments.ts";
 import { EtcdClient } from "./etcd-client.ts";
+import { type HookOptions, Hooks } from "./hooks.ts";
+import { plainText, timeoutCause } from "./keyspace.ts";
 
-/** Certificates and keys are PEM contents, not file names. */
+/** `ca`, `cert` and `key` are PEM contents. Files are read again for each connection, so they can be renewed. */
 export interface TlsOptions {
   /** The CAs that may have signed the server's certificate. Default: the runtime's CAs. */
   readonly ca?: Bytes | undefined;
   /** The client certificate, for mTLS. Requires `key`. */
   readonly cert?: Bytes | undefined;
   readonly key?: Bytes | undefined;
+  /** The path of a file to use instead of `ca`. */
+  readonly caFile?: string | undefined;
+  /** The path of a file to use instead of `cert`. */
+  readonly certFile?: string | undefined;
+  /** The path of a file to use instead of `key`. */
+  readonly keyFile?: string | undefined;
   /** The name that the server's certificate must have. Default: the endpoint's host. */
   readonly serverName?: string | undefined;
 }
 
-export interface ConnectOptions {
+export interface ConnectOptions extends HookOptions {
   /**
    * The members' client URLs, or `host:port`, as an array or separated by commas. Default: `ETCDCTL_ENDPOINTS`,
    * or else 127.0.0.1:2379; in a browser, the page's origin.
@@ -27,10 +35,18 @@ export interface ConnectOptions {
   readonly endpoints?: string | readonly string[] | undefined;
   /** Signs in with a password. The client fetches a new token whenever the current one expires. */
   readonly user?: User | undefined;
-  /** An auth token instead of `user`, or a function that is called again whenever the server rejects one. */
+  /** An auth token instead of `user`, or a function that is called again whenever it fails or its token is rejected. */
   readonly token?: string | (() => string | Promise<string>) | undefined;
-  /** Enables TLS. `https` endpoints use TLS without it too. Not available in browsers, which handle TLS. */
-  readonly tls?: TlsOptions | undefined;
+  /**
+   * Enables TLS. A function is called for each connection. `https` endpoints use TLS without this option too. Not
+   * available in browsers, which handle TLS.
+   */
+  readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | undefined;
+  /**
+   * Reads the member list at this interval, and uses the client URLs of the voting members in addition to
+   * `endpoints`. URLs without TLS are ignored if an endpoint has TLS. Not available in browsers. Default: never.
+   */
+  readonly autoSyncIntervalMs?: number | undefined;
   /** The default time limit of a call, including retries and failover. Default: 15 s. */
   readonly timeoutMs?: number | undefined;
   /** How long `connect` keeps trying to reach an endpoint. Default: 5 s. */
@@ -50,7 +66,13 @@ const connectRules: Rules = {
   ],
   user: ["{ name, password }", object[1]],
   token: ["a string or a function", (value) => typeof value === "string" || typeof value === "function"],
-  tls: ["{ ca, cert, key, serverName }", object[1]],
+  tls: [
+    "{ caFile, certFile, keyFile } or a function",
+    (value) => object[1](value) || typeof value === "function",
+  ],
+  autoSyncIntervalMs: rule.milliseconds,
+  onStateChange: rule.function,
+  onRetry: rule.function,
   timeoutMs: rule.milliseconds,
   connectTimeoutMs: rule.milliseconds,
   maxRequestBytes: rule.positive,
@@ -91,12 +113,14 @@ export function endpointUrl(endpoint: string, defaultScheme: string): URL {
  * @param expected Describes what the channel needs, given the connection error, for the error message.
  */
 export async function openClient(
-  channel: CallChannel,
+  createChannel: (onChange: ChannelListener) => CallChannel,
   options: ConnectOptions,
   expected: (problem: string) => string,
 ): Promise<EtcdClient> {
   const { user, token, timeoutMs, connectTimeoutMs = defaultConnectTimeoutMs, signal } = options;
-  const rpc = new RpcClient(channel, { user, token });
+  const hooks = new Hooks(options);
+  const channel = createChannel(hooks.onChange);
+  const rpc = new RpcClient(channel, { user, token, onRetry: hooks.onRetry });
   const deadlineMs = Number.isFinite(connectTimeoutMs) ? performance.now() + connectTimeoutMs : undefined;
   const call = { deadlineMs, signal, failsOver: true };
   try {
@@ -108,16 +132,15 @@ export async function openClient(
       if (reason === undefined || reason === "invalidAuthToken" || reason === "contextDeadlineExceeded")
         throw error;
     });
-    return new EtcdClient(rpc, timeoutMs);
+    return hooks.attach(new EtcdClient(rpc, timeoutMs));
   } catch (error) {
-    const { connectError } = channel;
     rpc.close();
     signal?.throwIfAborted();
     if (!(error instanceof ClientError)) throw error;
     const isTimeout = error.code === GrpcCode.deadlineExceeded;
     if (!isTimeout && error.reason !== undefined) throw error;
-    const last = (error.cause as Error | undefined)?.message ?? connectError ?? "no response";
-    const problem = isTimeout ? ` within ${connectTimeoutMs} ms: ${last}` : `: ${error.text}`;
+    const last = timeoutCause(error, channel);
+    const problem = isTimeout ? ` within ${connectTimeoutMs} ms: ${last}` : `: ${plainText(error)}`;
     const endpoints = channel.endpoints.join(", ");
     throw new ConnectionError(
       `cannot connect to ${endpoints}${problem}; expected ${expected(problem)}`,

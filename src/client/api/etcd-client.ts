@@ -1,10 +1,12 @@
 /** The public client. The same class serves embedded servers, remote clusters and browsers. */
 import type { RpcClient } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
-import { Keyspace } from "./keyspace.ts";
+import { Connection, Keyspace } from "./keyspace.ts";
 import { KeyValues } from "./kv.ts";
 import { Leases } from "./leases.ts";
 import { acquire, Election, HeldLock, type LockOptions, queueOf } from "./lock.ts";
+import { type RegisterOptions, Registration } from "./registration.ts";
+import { View, type ViewOptions } from "./view.ts";
 import { Watcher, type WatchOptions } from "./watcher.ts";
 
 /** The keys under one prefix, with every operation on them. A client is the namespace with the empty prefix. */
@@ -39,6 +41,22 @@ export class Namespace {
   }
 
   /**
+   * Loads the keys that start with `prefix`, and keeps them up to date until the view is closed.
+   * @throws ClientError if the first load fails. Later failures are retried.
+   */
+  view(prefix: Bytes, options?: ViewOptions): Promise<View> {
+    return View.open(this.#space, prefix, options);
+  }
+
+  /**
+   * Writes a key that exists until it is released or this process fails, and writes it again after any outage.
+   * @throws ClientError if the first write fails. Later failures are retried.
+   */
+  register(key: Bytes, value: Bytes, options?: RegisterOptions): Promise<Registration> {
+    return Registration.open(this.#space, key, value, options);
+  }
+
+  /**
    * Acquires a cluster-wide lock. Waiters acquire it in the order of their arrival. It is not reentrant.
    * @throws LeaseLostError if the waiter's lease is lost while it waits.
    */
@@ -60,28 +78,40 @@ export class Namespace {
   }
 }
 
+/** "connected" means that at least one endpoint is reachable. Its member may still lack a leader. */
+export type ConnectionState = "connected" | "disconnected" | "closed";
+
 export class EtcdClient extends Namespace implements AsyncDisposable {
   /**
    * Calls any etcd RPC, using the descriptors from "etclite/methods": `raw.unary(cluster.memberList, {})`. These
    * calls have no default timeout.
    */
   readonly raw: RpcClient;
+  readonly #connection: Connection;
 
   /** Use `connect()`, or the `client` of an embedded server. */
   constructor(raw: RpcClient, timeoutMs?: number) {
-    super(new Keyspace(raw, timeoutMs));
+    const connection = new Connection(raw, timeoutMs);
+    super(new Keyspace(connection));
     this.raw = raw;
+    this.#connection = connection;
+  }
+
+  /** The client reconnects by itself until it is closed. */
+  get state(): ConnectionState {
+    if (this.#connection.closing.aborted) return "closed";
+    return this.raw.channel.isConnected ? "connected" : "disconnected";
   }
 
   /**
-   * Cancels all calls, ends all watches and closes the connections, so that the process can exit. Leases and
-   * locks that are still held are reported as lost, and expire after their TTL. Idempotent.
+   * Releases the held leases, locks, leaderships and registrations, ends all watches and calls, and closes the
+   * connections. Waits at most 5 s for the cluster; what it could not release expires. Idempotent, and never rejects.
    */
-  close(): void {
-    this.raw.close();
+  close(): Promise<void> {
+    return this.#connection.close();
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.close();
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }

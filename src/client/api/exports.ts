@@ -12,8 +12,9 @@ export {
 } from "../client-error.ts";
 export type { User } from "../rpc-client.ts";
 export type { Bytes } from "../text.ts";
+export type { LeaseId } from "./arguments.ts";
 export type { ConnectOptions, TlsOptions } from "./connect.ts";
-export { EtcdClient, Namespace } from "./etcd-client.ts";
+export { type ConnectionState, EtcdClient, Namespace } from "./etcd-client.ts";
 export { KeyValue } from "./key-value.ts";
 export type { CallOptions, KeyRange } from "./keyspace.ts";
 export {
@@ -26,7 +27,9 @@ export {
   type UpdateOptions,
 } from "./kv.ts";
 export { HeldLease, Leases } from "./leases.ts";
-export { Election, HeldLock, Leadership, type LockOptions } from "./lock.ts";
+export { Election, HeldLock, Leadership, type LeadOptions, type LockOptions } from "./lock.ts";
 export { type Operation, op } from "./operations.ts";
+export { type RegisterOptions, Registration } from "./registration.ts";
 export { type Comparison, compare, type Operator, Txn, type TxnResult } from "./txn.ts";
+export { View, type ViewOptions } from "./view.ts";
 export { type WatchEvent, Watcher, type WatchOptions } from "./watcher.ts";

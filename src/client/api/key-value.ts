@@ -1,38 +1,48 @@
 /** The result of a read. */
 import type { KeyValue as KeyValueFields } from "../../gen/tables/mvccpb/kv.ts";
-import { toText } from "../text.ts";
+import { leaseText, toBytes, toText } from "../text.ts";
+import { numberOf } from "./arguments.ts";
 
-/** A key and its value at some revision. */
+/** A key and its value at some revision. Its properties can be logged, copied and serialized as JSON. */
 export class KeyValue {
-  /** The key, without the prefix of the namespace that read it. */
-  readonly keyBytes: Uint8Array;
-  readonly valueBytes: Uint8Array;
+  /** The key as UTF-8 text, without the prefix of the namespace that read it. Invalid bytes become U+FFFD. */
+  readonly key: string;
+  /** The value as UTF-8 text. Invalid bytes become U+FFFD. */
+  readonly value: string;
   /** The revision at which the key was created. */
-  readonly createRevision: bigint;
+  readonly createRevision: number;
   /** The revision of the key's latest change. */
-  readonly modRevision: bigint;
+  readonly modRevision: number;
   /** 1 when the key is created, incremented by each update. */
-  readonly version: bigint;
-  /** The ID of the attached lease, or 0n for none. */
-  readonly lease: bigint;
+  readonly version: number;
+  /** The ID of the attached lease in hexadecimal, if there is one. */
+  readonly lease: string | undefined;
+  #keyBytes: Uint8Array | undefined;
+  #valueBytes: Uint8Array | undefined;
 
   constructor(fields: KeyValueFields, prefixLength = 0) {
-    this.keyBytes = prefixLength === 0 ? fields.key : fields.key.subarray(prefixLength);
-    this.valueBytes = fields.value;
-    this.createRevision = fields.create_revision;
-    this.modRevision = fields.mod_revision;
-    this.version = fields.version;
-    this.lease = fields.lease;
+    const key = fields.key.subarray(prefixLength);
+    this.key = toText(key);
+    this.value = toText(fields.value);
+    this.createRevision = numberOf(fields.create_revision);
+    this.modRevision = numberOf(fields.mod_revision);
+    this.version = Number(fields.version);
+    this.lease = fields.lease === 0n ? undefined : leaseText(fields.lease);
+    // The bytes would keep the entire response in memory, so they are kept only if the text cannot restore them.
+    if (this.key.includes("\uFFFD")) this.#keyBytes = key;
+    if (this.value.includes("\uFFFD")) this.#valueBytes = fields.value;
   }
 
-  /** The key as UTF-8 text. Invalid bytes become U+FFFD; use `keyBytes` for binary keys. */
-  get key(): string {
-    return toText(this.keyBytes);
+  /** The exact bytes of the key. A spread or a JSON copy has only the text. */
+  get keyBytes(): Uint8Array {
+    this.#keyBytes ??= toBytes(this.key);
+    return this.#keyBytes;
   }
 
-  /** The value as UTF-8 text. Invalid bytes become U+FFFD; use `valueBytes` for binary values. */
-  get value(): string {
-    return toText(this.valueBytes);
+  /** The exact bytes of the value. A spread or a JSON copy has only the text. */
+  get valueBytes(): Uint8Array {
+    this.#valueBytes ??= toBytes(this.value);
+    return this.#valueBytes;
   }
 
   /**

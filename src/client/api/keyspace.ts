@@ -1,13 +1,17 @@
-/** What all parts of the public API share: the connection, the namespace prefix and the default timeout. */
+/** What all parts of the public API share: the connection, its watch stream and a namespace's prefix. */
 import type { PlainInit } from "../../codec/message-table.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { KeyValue as KeyValueFields } from "../../gen/tables/mvccpb/kv.ts";
+import type { CallChannel } from "../call-channel.ts";
 import { ClientError, OutcomeUnknownError, TimeoutError } from "../client-error.ts";
+import { range } from "../methods/kv.ts";
 import type { Method } from "../methods/method.ts";
 import { prefixEnd } from "../prefix-end.ts";
 import type { RequestOptions, RpcClient } from "../rpc-client.ts";
 import { type Bytes, joinBytes } from "../text.ts";
+import { childController, pause } from "../waiting.ts";
+import { Watcher } from "../watcher.ts";
 import { bytesOf, type Rules, rule } from "./arguments.ts";
 import { KeyValue } from "./key-value.ts";
 
@@ -23,11 +27,20 @@ export interface CallOptions {
 
 /** Extends a key to a range. */
 export interface KeyRange {
-  /** Selects all keys that start with the key. The empty prefix selects all keys. */
+  /**
+   * Selects all keys that start with the key; the empty prefix selects all keys. This is the default of `list`,
+   * `scan`, `count` and `view`. `watch` and `delete` default to one key, and require the option if it ends in "/".
+   */
   readonly prefix?: boolean | undefined;
   /** Selects the keys from the key up to `end`, exclusive. `"\0"` means no upper bound. */
   readonly end?: Bytes | undefined;
 }
+
+/** Applies the default of the methods that return many keys. */
+export const asPrefix = <Options extends KeyRange>(options: Options): Options => ({
+  ...options,
+  prefix: options.prefix ?? options.end === undefined,
+});
 
 export const callRules: Rules = { timeoutMs: rule.milliseconds, signal: rule.signal };
 export const rangeRules: Rules = { prefix: rule.boolean, end: rule.bytes };
@@ -35,20 +48,86 @@ export const rangeRules: Rules = { prefix: rule.boolean, end: rule.bytes };
 /** Longer than the server's request timeout of 7 s, so that a write usually ends with the server's own error. */
 const defaultTimeoutMs = 15_000;
 const noBytes: Uint8Array = new Uint8Array(0);
+const slash = 0x2f;
+/** How long `close` waits for revocations. Leases that remain expire after their TTL. */
+const closeWaitMs = 5_000;
+
+/** What the namespaces of one client have in common. */
+export class Connection {
+  readonly rpc: RpcClient;
+  readonly timeoutMs: number;
+  /** The stream of all watches, views, locks and elections. */
+  readonly watcher: Watcher;
+  readonly #closing: AbortController;
+  readonly #cleanups = new Set<Promise<unknown>>();
+
+  constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs) {
+    this.rpc = rpc;
+    this.timeoutMs = timeoutMs;
+    this.watcher = new Watcher(rpc, { failsOver: true });
+    this.#closing = childController(rpc.closed);
+  }
+
+  /** Aborts when `close` is called. Calls still work until the cleanups that this starts have finished. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  /** Makes `close` wait for `cleanup`, and handles its rejection. */
+  beforeClose<T>(cleanup: Promise<T>): Promise<T> {
+    const remove = () => this.#cleanups.delete(cleanup);
+    this.#cleanups.add(cleanup);
+    cleanup.then(remove, remove);
+    return cleanup;
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    if (this.#cleanups.size > 0 && this.rpc.channel.isConnected)
+      await pause(closeWaitMs, undefined, Promise.allSettled(this.#cleanups));
+    this.rpc.close();
+  }
+}
+
+/** The error of everything that `close` interrupts. */
+export const closedError = (): ClientError =>
+  new ClientError(new EtcdError(GrpcCode.canceled, "the client is closed"), "the client is closed");
+
+/** Returns the text of an error without the wrappers of Go's gRPC, which the RPC layer keeps for `ctl`. */
+export function plainText(error: Error | string): string {
+  const text = typeof error === "string" ? error : error instanceof ClientError ? error.text : error.message;
+  return text
+    .replace(/^(?:latest balancer error: )?connection error: desc = (".*")$/, (_, quoted) =>
+      JSON.parse(quoted),
+    )
+    .replace(/^transport: (?:Error while dialing: )?/, "");
+}
+
+/** Copies an error with another message. */
+export function reworded(error: ClientError, message = plainText(error)): ClientError {
+  const { code, text, reason, cause } = error;
+  const Type = error instanceof OutcomeUnknownError ? OutcomeUnknownError : ClientError;
+  return new Type(new EtcdError(code, text, { cause, reason }), message);
+}
+
+/** Describes why a call with this error timed out. */
+export function timeoutCause({ cause }: ClientError, { connectError }: CallChannel): string {
+  return plainText((cause as Error | undefined) ?? connectError ?? "no response");
+}
 
 export class Keyspace {
+  readonly connection: Connection;
   readonly rpc: RpcClient;
   readonly prefix: Uint8Array;
-  readonly #timeoutMs: number;
 
-  constructor(rpc: RpcClient, timeoutMs = defaultTimeoutMs, prefix = noBytes) {
-    this.rpc = rpc;
-    this.#timeoutMs = timeoutMs;
+  constructor(connection: Connection, prefix = noBytes) {
+    this.connection = connection;
+    this.rpc = connection.rpc;
     this.prefix = prefix;
   }
 
   nested(prefix: Bytes): Keyspace {
-    return new Keyspace(this.rpc, this.#timeoutMs, joinBytes(this.prefix, bytesOf("prefix", prefix)));
+    return new Keyspace(this.connection, joinBytes(this.prefix, bytesOf("prefix", prefix)));
   }
 
   /** Returns the key as the server stores it. */
@@ -62,6 +141,10 @@ export class Keyspace {
   /** Returns the request fields for a key or range. The range never extends beyond the namespace. */
   range(key: Bytes, { prefix, end }: KeyRange): { key: Uint8Array; range_end: Uint8Array } {
     const last = end === undefined ? noBytes : bytesOf("end", end);
+    if (prefix === undefined && end === undefined && bytesOf("key", key).at(-1) === slash) {
+      const expected = "{ prefix: true } for the keys under it, or { prefix: false } for exactly this key";
+      throw new TypeError(`the key ends in "/", so expected ${expected}`);
+    }
     if (!prefix && last.length === 0) return { key: this.key(key), range_end: noBytes };
     if (prefix && end !== undefined)
       throw new TypeError("expected either options.prefix or options.end, got both");
@@ -81,7 +164,11 @@ export class Keyspace {
   }
 
   /** Starts the timeout of an operation, which may consist of several calls. */
-  start({ timeoutMs = this.#timeoutMs, signal }: CallOptions, requireLeader = true): RequestOptions {
+  start(
+    { timeoutMs = this.connection.timeoutMs, signal }: CallOptions,
+    requireLeader = true,
+  ): RequestOptions {
+    if (this.connection.closing.aborted) throw closedError();
     const deadlineMs = timeoutMs === Number.POSITIVE_INFINITY ? undefined : performance.now() + timeoutMs;
     return { timeoutMs: deadlineMs && timeoutMs, deadlineMs, signal, requireLeader, failsOver: true };
   }
@@ -97,20 +184,26 @@ export class Keyspace {
     });
   }
 
-  /** Converts the error of a canceled or expired call to the form that the public API documents. */
+  /** Returns the cluster's revision by a linearizable read of `key`. A member that lags would report a past one. */
+  async currentRevision(key: Uint8Array, options: RequestOptions): Promise<bigint> {
+    return (await this.call(range, { key, count_only: true }, options)).header!.revision;
+  }
+
+  /** Converts an error of the RPC layer, which has etcdctl's wording, to the form that the public API documents. */
   failure(error: unknown, { signal, timeoutMs }: RequestOptions): unknown {
-    if (!(error instanceof ClientError)) return error;
-    if (error instanceof OutcomeUnknownError) {
-      // `ctl` shares the RPC layer and prints etcdctl's text, so only this API extends the message.
-      const { code, text, reason, cause } = error;
-      const status = new EtcdError(code, text, { cause, ...(reason && { reason }) });
-      return new OutcomeUnknownError(status, `${text}; the write may have been applied`);
+    const isUnknown = error instanceof OutcomeUnknownError;
+    if (!(error instanceof ClientError) || !(isUnknown || error.constructor === ClientError)) return error;
+    const { code } = error;
+    let text = plainText(error);
+    if (code === GrpcCode.canceled && signal?.aborted) {
+      if (!isUnknown) return signal.reason;
+      text = "the call was aborted";
+    } else if (code === GrpcCode.canceled && this.rpc.closed.aborted) text = closedError().text;
+    else if (code === GrpcCode.deadlineExceeded) {
+      const problem = timeoutCause(error, this.rpc.channel);
+      text = `request to ${this.rpc.endpoints.join(", ")} timed out after ${timeoutMs} ms: ${problem}`;
+      if (!isUnknown) return new TimeoutError(text, error);
     }
-    if (error.code === GrpcCode.canceled && signal?.aborted) return signal.reason;
-    if (error.code !== GrpcCode.deadlineExceeded || error instanceof TimeoutError) return error;
-    const problem =
-      (error.cause as Error | undefined)?.message ?? this.rpc.channel.connectError ?? "no response";
-    const endpoints = this.rpc.endpoints.join(", ");
-    return new TimeoutError(`request to ${endpoints} timed out after ${timeoutMs} ms: ${problem}`, error);
+    return reworded(error, isUnknown ? `${text}; the write may have been applied` : text);
   }
 }

@@ -5,7 +5,7 @@ import { TimeoutError } from "../client-error.ts";
 import * as methods from "../methods/kv.ts";
 import { type Bytes, joinBytes } from "../text.ts";
 import { pause, remainingMs } from "../waiting.ts";
-import { check, checkOptions, int64Of, jsonOf, rule } from "./arguments.ts";
+import { check, checkOptions, int64Of, jsonOf, type LeaseId, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
 import { type CallOptions, callRules, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
 import {
@@ -37,8 +37,8 @@ export interface ScanOptions extends GetOptions, Omit<Selection, "sortBy" | "ord
 export interface DeleteOptions extends CallOptions, KeyRange {}
 
 export interface UpdateOptions extends CallOptions {
-  /** Attaches the key to this lease; 0n detaches it. By default, the key keeps its lease. */
-  readonly lease?: bigint | undefined;
+  /** Attaches the key to this lease; "0" detaches it. By default, the key keeps its lease. */
+  readonly lease?: LeaseId | undefined;
 }
 
 const putRules = { ...callRules, ...leaseRules };
@@ -73,22 +73,23 @@ export class KeyValues {
    * Sets a key and returns the revision of the write.
    * @throws OutcomeUnknownError if the write may have been applied.
    */
-  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<bigint> {
+  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<number> {
     checkOptions(options, putRules);
     const space = this.#space;
     const request = putRequest(space, key, value, options);
-    return (await space.call(methods.put, request, space.start(options))).header!.revision;
+    return numberOf((await space.call(methods.put, request, space.start(options))).header!.revision);
   }
 
   /** Like `put`, with the value serialized by `JSON.stringify`. */
-  async putJson(key: Bytes, value: unknown, options?: PutOptions): Promise<bigint> {
+  async putJson(key: Bytes, value: unknown, options?: PutOptions): Promise<number> {
     return this.put(key, jsonOf(value), options);
   }
 
   /** Returns a key with its value and revisions, or undefined if it does not exist. */
   async get(key: Bytes, options: GetOptions = {}): Promise<KeyValue | undefined> {
     checkOptions(options, getRules);
-    const { kvs } = await this.#range(rangeRequest(this.#space, key, options, options.serializable), options);
+    const request = rangeRequest(this.#space, key, { ...options, prefix: false }, options.serializable);
+    const { kvs } = await this.#range(request, options);
     return kvs[0] && this.#space.keyValue(kvs[0]);
   }
 
@@ -100,7 +101,7 @@ export class KeyValues {
     return (await this.get(key, options))?.json<T>();
   }
 
-  /** Returns the keys that `prefix` or `end` selects, in one response. Use `scan` for large ranges. */
+  /** Returns the keys that start with `key`, or those from `key` to `end`, in one response. Use `scan` for large ranges. */
   async list(key: Bytes, options: ListOptions = {}): Promise<KeyValue[]> {
     checkOptions(options, listRules);
     const { kvs } = await this.#range(rangeRequest(this.#space, key, options, options.serializable), options);
@@ -115,8 +116,8 @@ export class KeyValues {
    */
   async *scan(key: Bytes, options: ScanOptions = {}): AsyncGenerator<KeyValue, void, undefined> {
     checkOptions(options, scanRules);
-    const { end, prefix = end === undefined, pageSize = defaultPageSize, serializable, signal } = options;
-    const request = rangeRequest(this.#space, key, { ...options, prefix }, serializable);
+    const { pageSize = defaultPageSize, serializable, signal } = options;
+    const request = rangeRequest(this.#space, key, options, serializable);
     for (let left = Number(request.limit) || Number.POSITIVE_INFINITY; left > 0; left -= pageSize) {
       request.limit = BigInt(Math.min(left, pageSize));
       const { kvs, more, header } = await this.#range(request, options);
@@ -131,11 +132,11 @@ export class KeyValues {
     }
   }
 
-  /** Returns the number of keys that `prefix` or `end` selects. */
-  async count(key: Bytes, options: ListOptions = {}): Promise<bigint> {
+  /** Returns the number of keys that `list` would return without a limit. */
+  async count(key: Bytes, options: ListOptions = {}): Promise<number> {
     checkOptions(options, listRules);
     const request = rangeRequest(this.#space, key, options, options.serializable);
-    return (await this.#range({ ...request, count_only: true }, options)).count;
+    return Number((await this.#range({ ...request, count_only: true }, options)).count);
   }
 
   #range(request: PlainInit<wire.RangeRequest>, options: GetOptions): Promise<wire.RangeResponse> {
@@ -146,10 +147,15 @@ export class KeyValues {
    * Deletes a key, or the keys that `prefix` or `end` selects. Returns the number of keys deleted.
    * @throws OutcomeUnknownError if the deletion may have been applied.
    */
-  async delete(key: Bytes, options: DeleteOptions = {}): Promise<bigint> {
+  async delete(key: Bytes, options: DeleteOptions = {}): Promise<number> {
     checkOptions(options, deleteRules);
     const space = this.#space;
-    return (await space.call(methods.deleteRange, space.range(key, options), space.start(options))).deleted;
+    const { deleted } = await space.call(
+      methods.deleteRange,
+      space.range(key, options),
+      space.start(options),
+    );
+    return Number(deleted);
   }
 
   /**
@@ -219,7 +225,7 @@ export class KeyValues {
   }
 
   /** Discards the history before `revision`, for all keys in the cluster. */
-  async compact(revision: bigint, options: CallOptions = {}): Promise<void> {
+  async compact(revision: number, options: CallOptions = {}): Promise<void> {
     checkOptions(options, callRules);
     const request = { revision: int64Of("revision", revision) };
     await this.#space.call(methods.compact, request, this.#space.start(options));

@@ -1,13 +1,14 @@
 /** The lease API. Keys attached to a lease are deleted when it expires or is revoked. */
 import { hasReason } from "../../errors/etcd-error.ts";
-import { LeaseLostError } from "../client-error.ts";
+import { LeaseLostError, TimeoutError } from "../client-error.ts";
 import { Session } from "../concurrency/session.ts";
 import { keepAliveOnce } from "../lease-keep-alive.ts";
 import * as methods from "../methods/lease.ts";
 import { withRepeatable } from "../methods/method.ts";
-import { pause } from "../waiting.ts";
-import { check, checkOptions, int64Of, rule } from "./arguments.ts";
-import { type CallOptions, callRules, type Keyspace } from "./keyspace.ts";
+import { leaseText } from "../text.ts";
+import { childController, pause } from "../waiting.ts";
+import { check, checkOptions, int64Of, type LeaseId, rule } from "./arguments.ts";
+import { type CallOptions, callRules, closedError, type Keyspace } from "./keyspace.ts";
 
 const grantOnce = withRepeatable(methods.leaseGrant, false);
 const revokeOnce = withRepeatable(methods.leaseRevoke, false);
@@ -26,25 +27,25 @@ export class Leases {
   async hold(ttlSeconds: number, options: CallOptions = {}): Promise<HeldLease> {
     check("ttlSeconds", ttlSeconds, rule.positive);
     checkOptions(options, callRules);
-    return new HeldLease(this.#space, await openSession(this.#space, ttlSeconds, options));
+    return new HeldLease(await openSession(this.#space, ttlSeconds, options));
   }
 
   /** Grants a lease and returns its ID. The lease is not renewed; see `hold`. */
-  async grant(ttlSeconds: number, options: CallOptions = {}): Promise<bigint> {
+  async grant(ttlSeconds: number, options: CallOptions = {}): Promise<string> {
     const request = { TTL: int64Of("ttlSeconds", ttlSeconds, rule.positive) };
-    return (await this.#space.call(grantOnce, request, this.#start(options))).ID;
+    return leaseText((await this.#space.call(grantOnce, request, this.#start(options))).ID);
   }
 
   /**
    * Revokes a lease and deletes its keys.
    * @throws ClientError `leaseNotFound` if the lease does not exist.
    */
-  async revoke(id: bigint, options: CallOptions = {}): Promise<void> {
+  async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
     await this.#space.call(revokeOnce, { ID: int64Of("id", id, rule.id) }, this.#start(options));
   }
 
   /** Renews a lease once and returns its TTL in seconds, or 0 if it no longer exists. */
-  async keepAliveOnce(id: bigint, options: CallOptions = {}): Promise<number> {
+  async keepAliveOnce(id: LeaseId, options: CallOptions = {}): Promise<number> {
     const call = this.#start(options);
     try {
       return Number((await keepAliveOnce(this.#space.rpc, int64Of("id", id, rule.id), call)).TTL);
@@ -55,7 +56,7 @@ export class Leases {
   }
 
   /** Returns the remaining TTL in seconds, or a negative number if the lease does not exist. */
-  async timeToLive(id: bigint, options: CallOptions = {}): Promise<number> {
+  async timeToLive(id: LeaseId, options: CallOptions = {}): Promise<number> {
     const request = { ID: int64Of("id", id, rule.id) };
     return Number((await this.#space.call(methods.leaseTimeToLive, request, this.#start(options))).TTL);
   }
@@ -66,28 +67,62 @@ export class Leases {
   }
 }
 
-export function openSession(space: Keyspace, ttlSeconds: number, options: CallOptions): Promise<Session> {
+/** A session that the client's `close` releases. */
+export interface OwnedSession {
+  readonly session: Session;
+  /** Stops the renewals and revokes the lease. Idempotent. See `HeldLease.release`. */
+  release(): Promise<void>;
+}
+
+export async function openSession(
+  space: Keyspace,
+  ttlSeconds: number,
+  options: CallOptions,
+): Promise<OwnedSession> {
   const call = space.start(options);
-  return Session.open(space.rpc, ttlSeconds, call).catch((error: unknown) => {
+  const session = await Session.open(space.rpc, ttlSeconds, call).catch((error: unknown) => {
     throw space.failure(error, call);
   });
+  const { closing } = space.connection;
+  let released: Promise<void> | undefined;
+  const release = () => (released ??= space.connection.beforeClose(revoke(space, session)));
+  childController(closing, session.signal).signal.addEventListener(
+    "abort",
+    () => closing.aborted && release(),
+  );
+  if (!closing.aborted) return { session, release };
+  session.orphan();
+  throw closedError();
+}
+
+async function revoke(space: Keyspace, session: Session): Promise<void> {
+  const wasLost = session.signal.reason instanceof LeaseLostError;
+  session.orphan();
+  // A cluster that returns from an outage restarts every TTL, so this continues for as long as the outage does.
+  // Repeating it is harmless, because the lease ID is never granted again.
+  const options = { requireLeader: true, failsOver: true };
+  const revoked = space.call(methods.leaseRevoke, { ID: session.lease }, options).catch((error: unknown) => {
+    if (!hasReason(error, "leaseNotFound") && !space.rpc.closed.aborted) throw error;
+  });
+  const { timeoutMs } = space.connection;
+  await pause(wasLost ? cleanupWaitMs : timeoutMs, undefined, space.connection.beforeClose(revoked));
+  if (wasLost) return;
+  const problem = `lease ${leaseText(session.lease)} was not revoked within ${timeoutMs} ms; still trying`;
+  await Promise.race([revoked, Promise.reject(new TimeoutError(problem))]);
 }
 
 /** A lease that the client renews every third of its TTL. */
 export class HeldLease implements AsyncDisposable {
-  readonly #space: Keyspace;
+  /** The lease ID in hexadecimal, for the `lease` option of a put. */
+  readonly id: string;
+  readonly #owned: OwnedSession;
   readonly #session: Session;
-  #released: Promise<void> | undefined;
 
   /** Use `client.lease.hold()`. */
-  constructor(space: Keyspace, session: Session) {
-    this.#space = space;
-    this.#session = session;
-  }
-
-  /** The lease ID, for the `lease` option of a put. */
-  get id(): bigint {
-    return this.#session.lease;
+  constructor(owned: OwnedSession) {
+    this.#owned = owned;
+    this.#session = owned.session;
+    this.id = leaseText(owned.session.lease);
   }
 
   /** The TTL that the server granted. It raises a TTL below its minimum, which is 2 s by default. */
@@ -97,7 +132,8 @@ export class HeldLease implements AsyncDisposable {
 
   /**
    * Aborts when the lease is no longer held. After a loss, the reason is a `LeaseLostError`. If renewals get no
-   * response, this happens before the server can expire the lease. After `release`, it is an `AbortError`.
+   * response, this happens before the server can expire the lease. After `release` or the client's
+   * `close`, it is an `AbortError`.
    */
   get signal(): AbortSignal {
     return this.#session.signal;
@@ -110,25 +146,13 @@ export class HeldLease implements AsyncDisposable {
 
   /**
    * Stops renewing the lease and revokes it, which deletes its keys. Idempotent, and never fails after a loss.
-   * @throws ClientError if the cluster is unreachable. The lease then expires after its TTL.
+   * @throws TimeoutError if the cluster is unreachable. The client keeps trying until it is closed.
    */
   release(): Promise<void> {
-    this.#released ??= this.#revoke();
-    return this.#released;
+    return this.#owned.release();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.release();
-  }
-
-  async #revoke(): Promise<void> {
-    const wasLost = this.signal.reason instanceof LeaseLostError;
-    this.#session.orphan();
-    // Repeating a revocation is harmless, because this lease ID is never granted again.
-    const revoked = this.#space.call(methods.leaseRevoke, { ID: this.id }, this.#space.start({}));
-    if (wasLost) return pause(cleanupWaitMs, undefined, revoked);
-    await revoked.catch((error: unknown) => {
-      if (!hasReason(error, "leaseNotFound")) throw error;
-    });
   }
 }

@@ -4,17 +4,16 @@
  * flight fail, so an attempt that fails or is aborted leaves nothing behind.
  */
 import { hasReason } from "../../errors/etcd-error.ts";
-import { LeaseLostError, TimeoutError } from "../client-error.ts";
+import { ClientError, LeaseLostError, rejectionCodes, TimeoutError } from "../client-error.ts";
 import { Queue, QueueEntry } from "../concurrency/queue.ts";
-import type { Session } from "../concurrency/session.ts";
 import { createdAt } from "../concurrency/waiter-keys.ts";
 import type { RequestOptions } from "../rpc-client.ts";
 import { type Bytes, toText } from "../text.ts";
-import { childController, pause, timerMsMax } from "../waiting.ts";
-import { bytesOf, checkOptions, rule } from "./arguments.ts";
+import { childController, pause, repeat, timerMsMax } from "../waiting.ts";
+import { bytesOf, check, checkOptions, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
-import { type CallOptions, callRules, type Keyspace } from "./keyspace.ts";
-import { cleanupWaitMs, HeldLease, openSession } from "./leases.ts";
+import { type CallOptions, callRules, closedError, type Keyspace } from "./keyspace.ts";
+import { cleanupWaitMs, HeldLease, type OwnedSession, openSession } from "./leases.ts";
 import type { Comparison } from "./txn.ts";
 
 export interface LockOptions {
@@ -26,6 +25,14 @@ export interface LockOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface LeadOptions {
+  /** Time in seconds after which another candidate takes over from a leader that has failed. Default: 10. */
+  readonly ttlSeconds?: number | undefined;
+  /** Ends the campaign or the term. `lead` then resolves. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+const leadRules = { signal: rule.signal, ttlSeconds: rule.positive };
 const lockRules = { ...callRules, ttlSeconds: rule.positive };
 const defaultTtlSeconds = 60;
 
@@ -37,12 +44,11 @@ const until = (signal: AbortSignal | undefined): RequestOptions => ({
 });
 
 export const queueOf = (space: Keyspace, name: Bytes): Queue =>
-  new Queue(space.rpc, space.key(name, "name"), { includesNested: false });
+  new Queue(space.rpc, space.key(name, "name"), { includesNested: false, watcher: space.connection.watcher });
 
 /** A key that is the first in its queue. */
-export interface Acquired {
+export interface Acquired extends OwnedSession {
   readonly space: Keyspace;
-  readonly session: Session;
   readonly entry: QueueEntry;
 }
 
@@ -62,31 +68,33 @@ export async function acquire(
       new TimeoutError(`${toText(queue.prefix).slice(0, -1)} was not acquired within ${timeoutMs} ms`),
     );
   const timer = timeoutMs <= timerMsMax ? setTimeout(onTimeout, timeoutMs) : undefined;
-  let session: Session | undefined;
+  let owned: OwnedSession | undefined;
   let acquired: Acquired | undefined;
   try {
     // Without a limit on the wait, the client's timeout still reports an unreachable cluster.
-    session = await openSession(space, ttlSeconds, {
+    owned = await openSession(space, ttlSeconds, {
       signal: wait.signal,
       timeoutMs: timer && Number.POSITIVE_INFINITY,
     });
+    const { session } = owned;
     const { signal: lost } = session;
     lost.addEventListener("abort", () => wait.abort(lost.reason));
     const entry = new QueueEntry(queue, session);
     if (!(await entry.acquire(valueBytes, until(wait.signal), { waits }))) return undefined;
     session.signal.throwIfAborted();
     wait.signal.throwIfAborted();
-    acquired = { space, session, entry };
+    acquired = { ...owned, space, entry };
     return acquired;
   } catch (error) {
+    if (space.connection.closing.aborted) throw closedError();
     wait.signal.throwIfAborted();
     throw hasReason(error, "leaseNotFound")
       ? new LeaseLostError("the lease expired or was revoked", error)
-      : error;
+      : space.failure(error, {});
   } finally {
     clearTimeout(timer);
     wait.abort();
-    if (session && !acquired) await pause(cleanupWaitMs, undefined, new HeldLease(space, session).release());
+    if (owned && !acquired) await pause(cleanupWaitMs, undefined, owned.release());
   }
 }
 
@@ -98,15 +106,16 @@ export class HeldLock extends HeldLease {
    * The fencing revision: every later holder has a greater one. Send it with requests to other systems, which
    * must reject a revision below the greatest that they have seen.
    */
-  readonly revision: bigint;
+  readonly revision: number;
   /** A transaction condition that holds only while the lock does. It fences writes to etcd itself. */
   readonly guard: Comparison;
 
   /** Use `client.lock()`. */
-  constructor({ space, session, entry }: Acquired, revision = entry.revision) {
-    super(space, session);
+  constructor(acquired: Acquired, revision = acquired.entry.revision) {
+    super(acquired);
+    const { space, session, entry } = acquired;
     this.key = toText(entry.key.subarray(space.prefix.length));
-    this.revision = revision;
+    this.revision = numberOf(revision);
     this.guard = { condition: () => createdAt(entry.key, entry.createRevision) };
     const lose = (problem: string, cause?: unknown): void => {
       if (!session.signal.aborted)
@@ -167,6 +176,49 @@ export class Election {
     return new Leadership((await acquire(this.#space, this.#queue, { value, waits: true }, options))!);
   }
 
+  /**
+   * Campaigns until `signal` aborts or the client is closed, and calls `work` for each term as the leader. A term
+   * lasts until `term.signal` aborts, even if `work` returns earlier. The next campaign starts once `work` has
+   * returned, so terms never overlap. If `work` throws, the error goes to `onRetry` and the candidate resigns.
+   * @throws ClientError if the server rejects the first campaign, for example with `permissionDenied`.
+   */
+  async lead(value: Bytes, work: (term: Leadership) => unknown, options: LeadOptions = {}): Promise<void> {
+    checkOptions(options, leadRules);
+    check("work", work, rule.function);
+    bytesOf("value", value);
+    const { rpc, connection } = this.#space;
+    const { ttlSeconds = 10 } = options;
+    const stop = childController(options.signal, connection.closing);
+    let isFirst = true;
+    let rejection: ClientError | undefined;
+    const step = async (): Promise<void> => {
+      const term = await this.campaign(value, { ttlSeconds, signal: stop.signal });
+      isFirst = false;
+      const resign = () => pause(cleanupWaitMs, undefined, term.resign());
+      stop.signal.addEventListener("abort", resign);
+      try {
+        if (!stop.signal.aborted) await Promise.all([work(term), term.lost]);
+        if (term.signal.reason instanceof LeaseLostError) throw term.signal.reason;
+      } catch (error) {
+        // Work that is interrupted by the signal usually throws an AbortError, which hides the reason.
+        throw term.signal.aborted && (error as Error | undefined)?.name === "AbortError"
+          ? term.signal.reason
+          : error;
+      } finally {
+        stop.signal.removeEventListener("abort", resign);
+        await resign();
+      }
+    };
+    await repeat(step, stop.signal, (error) => {
+      if (isFirst && error instanceof ClientError && rejectionCodes.includes(error.code)) {
+        rejection = error;
+        stop.abort();
+      } else rpc.reportRetry(error);
+      isFirst = false;
+    });
+    if (rejection) throw rejection;
+  }
+
   /** Returns the leader's key and value, or undefined if there is no leader. */
   async leader(options: CallOptions = {}): Promise<KeyValue | undefined> {
     checkOptions(options, callRules);
@@ -186,12 +238,13 @@ export class Election {
     options: Pick<CallOptions, "signal"> = {},
   ): AsyncGenerator<KeyValue | undefined, void, undefined> {
     checkOptions(options, { signal: rule.signal });
+    const { closing } = this.#space.connection;
     try {
       for await (const { kvs } of this.#queue.observe(until(options.signal))) {
         yield kvs[0] && this.#space.keyValue(kvs[0]);
       }
     } catch (error) {
-      if (!this.#space.rpc.closed.aborted) throw this.#space.failure(error, options);
+      if (!closing.aborted) throw this.#space.failure(error, options);
     }
   }
 }

@@ -2,23 +2,32 @@
 import type { PlainInit } from "../../codec/message-table.ts";
 import type * as wire from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Bytes } from "../text.ts";
-import { bytesOf, checkOptions, jsonOf, oneOf, type Rules, rule } from "./arguments.ts";
+import {
+  bytesOf,
+  checkOptions,
+  jsonOf,
+  type LeaseId,
+  leaseIdOf,
+  oneOf,
+  type Rules,
+  rule,
+} from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
-import { type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
+import { asPrefix, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
 
 export interface LeaseOption {
   /** Attaches the key to this lease, so that it is deleted with it. A put without a lease detaches the key. */
-  readonly lease?: bigint | undefined;
+  readonly lease?: LeaseId | undefined;
 }
 
 export interface RevisionOption {
   /** Reads at this past revision instead of the latest one. */
-  readonly revision?: bigint | undefined;
+  readonly revision?: number | undefined;
 }
 
 export interface Selection extends RevisionOption, KeyRange {
   /** Maximum number of keys to return. Default: no limit. */
-  readonly limit?: number | bigint | undefined;
+  readonly limit?: number | undefined;
   /** Returns empty values. */
   readonly keysOnly?: boolean | undefined;
   /** Default: "key". */
@@ -43,7 +52,7 @@ export const selectionRules: Rules = {
 
 export function rangeRequest(space: Keyspace, from: Bytes, options: Selection, serializable = false) {
   const { revision = 0n, limit = 0n, keysOnly, sortBy = "key", order } = options;
-  const { key, range_end } = space.range(from, options);
+  const { key, range_end } = space.range(from, asPrefix(options));
   return {
     key,
     range_end,
@@ -59,7 +68,7 @@ export function rangeRequest(space: Keyspace, from: Bytes, options: Selection, s
 const valueRule = ["a string or Uint8Array (use putJson for other values)", rule.bytes[1]] as const;
 
 export function putRequest(space: Keyspace, key: Bytes, value: Bytes, { lease = 0n }: LeaseOption) {
-  return { key: space.key(key), value: bytesOf("value", value, valueRule), lease: BigInt(lease) };
+  return { key: space.key(key), value: bytesOf("value", value, valueRule), lease: leaseIdOf(lease) };
 }
 
 /** One step of a transaction, with a result of type `Result`. Create it with `op`. */
@@ -67,14 +76,14 @@ export interface Operation<Result> {
   /** For use by `Txn`. */
   readonly request: (space: Keyspace) => PlainInit<wire.RequestOp>;
   /** For use by `Txn`. */
-  readonly result: (space: Keyspace, response: wire.ResponseOp, revision: bigint) => Result;
+  readonly result: (space: Keyspace, response: wire.ResponseOp, revision: number) => Result;
 }
 
 /** The operations of a transaction. Each has the arguments and the result of the `kv` method with its name. */
 export const op = {
   get(key: Bytes, options: RevisionOption = {}): Operation<KeyValue | undefined> {
     checkOptions(options, revisionRules);
-    const { request, result } = op.list(key, options);
+    const { request, result } = op.list(key, { ...options, prefix: false });
     return { request, result: (...response) => result(...response)[0] };
   },
 
@@ -86,15 +95,15 @@ export const op = {
     };
   },
 
-  count(key: Bytes, options: KeyRange & RevisionOption = {}): Operation<bigint> {
+  count(key: Bytes, options: KeyRange & RevisionOption = {}): Operation<number> {
     checkOptions(options, { ...rangeRules, ...revisionRules });
     return {
       request: (space) => ({ request_range: { ...rangeRequest(space, key, options), count_only: true } }),
-      result: (_, { response_range }) => response_range!.count,
+      result: (_, { response_range }) => Number(response_range!.count),
     };
   },
 
-  put(key: Bytes, value: Bytes, options: LeaseOption = {}): Operation<bigint> {
+  put(key: Bytes, value: Bytes, options: LeaseOption = {}): Operation<number> {
     checkOptions(options, leaseRules);
     return {
       request: (space) => ({ request_put: putRequest(space, key, value, options) }),
@@ -102,15 +111,15 @@ export const op = {
     };
   },
 
-  putJson(key: Bytes, value: unknown, options: LeaseOption = {}): Operation<bigint> {
+  putJson(key: Bytes, value: unknown, options: LeaseOption = {}): Operation<number> {
     return op.put(key, jsonOf(value), options);
   },
 
-  delete(key: Bytes, options: KeyRange = {}): Operation<bigint> {
+  delete(key: Bytes, options: KeyRange = {}): Operation<number> {
     checkOptions(options, rangeRules);
     return {
       request: (space) => ({ request_delete_range: space.range(key, options) }),
-      result: (_, { response_delete_range }) => response_delete_range!.deleted,
+      result: (_, { response_delete_range }) => Number(response_delete_range!.deleted),
     };
   },
 };

@@ -4,7 +4,17 @@ import type * as wire from "../../gen/tables/etcdserverpb/rpc.ts";
 import { txn } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";
 import type { Bytes } from "../text.ts";
-import { bytesOf, check, checkOptions, int64Of, oneOf, type Rule, rule } from "./arguments.ts";
+import {
+  bytesOf,
+  check,
+  checkOptions,
+  int64Of,
+  type LeaseId,
+  numberOf,
+  oneOf,
+  type Rule,
+  rule,
+} from "./arguments.ts";
 import { type CallOptions, callRules, type Keyspace } from "./keyspace.ts";
 import type { Operation } from "./operations.ts";
 
@@ -31,21 +41,21 @@ function comparison(
   return { condition: (space) => ({ ...fields, key: space.key(key) }) };
 }
 
-/** The conditions of a transaction. The version, revisions and lease of a missing key are 0n. */
+/** The conditions of a transaction. The version and revisions of a missing key are 0, and its lease is undefined. */
 export const compare = {
   exists: (key: Bytes): Comparison => comparison("version", key, ">", 0n),
   missing: (key: Bytes): Comparison => comparison("version", key, "=", 0n),
   /** Compares bytewise. If the key is missing, the comparison fails for every operator, including "!=". */
   value: (key: Bytes, operator: Operator, value: Bytes): Comparison =>
     comparison("value", key, operator, bytesOf("value", value)),
-  version: (key: Bytes, operator: Operator, version: bigint | number): Comparison =>
+  version: (key: Bytes, operator: Operator, version: number): Comparison =>
     comparison("version", key, operator, int64Of("version", version)),
-  createRevision: (key: Bytes, operator: Operator, revision: bigint): Comparison =>
+  createRevision: (key: Bytes, operator: Operator, revision: number): Comparison =>
     comparison("create_revision", key, operator, int64Of("revision", revision)),
-  modRevision: (key: Bytes, operator: Operator, revision: bigint): Comparison =>
+  modRevision: (key: Bytes, operator: Operator, revision: number): Comparison =>
     comparison("mod_revision", key, operator, int64Of("revision", revision)),
-  lease: (key: Bytes, operator: Operator, id: bigint): Comparison =>
-    comparison("lease", key, operator, int64Of("id", id, rule.id)),
+  lease: (key: Bytes, operator: Operator, id: LeaseId | undefined): Comparison =>
+    comparison("lease", key, operator, int64Of("id", id ?? 0n, rule.id)),
 };
 
 type Operations = readonly Operation<unknown>[];
@@ -55,8 +65,8 @@ type ResultsOf<List extends Operations> = {
 
 /** `results` has one element for each operation of the branch that ran. Test `succeeded` to narrow its type. */
 export type TxnResult<Then, Else> =
-  | { readonly succeeded: true; readonly revision: bigint; readonly results: Then }
-  | { readonly succeeded: false; readonly revision: bigint; readonly results: Else };
+  | { readonly succeeded: true; readonly revision: number; readonly results: Then }
+  | { readonly succeeded: false; readonly revision: number; readonly results: Else };
 
 const comparisonRule: Rule = [
   "a comparison such as compare.exists(key)",
@@ -129,7 +139,7 @@ export class Txn<Then extends unknown[] = [], Else extends unknown[] = []> {
     const request = { compare: this.#conditions.map(({ condition }) => condition(space)), success, failure };
     const method = [...success, ...failure].every(({ request_range }) => request_range) ? readOnlyTxn : txn;
     const { succeeded, header, responses } = await space.call(method, request, space.start(options));
-    const { revision } = header!;
+    const revision = numberOf(header!.revision);
     const operations = succeeded ? this.#success : this.#failure;
     const results = operations.map(({ result }, at) => result(space, responses[at]!, revision));
     return { succeeded, revision, results } as TxnResult<Then, Else>;

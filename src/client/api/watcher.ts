@@ -1,17 +1,17 @@
-/** The watch API. Each watch has a stream of its own, so a slow consumer delays no other watch. */
+/** The watch API. */
 import { errors } from "../../errors/table.ts";
-import { ClientError, ConnectionClosingError } from "../client-error.ts";
-import { range } from "../methods/kv.ts";
+import { ClientError } from "../client-error.ts";
+import type { RequestOptions } from "../rpc-client.ts";
 import type { Bytes } from "../text.ts";
 import { childController, pause, remainingMs } from "../waiting.ts";
-import { type Watch, Watcher as WatchStream } from "../watcher.ts";
-import { checkOptions, rule } from "./arguments.ts";
+import type { Watch } from "../watcher.ts";
+import { checkOptions, numberOf, rule } from "./arguments.ts";
 import type { KeyValue } from "./key-value.ts";
-import { callRules, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
+import { callRules, closedError, type KeyRange, type Keyspace, rangeRules } from "./keyspace.ts";
 
 export interface WatchOptions extends KeyRange {
   /** The first revision to report, which may be in the past. By default, only future changes are reported. */
-  readonly startRevision?: bigint | undefined;
+  readonly startRevision?: number | undefined;
   /** Includes the previous key-value pair in each event. */
   readonly previous?: boolean | undefined;
   /** The time limit for creating the watch. Default: the client's, 15 s. */
@@ -30,8 +30,20 @@ export interface WatchEvent {
 
 const watchRules = { ...callRules, ...rangeRules, startRevision: rule.natural, previous: rule.boolean };
 /** The DELETE value of `mvccpb.Event.type`. */
-const deleted = 1;
-const progressIntervalMs = 30_000;
+export const deleted = 1;
+
+/**
+ * Waits until the server has created `watch`.
+ * @throws ClientError if the server rejects it, or `call` ends first. The watch is then canceled.
+ */
+export async function untilCreated(space: Keyspace, watch: Watch, call: RequestOptions): Promise<void> {
+  await pause(remainingMs(call.deadlineMs), call.signal, watch.created);
+  if (watch.createdRevision !== undefined) return;
+  watch.cancel();
+  if (space.connection.closing.aborted) throw closedError();
+  const interruption = call.signal?.aborted ? errors.contextCanceled() : errors.contextDeadlineExceeded();
+  throw space.failure((await watch.next())?.failure ?? new ClientError(interruption), call);
+}
 
 /**
  * An async iterable of changes, in revision order. After a disconnect, the watch resumes on any member that
@@ -40,7 +52,7 @@ const progressIntervalMs = 30_000;
  */
 export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   /** The watch reports every change after this revision. Read at it to get the matching initial state. */
-  readonly revision: bigint;
+  readonly revision: number;
   readonly #space: Keyspace;
   readonly #signal: AbortSignal | undefined;
   readonly #closed: AbortController;
@@ -53,11 +65,12 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     revision: bigint,
     options: WatchOptions,
   ) {
-    this.revision = revision;
+    this.revision = numberOf(revision);
     this.#space = space;
     this.#signal = options.signal;
-    this.#closed = childController(options.signal, space.rpc.closed);
-    this.#watch = new WatchStream(space.rpc, { signal: this.#closed.signal, progressIntervalMs }).watch({
+    this.#closed = childController(options.signal, space.connection.closing);
+    this.#watch = space.connection.watcher.watch({
+      signal: this.#closed.signal,
       key: keys.key,
       rangeEnd: keys.range_end,
       startRevision: revision + 1n,
@@ -73,23 +86,15 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     checkOptions(options, watchRules);
     const keys = space.range(key, options);
     const call = space.start(options);
-    // A member that lags would start "now" in the past, so a linearizable read determines the revision.
     const revision = options.startRevision
       ? BigInt(options.startRevision) - 1n
-      : (await space.call(range, { key: keys.key, count_only: true }, call)).header!.revision;
+      : await space.currentRevision(keys.key, call);
     const watcher = new Watcher(space, keys, revision, options);
-    const watch = watcher.#watch;
-    await pause(remainingMs(call.deadlineMs), undefined, watch.created);
-    if (watch.isCreated) return watcher;
-    watcher.close();
-    const { failure } = (await watch.next()) ?? {};
-    const isClosed = space.rpc.closed.aborted;
-    const interruption = options.signal?.aborted
-      ? errors.contextCanceled()
-      : errors.contextDeadlineExceeded();
-    throw (
-      failure ?? space.failure(new ClientError(isClosed ? new ConnectionClosingError() : interruption), call)
-    );
+    await untilCreated(space, watcher.#watch, call).catch((error: unknown) => {
+      watcher.close();
+      throw error;
+    });
+    return watcher;
   }
 
   /** Ends the watch. A loop over it exits without an error. Idempotent. */
@@ -115,7 +120,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.#hasLoop = true;
     try {
       for await (const { events, failure } of this.#watch) {
-        if (failure !== undefined && !closed.aborted) throw failure;
+        if (failure !== undefined && !closed.aborted) throw space.failure(failure, {});
         for (const { type, kv, prev_kv } of events) {
           if (closed.aborted) break;
           const previous = prev_kv && space.keyValue(prev_kv);

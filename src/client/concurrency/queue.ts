@@ -11,6 +11,7 @@ import { range, txn } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";
 import { prefixEnd } from "../prefix-end.ts";
 import { type RequestOptions, type RpcClient, throwIfContextDone } from "../rpc-client.ts";
+import { toText } from "../text.ts";
 import { Watcher, type WatchRange } from "../watcher.ts";
 import type { Session } from "./session.ts";
 import { before, createdAt, keyOf, oldest, prefixOf } from "./waiter-keys.ts";
@@ -21,13 +22,21 @@ const idempotentTxn = withRepeatable(txn, true);
 const deleted = 1;
 const slash = 0x2f;
 
+interface QueueOptions {
+  /** Counts the keys of "a/b" as keys of "a" too, as clientv3 and etcdctl do. */
+  readonly includesNested: boolean;
+  /** The stream to share. By default, the queue has its own, which does not require a leader. */
+  readonly watcher?: Watcher;
+}
+
 export class Queue {
   readonly client: RpcClient;
   readonly prefix: Uint8Array;
+  readonly watcher: Watcher;
   readonly #includesNested: boolean;
 
-  /** With `includesNested`, the keys of "a/b" also count as keys of "a", as they do in clientv3 and etcdctl. */
-  constructor(client: RpcClient, name: Uint8Array, { includesNested }: { readonly includesNested: boolean }) {
+  constructor(client: RpcClient, name: Uint8Array, { includesNested, watcher }: QueueOptions) {
+    this.watcher = watcher ?? new Watcher(client, { requireLeader: false });
     this.client = client;
     this.prefix = prefixOf(name);
     this.#includesNested = includesNested;
@@ -57,7 +66,8 @@ export class Queue {
       if (modRevision !== reported) yield head;
       reported = modRevision;
       const keys = first ? { key: first.key } : { key: this.prefix, rangeEnd: prefixEnd(this.prefix) };
-      const event = await this.nextEvent(keys, head.header!.revision, options, ({ kv }) => this.has(kv!));
+      const isMember = ({ kv }: Event): boolean => this.has(kv!);
+      const event = await nextEvent(this.watcher, keys, head.header!.revision, options, isMember);
       if (event === undefined || event.type === deleted) head = await this.head(options);
       else {
         const header = { ...head.header!, revision: event.kv!.mod_revision };
@@ -65,34 +75,28 @@ export class Queue {
       }
     }
   }
-
-  /**
-   * Waits for the first event after `revision` that `matches`. Returns undefined if the history has been compacted
-   * or rolled back, in which case the caller must read the current state.
-   */
-  async nextEvent(
-    keys: Pick<WatchRange, "key" | "rangeEnd">,
-    revision: bigint,
-    { signal, requireLeader = false }: RequestOptions,
-    matches: (event: Event) => boolean,
-  ): Promise<Event | undefined> {
-    const watcher = new Watcher(this.client, { requireLeader, signal });
-    try {
-      const watch = watcher.watch({ ...keys, startRevision: revision + 1n, knownRevision: revision });
-      for await (const { events, failure } of watch) {
-        if (failure instanceof CompactedError) return undefined;
-        if (failure !== undefined) throw failure;
-        const event = events.find(matches);
-        if (event !== undefined) return event;
-      }
-      throw new ClientError(errors.contextCanceled());
-    } finally {
-      watcher.close();
-    }
-  }
 }
 
-const isDeletion = ({ type }: Event): boolean => type === deleted;
+/**
+ * Waits for the first event after `revision` that `matches`, by default a deletion. Returns undefined if the history
+ * has been compacted or rolled back, in which case the caller must read the current state.
+ */
+export async function nextEvent(
+  watcher: Watcher,
+  keys: Pick<WatchRange, "key" | "rangeEnd">,
+  revision: bigint,
+  { signal }: RequestOptions,
+  matches = ({ type }: Event): boolean => type === deleted,
+): Promise<Event | undefined> {
+  const watch = watcher.watch({ ...keys, startRevision: revision + 1n, knownRevision: revision, signal });
+  for await (const { events, failure } of watch) {
+    if (failure instanceof CompactedError) return undefined;
+    if (failure !== undefined) throw failure;
+    const event = events.find(matches);
+    if (event !== undefined) return event;
+  }
+  throw new ClientError(errors.contextCanceled());
+}
 
 /** One session's key in a queue. */
 export class QueueEntry {
@@ -125,7 +129,7 @@ export class QueueEntry {
       }
       if (!waits) return false;
       // Watching only the immediate predecessor wakes one waiter per release.
-      await this.#queue.nextEvent({ key: predecessor.key }, revision, options, isDeletion);
+      await nextEvent(this.#queue.watcher, { key: predecessor.key }, revision, options);
     }
   }
 
@@ -155,7 +159,8 @@ export class QueueEntry {
     for (let bound = this.createRevision; ; ) {
       const success = [{ request_range: before(this.#queue.prefix, bound) }];
       const response = await this.#queue.client.unary(idempotentTxn, { compare, success }, options);
-      if (!response.succeeded) throw new LeaseLostError("mutex: session is expired");
+      if (!response.succeeded)
+        throw new LeaseLostError(`the key ${toText(this.key)} was deleted while it waited`);
       const predecessor = response.responses[0]?.response_range?.kvs[0];
       if (predecessor === undefined || this.#queue.has(predecessor)) {
         return { predecessor, revision: response.header!.revision };
@@ -173,14 +178,14 @@ export class QueueEntry {
     const success = [{ request_put: { key, value, lease: this.#session.lease } }];
     const compare = [createdAt(key, this.createRevision)];
     const { succeeded } = await this.#queue.client.unary(txn, { compare, success }, options);
-    if (!succeeded) throw new LeaseLostError("election: not leader");
+    if (!succeeded) throw new LeaseLostError(`no longer the leader: the key ${toText(key)} was deleted`);
   }
 
   /** Resolves when the acquired key has been deleted. */
   async waitForDeletion(options: RequestOptions): Promise<void> {
     const { key } = this;
     for (let { revision } = this; ; ) {
-      if (await this.#queue.nextEvent({ key }, revision, options, isDeletion)) return;
+      if (await nextEvent(this.#queue.watcher, { key }, revision, options)) return;
       throwIfContextDone(options);
       const { kvs, header } = await this.#queue.client.unary(range, { key }, options);
       if (kvs[0]?.create_revision !== this.createRevision) return;

@@ -69,7 +69,7 @@ export interface KeepAlive {
   readonly timeoutMs: number;
   /** Send pings even when no call is open. */
   readonly withoutCalls?: boolean;
-  /** Also ping when the server has sent nothing for this long after the start of a call. Default: never. */
+  /** Also ping when the server has sent nothing for this long after a request. Default: never. */
   readonly probeAfterMs?: number;
 }
 
@@ -102,7 +102,7 @@ export class ClientConnection {
   #lastReadAt = performance.now();
   #timer: ReturnType<typeof setInterval> | undefined;
   #pingedAt: number | undefined;
-  /** When the first call since the last read was started. */
+  /** When the first request since the last read was written. */
   #unansweredSince: number | undefined;
   /** Early pings since the last response frame. */
   #probes = 0;
@@ -198,11 +198,10 @@ export class ClientConnection {
   #start(stream: ClientStream): void {
     const id = this.#nextId;
     this.#nextId += 2;
-    if (this.#nextId >= lastUsableStreamId) this.#drain();
-    this.#unansweredSince ??= performance.now();
     this.#streams.set(id, stream);
     this.frames.headers(id, stream.headerBlock, false);
     stream.start(id, this.initialSendWindow);
+    if (this.#nextId >= lastUsableStreamId) this.drain();
   }
 
   /** Writes the buffered output to the socket. */
@@ -216,6 +215,7 @@ export class ClientConnection {
 
   /** Writes one DATA frame. The caller must have checked the send windows. */
   writeData(streamId: number, bytes: Uint8Array, isEnd: boolean): void {
+    this.#unansweredSince ??= performance.now();
     const at = this.frames.data(streamId, bytes.length, isEnd);
     this.#output.bytes.set(bytes, at);
   }
@@ -241,9 +241,12 @@ export class ClientConnection {
     this.#startWaiting();
   }
 
-  #drain(): void {
+  /** Accepts no more calls, and closes once the started ones have ended. Queued calls fail as unprocessed. */
+  drain(error = new EtcdError(GrpcCode.unavailable, "the connection is draining")): void {
     this.#isDraining = true;
     this.#retired.resolve();
+    for (const stream of this.#waiting.splice(0)) stream.fail(error, { isUnprocessed: true });
+    if (this.#streams.size === 0) this.close();
   }
 
   #startWaiting(): void {
@@ -400,17 +403,15 @@ export class ClientConnection {
   }
 
   #onGoaway(lastId: number, bytes: Buffer, start: number, end: number): void {
-    this.#drain();
     const code = bytes.readUInt32BE(start + 4);
     const text = bytes.toString("latin1", start + 8, end);
     const error = new EtcdError(
       GrpcCode.unavailable,
       `closing transport due to: connection error: desc = "error reading from server: EOF", received prior goaway: code: ${goawayName(code)}, debug data: ${JSON.stringify(text)}`,
     );
-    const unprocessed = [...this.#streams.values()].filter((stream) => stream.id > lastId);
-    for (const stream of [...unprocessed, ...this.#waiting.splice(0)])
-      stream.fail(error, { isUnprocessed: true });
-    if (this.#streams.size === 0) this.close();
+    this.drain(error);
+    for (const stream of [...this.#streams.values()])
+      if (stream.id > lastId) stream.fail(error, { isUnprocessed: true });
   }
 }
 

@@ -39,6 +39,8 @@ export class ClientStream {
   /** 0 until the stream has started. */
   id = 0;
   sendWindow = 0;
+  /** Whether a complete message has been written. Before that, the server has no request to process. */
+  hasSentMessage = false;
   /** Larger response messages are rejected. */
   maxMessageBytes = 0x7fffffff;
 
@@ -84,6 +86,7 @@ export class ClientStream {
         if (this.sendWindow > 0) connection.markBlocked(this);
         return;
       }
+      this.hasSentMessage ||= size === head.length;
       if (size === head.length) this.#output.shift();
       else this.#output[0] = head.subarray(size);
       this.sendWindow -= size;

@@ -1,4 +1,4 @@
-/** A Watch call over the JSON gateway's WebSocket, which does not count against a browser's connection limit. */
+/** A Watch call over the JSON gateway's WebSocket, which unlike gRPC-web can send many requests. */
 import { layoutOf, type MessageTable, plainTable, type TableField } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
@@ -28,10 +28,11 @@ export class WatchSocket {
     };
   }
 
-  /** Connects and sends `message`. Returns undefined if a proxy or the page's policy does not allow WebSockets. */
-  static open({ url, headers, signal }: WebRequest, message: Uint8Array): Promise<WatchSocket | undefined> {
+  /** Connects. Returns undefined if a proxy or the page's policy does not allow WebSockets. */
+  static open({ url, headers, signal }: WebRequest): Promise<WatchSocket | undefined> {
     const token = headers.find(([name]) => name === "token")?.[1];
     return new Promise<WatchSocket | undefined>((resolve) => {
+      signal.throwIfAborted();
       const socket = new WebSocket(`${url.replace("http", "ws")}/v3/watch`, token ? ["Bearer", token] : []);
       const call = new WatchSocket(socket);
       const close = (): void => {
@@ -41,10 +42,7 @@ export class WatchSocket {
       socket.onclose = close;
       socket.onerror = close;
       signal.addEventListener("abort", close);
-      socket.onopen = () => {
-        call.send(message);
-        resolve(call);
-      };
+      socket.onopen = () => resolve(call);
     }).catch(() => undefined);
   }
 

@@ -4,12 +4,13 @@
  */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import type { CallChannel, CallOptions, OpenCall, StreamListener } from "../call-channel.ts";
+import type { CallChannel, CallOptions, ChannelListener, OpenCall, StreamListener } from "../call-channel.ts";
 import { ConnectionClosingError } from "../client-error.ts";
 import { range } from "../methods/kv.ts";
 import { watch } from "../methods/watch.ts";
 import { pause, remainingMs, timerMsMax } from "../waiting.ts";
 import { grpcWebResponses, NetworkError, type WebRequest } from "./grpc-web.ts";
+import { WatchCalls } from "./watch-calls.ts";
 import { WatchSocket } from "./watch-socket.ts";
 
 /** An endpoint is probed after this much silence: following a request, or with only watches open. */
@@ -25,12 +26,14 @@ class WebEndpoint {
   /** Whether the endpoint has been silent and its probe has had no response yet. */
   isSuspect = false;
   lastError: string | undefined;
+  readonly #onChange: ChannelListener;
   #lastReadMs = 0;
   /** When the first request since the last response was sent. */
   #unansweredSinceMs: number | undefined;
 
-  constructor(url: string) {
+  constructor(url: string, onChange: ChannelListener) {
     this.url = url;
+    this.#onChange = onChange;
   }
 
   onRequest(): void {
@@ -42,6 +45,7 @@ class WebEndpoint {
     if (error instanceof NetworkError) {
       this.isReady = false;
       this.lastError = error.message;
+      this.#onChange(error);
       return;
     }
     this.#lastReadMs = performance.now();
@@ -51,7 +55,7 @@ class WebEndpoint {
   }
 
   /** Probes the endpoint whenever its state is in doubt, until `closed` aborts. */
-  async monitor(timeoutMs: number, closed: AbortSignal, onReady: () => void): Promise<void> {
+  async monitor(timeoutMs: number, closed: AbortSignal): Promise<void> {
     while (!closed.aborted) {
       const now = performance.now();
       const isSilent =
@@ -61,7 +65,7 @@ class WebEndpoint {
         this.isSuspect = true;
         await this.#probe(timeoutMs, closed);
         this.isSuspect = false;
-        if (this.isReady) onReady();
+        if (this.isReady) this.#onChange();
       }
       await pause(pollIntervalMs, closed);
     }
@@ -89,14 +93,15 @@ class WebEndpoint {
   }
 }
 
-/** One call. It starts with its first request, which is the only one that gRPC-web can send. */
+/** One call. It starts with its first request. Only a watch can send further ones. */
 class WebCall implements OpenCall {
   readonly #endpoint: WebEndpoint;
   readonly #listener: StreamListener;
   readonly #request: WebRequest;
   readonly #ended = new AbortController();
-  #socket: WatchSocket | undefined;
-  #isStarted = false;
+  #watches: WatchSocket | WatchCalls | undefined;
+  /** The requests that were sent before `#watches` was ready. */
+  readonly #requests: Uint8Array[] = [];
   #onResume: (() => void) | undefined;
 
   constructor(endpoint: WebEndpoint, path: string, listener: StreamListener, options: CallOptions) {
@@ -128,9 +133,9 @@ class WebCall implements OpenCall {
 
   send(message: Uint8Array): void {
     if (this.#ended.signal.aborted) return;
-    if (this.#isStarted) this.#socket?.send(message);
-    else void this.#run(message);
-    this.#isStarted = true;
+    this.#endpoint.onRequest();
+    if (this.#watches !== undefined) this.#watches.send(message);
+    else if (this.#requests.push(message) === 1) void this.#run(message);
   }
 
   halfClose(): void {}
@@ -144,7 +149,7 @@ class WebCall implements OpenCall {
   }
 
   onNoLeader(error: EtcdError): void {
-    if (this.#socket && this.#request.headers.some(([name]) => name === "hasleader")) this.end(error);
+    if (this.#watches && this.#request.headers.some(([name]) => name === "hasleader")) this.end(error);
   }
 
   end(error: EtcdError | undefined): void {
@@ -156,14 +161,13 @@ class WebCall implements OpenCall {
   async #run(message: Uint8Array): Promise<void> {
     const request = this.#request;
     const { signal } = this.#ended;
-    this.#endpoint.onRequest();
     let error: EtcdError | undefined;
     try {
-      // Without TLS, browsers use HTTP/1.1 and six connections per server, which watches would exhaust.
-      if (request.path === watch.path && request.url.startsWith("http:")) {
-        this.#socket = await WatchSocket.open(request, message);
+      if (request.path === watch.path) {
+        this.#watches = (await WatchSocket.open(request)) ?? new WatchCalls(request);
+        for (const waiting of this.#requests.splice(0)) this.#watches.send(waiting);
       }
-      for await (const response of this.#socket?.responses() ?? grpcWebResponses(request, message)) {
+      for await (const response of this.#watches?.responses() ?? grpcWebResponses(request, message)) {
         if (signal.aborted) return;
         this.#endpoint.onResponse();
         if (this.#listener.onMessage(response)) continue;
@@ -186,16 +190,23 @@ export class WebChannel implements CallChannel {
   readonly #members: readonly WebEndpoint[];
   readonly #closed = new AbortController();
   #nextIndex = 0;
-  /** Resolves when an endpoint has become ready or the channel has closed. */
+  /** Resolves when an endpoint has changed its state or the channel has closed. */
   #changed = Promise.withResolvers<void>();
 
   /** `urls` are base URLs without a trailing slash. */
-  constructor(urls: readonly string[]) {
+  constructor(urls: readonly string[], onChange: ChannelListener = () => {}) {
     this.endpoints = urls;
-    this.#members = urls.map((url) => new WebEndpoint(url));
+    const onMemberChange: ChannelListener = (error) => {
+      this.#wake();
+      onChange(error);
+    };
+    this.#members = urls.map((url) => new WebEndpoint(url, onMemberChange));
     const timeoutMs = urls.length > 1 ? probeTimeoutMs.several : probeTimeoutMs.single;
-    for (const member of this.#members)
-      void member.monitor(timeoutMs, this.#closed.signal, () => this.#wake());
+    for (const member of this.#members) void member.monitor(timeoutMs, this.#closed.signal);
+  }
+
+  get isConnected(): boolean {
+    return this.#members.some(({ isReady }) => isReady);
   }
 
   get connectError(): string | undefined {

@@ -1,4 +1,5 @@
 /** `lock`: holds a lock until interrupted, or while a command runs. */
+import { LeaseLostError } from "../../client/client-error.ts";
 import { Queue, QueueEntry } from "../../client/concurrency/queue.ts";
 import { Session } from "../../client/concurrency/session.ts";
 import { range } from "../../client/methods/kv.ts";
@@ -50,7 +51,7 @@ export async function acquire(
   } catch (error) {
     // If the cluster is unreachable, the key expires with its lease.
     await entry.leave({ timeoutMs: leaveTimeoutMs }).catch(() => {});
-    throw error;
+    throw error instanceof LeaseLostError ? new Error("mutex: session is expired") : error;
   }
 }
 

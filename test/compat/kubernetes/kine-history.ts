@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { CompactedError, type EtcdClient, type KeyValue } from "../../../src/library/client.ts";
 
 export interface History {
-  readonly revision: bigint;
+  readonly revision: number;
   /** The keys at each revision, from `revision` down to the compact revision. */
   readonly states: readonly (readonly string[])[];
   /** The events after the compact revision. */
@@ -19,10 +19,10 @@ const describe = (kv: KeyValue): string =>
   `${kv.key} ${digest(kv)} create ${kv.createRevision} mod ${kv.modRevision} lease ${kv.lease}`;
 
 /** `revision` must be that of a change to a key that starts with "/". */
-export async function readHistory(client: EtcdClient, revision: bigint): Promise<History> {
+export async function readHistory(client: EtcdClient, revision: number): Promise<History> {
   const states: string[][] = [];
   let at = revision;
-  for (; at > 0n; at--) {
+  for (; at > 0; at--) {
     const state = await stateAt(client, at).catch((error) => {
       if (!(error instanceof CompactedError)) throw error;
     });
@@ -30,7 +30,7 @@ export async function readHistory(client: EtcdClient, revision: bigint): Promise
     states.push(state);
   }
   const events: string[] = [];
-  const watcher = await client.watch("/", { prefix: true, startRevision: at + 2n, previous: true });
+  const watcher = await client.watch("/", { prefix: true, startRevision: at + 2, previous: true });
   for await (const { type, kv, previous } of watcher) {
     const change = type === "put" ? describe(kv) : `${kv.key} mod ${kv.modRevision}`;
     events.push(`${type} ${change} after ${previous && `${digest(previous)} mod ${previous.modRevision}`}`);
@@ -39,7 +39,7 @@ export async function readHistory(client: EtcdClient, revision: bigint): Promise
   return { revision, states, events };
 }
 
-async function stateAt({ kv }: EtcdClient, revision: bigint): Promise<string[]> {
+async function stateAt({ kv }: EtcdClient, revision: number): Promise<string[]> {
   const keys = await kv.list("/", { prefix: true, revision });
   // This is the only key for which kine has versions.
   const compaction = await kv.get("compact_rev_key", { revision });
@@ -50,7 +50,7 @@ export async function assertSameHistory(client: EtcdClient, expected: History): 
   const { revision, states, events } = await readHistory(client, expected.revision);
   assert.equal(states.length, expected.states.length, "the compact revisions differ");
   for (const [i, state] of states.entries()) {
-    assert.deepEqual(state, expected.states[i], `the keys differ at revision ${revision - BigInt(i)}`);
+    assert.deepEqual(state, expected.states[i], `the keys differ at revision ${revision - i}`);
   }
   assert.deepEqual(events, expected.events);
 }

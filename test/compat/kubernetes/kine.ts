@@ -114,7 +114,7 @@ function connectTo(world: World, endpoint: string): Promise<EtcdClient> {
   return connect({ endpoints: [endpoint], tls });
 }
 
-function isCompacted(store: EtcdClient, revision: bigint): Promise<boolean> {
+function isCompacted(store: EtcdClient, revision: number): Promise<boolean> {
   return store.kv.get("/registry/health", { revision }).then(
     () => false,
     (error) => error instanceof CompactedError || Promise.reject(error),
@@ -148,7 +148,7 @@ async function fillKine(world: World, database: Database): Promise<Before> {
   const api = await world.startApi([{ clientUrl: `https://${address}` }], [compactOften]);
   const { client } = api;
   await createObjects(client);
-  const old = BigInt(
+  const old = Number(
     (await client.patch(`${configMaps}/c0`, { data: { at: "old" } })).metadata.resourceVersion!,
   );
   for (let i = 0; i < retainedRevisions + 10; i++)
@@ -169,7 +169,7 @@ async function fillKine(world: World, database: Database): Promise<Before> {
     compare: [{ key, target: 2, result: 0, mod_revision: 0n }],
     success: [{ request_put: { key, value: randomBytes(20_000) } }],
   });
-  const history = await readHistory(store, header!.revision);
+  const history = await readHistory(store, Number(header!.revision));
   assert.ok(history.states.length >= retainedRevisions && history.states.length < history.revision);
   // After SIGKILL, the latest revisions are only in SQLite's -wal file.
   process.kill(kine.pid, "SIGKILL");
@@ -236,9 +236,9 @@ async function continueWriting(
     });
     await assertRejected(client.update(`${configMaps}/c0`, changed(before.listed)), 409, "Conflict");
     const { metadata } = await client.update(`${configMaps}/c0`, changed(before.objects[configMaps]!));
-    assert.ok(BigInt(metadata.resourceVersion!) > before.history.revision);
+    assert.ok(Number(metadata.resourceVersion!) > before.history.revision);
     await eventually("the API server compacts", () => isCompacted(store, before.history.revision), slow);
-    const { lease } = (await store.kv.get("/registry/events/default/e"))!;
+    const lease = (await store.kv.get("/registry/events/default/e"))!.lease!;
     assert.ok((await store.lease.timeToLive(lease)) > 3000, "the event expires in about an hour");
     await store.lease.revoke(lease);
     await eventually(

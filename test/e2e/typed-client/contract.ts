@@ -8,6 +8,7 @@ import {
   type Comparison,
   compare,
   type KeyValue,
+  type Leadership,
   LeaseLostError,
   type Namespace,
   op,
@@ -26,7 +27,7 @@ const putAll = (space: Namespace, keys: readonly (string | Uint8Array)[]) =>
     .txn()
     .then(...keys.map((key) => op.put(key, "v")))
     .commit();
-const waiters = (space: Namespace, name: string, count: bigint) =>
+const waiters = (space: Namespace, name: string, count: number) =>
   until(async () => (await space.kv.count(`${name}/`, all)) === count);
 
 const keyValues: Cases = {
@@ -35,7 +36,7 @@ const keyValues: Cases = {
     const found = await kv.get("text");
     equal(
       [found?.key, found?.value, found?.modRevision, found?.version],
-      ["text", "\uFEFFgrüß", revision, 1n],
+      ["text", "\uFEFFgrüß", revision, 1],
     );
     await kv.put("bytes", Uint8Array.of(0, 0xff));
     equal((await kv.get("bytes"))?.valueBytes, Uint8Array.of(0, 0xff));
@@ -44,7 +45,7 @@ const keyValues: Cases = {
     equal((await kv.get("text", { revision, serializable: false }))?.value, "\uFEFFgrüß");
     equal([await kv.get("none"), await kv.getJson("none")], [undefined, undefined]);
     await rejection(kv.getJson("bytes"), SyntaxError, /expected JSON in the value of "bytes"/);
-    equal([await kv.delete("text"), await kv.delete("text")], [1n, 0n]);
+    equal([await kv.delete("text"), await kv.delete("text")], [1, 0]);
   },
 
   async "names what was expected of an invalid argument (etcd-json-ignores-misspelled-fields)"(space) {
@@ -65,13 +66,36 @@ const keyValues: Cases = {
       TypeError,
       /options.prefx is unknown; .* prefix/,
     );
-    await rejection(kv.put("k", "v", { lease: "7" as never }), TypeError, /options.lease must be a lease ID/);
+    await rejection(kv.put("k", "v", { lease: 7 as never }), TypeError, /options.lease must be a lease ID/);
     await rejection(space.lease.hold(0.5), TypeError, /ttlSeconds must be a positive integer/);
     await rejection(Promise.resolve(kv.txn() as unknown), TypeError, /expected commit\(\)/);
     equal((await rejection(kv.delete(""), ClientError)).reason, "emptyKey");
-    equal((await rejection(kv.put("k", "v", { lease: 1n }), ClientError)).name, "ClientError");
+    equal((await rejection(kv.put("k", "v", { lease: "1" }), ClientError)).name, "ClientError");
     await rejection(kv.put("k", "v", { signal: AbortSignal.abort(new RangeError("stop")) }), RangeError);
-    equal(await kv.count("", all), 0n);
+    equal(await kv.count("", all), 0);
+  },
+
+  async "returns results that can be copied and serialized"({ kv, lease }) {
+    await using held = await lease.hold(60);
+    const revision = await kv.put("k", "v", { lease: held.id });
+    const fields = { createRevision: revision, modRevision: revision, version: 1, lease: held.id };
+    const expected = { key: "k", value: "v", ...fields };
+    equal<object>({ ...(await kv.get("k")) }, expected);
+    const result = await kv.txn().then(op.list(""), op.count("")).commit();
+    equal(JSON.parse(JSON.stringify(result)).results, [[expected], 1]);
+  },
+
+  async "never takes a prefix for a single key"(space) {
+    const { kv } = space;
+    await putAll(space, ["app/", "app/a"]);
+    equal([keysOf(await kv.list("app/")), await kv.count("app/")], [["app/", "app/a"], 2]);
+    equal(
+      [await kv.get("app"), (await kv.txn().then(op.get("app")).commit()).results],
+      [undefined, [undefined]],
+    );
+    await rejection(space.watch("app/"), TypeError, /expected \{ prefix: true \}/);
+    await rejection(kv.delete("app/"), TypeError, /expected \{ prefix: true \}/);
+    equal(await kv.delete("app/", { prefix: false }), 1);
   },
 
   async "keeps the requested order (npm-etcd3-sorted-results-lose-their-order)"({ kv }) {
@@ -85,12 +109,12 @@ const keyValues: Cases = {
       space,
       [[1, 0xfe], [1, 0xff], [1, 0xff, 0xff, 7], [2], [0xff, 1]].map((key) => Uint8Array.from(key)),
     );
-    equal(await space.kv.count(Uint8Array.of(1, 0xff), all), 2n);
-    equal(await space.kv.count(Uint8Array.of(0xff), all), 1n);
-    equal(await space.kv.count("", all), 5n);
+    equal(await space.kv.count(Uint8Array.of(1, 0xff), all), 2);
+    equal(await space.kv.count(Uint8Array.of(0xff), all), 1);
+    equal(await space.kv.count("", all), 5);
     const inner = space.namespace(Uint8Array.of(1, 0xff));
     equal((await inner.kv.list(Uint8Array.of(0xff), all))[0]?.keyBytes, Uint8Array.of(0xff, 7));
-    equal(await inner.kv.count(Uint8Array.of(0xff), { end: "\0" }), 1n);
+    equal(await inner.kv.count(Uint8Array.of(0xff), { end: "\0" }), 1);
   },
 
   async "stays inside a prefix or namespace (python-etcetra-prefix-ending-in-slash-matches-siblings)"(space) {
@@ -99,7 +123,7 @@ const keyValues: Cases = {
     equal(keysOf(await one.kv.list("b", { end: "\0" })), ["b", "c"]);
     equal(keysOf(await one.kv.list("", { end: "c" })), ["a", "b"]);
     await rejection(one.kv.txn({}), TypeError, /in a namespace/);
-    equal([await one.kv.delete("", all), await space.kv.delete("3/", all)], [3n, 1n]);
+    equal([await one.kv.delete("", all), await space.kv.delete("3/", all)], [3, 1]);
     equal(keysOf(await space.kv.list("", all)), ["10/a", "2"]);
   },
 
@@ -132,7 +156,7 @@ const transactions: Cases = {
       .else(op.get("owner"), op.list("", all));
     const first = await claim.commit();
     ok(first.succeeded, "the first claim succeeds");
-    equal<[bigint, bigint, bigint]>(first.results, [first.revision, 1n, 0n]);
+    equal<[number, number, number]>(first.results, [first.revision, 1, 0]);
     const second = await claim.commit();
     ok(!second.succeeded, "the second claim fails");
     equal([second.results[0]?.json(), keysOf(second.results[1])], ["me", ["owner"]]);
@@ -149,7 +173,11 @@ const transactions: Cases = {
           .commit()
       ).succeeded;
     const revisions = [compare.createRevision("k", "=", created), compare.modRevision("k", "=", modified)];
-    const others = [compare.value("k", "=", ""), compare.version("k", ">", 1), compare.lease("k", "=", 0n)];
+    const others = [
+      compare.value("k", "=", ""),
+      compare.version("k", ">", 1),
+      compare.lease("k", "=", undefined),
+    ];
     equal(await holds(...revisions, ...others, compare.exists("k"), compare.value("k", "<", "a")), true);
     equal(await holds(compare.value("k", "!=", "")), false);
     // etcd-value-compare-on-a-missing-key-always-fails
@@ -161,7 +189,7 @@ const transactions: Cases = {
 
   async "applies every concurrent update once"({ kv }) {
     await Promise.all(Array.from({ length: 8 }, () => kv.updateJson<number>("n", (n = 0) => n + 1)));
-    equal([await kv.getJson("n"), (await kv.get("n"))?.version], [8, 8n]);
+    equal([await kv.getJson("n"), (await kv.get("n"))?.version], [8, 8]);
   },
 
   async "updates without spurious conflicts (npm-etcd3-stm-reports-spurious-conflicts)"({ kv, lease }) {
@@ -223,15 +251,15 @@ const watches: Cases = {
     equal((await ends)[0], []);
   },
 
-  async "serves more watches than a browser has connections"(space) {
-    const watchers = await Promise.all(Array.from({ length: 24 }, () => space.watch("k")));
+  async "serves more watches than a connection has streams"(space) {
+    const watchers = await Promise.all(Array.from({ length: 150 }, () => space.watch("k")));
     await space.kv.put("k", "v");
     for (const watcher of watchers) equal((await take(watcher, 1)).map(describe), ["put k=v"]);
   },
 
   async "delivers everything to a slow consumer without delaying other watches"(space) {
     const [slow, fast] = [await space.watch("k"), await space.watch("k")];
-    const versions = Array.from({ length: 24 }, (_, at) => BigInt(at + 1));
+    const versions = Array.from({ length: 24 }, (_, at) => at + 1);
     const received = take(fast, versions.length);
     for (const _ of versions) await space.kv.put("k", new Uint8Array(256 * 1024));
     await received;
@@ -239,6 +267,24 @@ const watches: Cases = {
       (await take(slow, versions.length)).map(({ kv }) => kv.version),
       versions,
     );
+  },
+
+  async "keeps a view in key order, and applies a transaction to it at once"(space) {
+    const binary = [Uint8Array.of(0x76, 0xfe), Uint8Array.of(0x76, 0xff)];
+    await putAll(space, ["vb", "w", ...binary]);
+    await using view = await space.view("v");
+    const states = view[Symbol.asyncIterator]();
+    const next = async () => keysOf((await states.next()).value ?? []);
+    equal([await next(), view.isLive], [["vb", "v\uFFFD", "v\uFFFD"], true]);
+    const changes = [op.put("vc", ""), op.put("va", "1"), ...["vb", ...binary].map((key) => op.delete(key))];
+    const { revision } = await space.kv
+      .txn()
+      .then(...changes)
+      .commit();
+    equal([await next(), view.revision, view.get("va")?.value], [["va", "vc"], revision, "1"]);
+    const end = states.next();
+    view.close();
+    equal([(await end).done, view.isLive], [true, false]);
   },
 };
 
@@ -261,8 +307,39 @@ const coordination: Cases = {
     ok(held.signal.reason instanceof LeaseLostError, "the reason is a LeaseLostError");
   },
 
+  async "registers a key again after its deletion or the loss of its lease"(space) {
+    const registration = await space.register("k", "v");
+    const isRestored = async () => registration.isRegistered && (await space.kv.get("k"))?.value === "v";
+    await space.kv.delete("k");
+    await until(isRestored);
+    await space.lease.revoke((await space.kv.get("k"))!.lease!);
+    await until(isRestored);
+    await registration.release();
+    equal([await space.kv.get("k"), registration.isRegistered], [undefined, false]);
+  },
+
+  async "leads again after a lost term and after its work has failed"(space) {
+    const stop = new AbortController();
+    const terms: Leadership[] = [];
+    const work = async (term: Leadership): Promise<void> => {
+      ok(
+        terms.every(({ signal }) => signal.aborted),
+        "the earlier terms have ended",
+      );
+      if (terms.push(term) === 1) await space.kv.delete(term.key);
+      else if (terms.length === 2) throw new Error("the work failed");
+      else stop.abort();
+    };
+    await space.election("e").lead("me", work, { signal: stop.signal });
+    equal(
+      terms.map(({ signal }) => (signal.reason as Error).name),
+      ["LeaseLostError", "AbortError", "AbortError"],
+    );
+    await waiters(space, "e", 0);
+  },
+
   async "admits one holder at a time (python-etcd3-py-lock-admits-all-waiters)"(space) {
-    const revisions: bigint[] = [];
+    const revisions: number[] = [];
     const work = async (): Promise<void> => {
       await using lock = await space.lock("l");
       revisions.push(lock.revision);
@@ -281,23 +358,23 @@ const coordination: Cases = {
     await Promise.all([work(), work(), work(), work()]);
     equal(await space.kv.getJson("n"), 4);
     ok(
-      revisions.every((revision, at) => revision > (revisions[at - 1] ?? 0n)),
+      revisions.every((revision, at) => revision > (revisions[at - 1] ?? 0)),
       "fencing revisions increase",
     );
   },
 
   async "never enters a held lock, and leaves no key (python-etcd3gw-with-lock-does-not-exclude)"(space) {
     await using held = await space.lock("l");
-    equal(held.key, `l/${held.id.toString(16)}`);
+    equal(held.key, `l/${held.id.replace(/^0+/, "")}`);
     equal(await space.tryLock("l"), undefined);
     await rejection(space.lock("l", { timeoutMs: 50 }), TimeoutError, /l was not acquired within 50 ms/);
-    await waiters(space, "l", 1n);
+    await waiters(space, "l", 1);
     const stop = new AbortController();
     const aborted = rejection(space.lock("l", { signal: stop.signal }), RangeError);
-    await waiters(space, "l", 2n);
+    await waiters(space, "l", 2);
     stop.abort(new RangeError("stop"));
     await aborted;
-    await waiters(space, "l", 1n);
+    await waiters(space, "l", 1);
   },
 
   async "does not wait for a nested name (etcd-lock-name-acts-as-a-prefix)"(space) {
@@ -318,8 +395,8 @@ const coordination: Cases = {
 
   async "does not elect a candidate whose key was deleted while it waited"(space) {
     const leader = await space.election("e").campaign("first");
-    const second = rejection(space.election("e").campaign("second"), LeaseLostError);
-    await waiters(space, "e", 2n);
+    const second = rejection(space.election("e").campaign("second"), LeaseLostError, /key .* was deleted/);
+    await waiters(space, "e", 2);
     await space.kv.delete((await space.kv.list("e/", all)).find(({ value }) => value === "second")!.key);
     await leader.resign();
     await second;
@@ -337,7 +414,7 @@ const coordination: Cases = {
       [await next(), await next(), (await election.leader())?.createRevision],
       ["a", "b", first.revision],
     );
-    await waiters(space, "e", 2n);
+    await waiters(space, "e", 2);
     await first.resign();
     const second = await waiting;
     equal([await next(), second.revision > first.revision], ["c", true]);

@@ -54,13 +54,13 @@ const putEventually = (space: Namespace, key: string) =>
 
 /** Opens watches on all members, injects `fault` into one, and expects every watch and read to continue. */
 async function continuesDuring(space: Namespace, { inject }: Platform, fault: Fault): Promise<void> {
-  const startRevision = (await space.kv.put("start", "")) + 1n;
+  const startRevision = (await space.kv.put("start", "")) + 1;
   const watchers = [];
   for (let count = 0; count < 6; count++) watchers.push(await space.watch("k", { startRevision }));
   await inject(fault);
   await Promise.all(watchers.map(() => space.kv.get("k")));
   await putEventually(space, "k");
-  for (const watcher of watchers) equal((await take(watcher, 1))[0]?.kv.version, 1n);
+  for (const watcher of watchers) equal((await take(watcher, 1))[0]?.kv.version, 1);
 }
 
 export const failover: Readonly<Record<string, Case>> = {
@@ -71,7 +71,7 @@ export const failover: Readonly<Record<string, Case>> = {
     await using lock = await space.lock("l", { ttlSeconds: 20 });
     const waiter = space.lock("l", { ttlSeconds: 20 });
     const watcher = await space.watch("w/", { prefix: true });
-    const events: { key: string; value: string; version: bigint }[] = [];
+    const events: { key: string; value: string; version: number }[] = [];
     const watched = (async () => {
       for await (const { kv } of watcher) if (events.push(kv) && kv.key === "w/end") return;
     })();
@@ -91,7 +91,7 @@ export const failover: Readonly<Record<string, Case>> = {
     const [a, b] = ["w/a", "w/b"].map((wanted) => events.filter(({ key }) => key === wanted));
     const values = new Set(a!.map(({ value }) => value));
     ok(
-      a!.every(({ version }, at) => version === BigInt(at + 1)),
+      a!.every(({ version }, at) => version === at + 1),
       "no event is lost or repeated",
     );
     equal(
@@ -170,7 +170,7 @@ export const failover: Readonly<Record<string, Case>> = {
       equal((await rejection(wrong, ClientError)).reason, "authFailed");
       await using app = await connectWith({ user });
       equal(
-        (await rejection(app.watch("other", { startRevision: 1n }), ClientError)).reason,
+        (await rejection(app.watch("other", { startRevision: 1 }), ClientError)).reason,
         "permissionDenied",
       );
       const invalidateTokens = () => admin.raw.unary(auth.userChangePassword, user);
@@ -178,7 +178,7 @@ export const failover: Readonly<Record<string, Case>> = {
       await invalidateTokens();
       const startRevision = await app.kv.put("app/k", "v");
       await invalidateTokens();
-      equal((await take(await app.watch("app/k", { startRevision }), 1))[0]?.kv.version, 1n);
+      equal((await take(await app.watch("app/k", { startRevision }), 1))[0]?.kv.version, 1);
       await invalidateTokens();
       equal(await app.lease.keepAliveOnce(lease), 60);
       await using byToken = await connectWith({

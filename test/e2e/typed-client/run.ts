@@ -133,7 +133,7 @@ async function checkNative(target: string, server: string): Promise<void> {
       "go",
       "ran",
     ]);
-    await eventually("etcdctl waits", async () => (await client.kv.count("l/", { prefix: true })) === 2n);
+    await eventually("etcdctl waits", async () => (await client.kv.count("l/", { prefix: true })) === 2);
     const third = client.lock("l");
     assert.equal(await client.kv.get("go"), undefined);
     await first.release();
@@ -175,10 +175,11 @@ async function checkChromium(): Promise<void> {
   for (const name of Object.keys(contract)) {
     await report.check(`chromium with TLS: ${name}`, () => run(name, [secureUrl], noFaults));
   }
-  await report.check("chromium: watches without WebSockets", async () => {
-    await page.evaluate("globalThis.WebSocket = undefined");
-    await run("ends a watch on close and on abort", [member.url], noFaults);
-  });
+  await page.evaluate("globalThis.WebSocket = undefined");
+  for (const name of Object.keys(contract).filter((name) => /watch|view|holder/.test(name))) {
+    if (name.includes("more watches")) continue;
+    await report.check(`chromium without WebSockets: ${name}`, () => run(name, [member.url], noFaults));
+  }
   await Promise.all([member.kill(), browser.close()]);
   site.close();
 }

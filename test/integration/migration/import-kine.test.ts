@@ -100,17 +100,17 @@ async function serve(from: string): Promise<Etcd> {
 }
 
 const describeKey = ({ key, value, createRevision, modRevision, version, lease }: KeyValue) =>
-  `${key}=${value} create ${createRevision} mod ${modRevision} version ${version} lease ${lease}`;
+  `${key}=${value} create ${createRevision} mod ${modRevision} version ${version} lease ${Number(`0x${lease ?? 0}`)}`;
 
 async function keysAt({ kv }: EtcdClient, revision = 0): Promise<string[]> {
-  return (await kv.list("", { prefix: true, revision: BigInt(revision) })).map(describeKey);
+  return (await kv.list("", { prefix: true, revision })).map(describeKey);
 }
 
 /** Returns the events from `start` up to a new write, which must get revision `next`. */
 async function eventsFrom(client: EtcdClient, start: number, next: number): Promise<string[]> {
-  assert.equal(await client.kv.put("end", ""), BigInt(next));
+  assert.equal(await client.kv.put("end", ""), next);
   const events: string[] = [];
-  const options = { prefix: true, startRevision: BigInt(start), previous: true };
+  const options = { prefix: true, startRevision: start, previous: true };
   for await (const { type, kv, previous } of await client.watch("", options)) {
     if (kv.key === "end") break;
     events.push(`${kv.modRevision} ${type} ${kv.key}=${kv.value} after ${previous?.value}`);
@@ -193,12 +193,12 @@ describe("etclite utl import-kine", () => {
       "a=a1 create 3 mod 11 version 2 lease 0",
       "compact_rev_key=0 create 4 mod 12 version 6 lease 0",
     ]);
-    assert.equal(await client.kv.put("compact_rev_key", "22"), 23n);
+    assert.equal(await client.kv.put("compact_rev_key", "22"), 23);
     assert.deepEqual(await keysAt(client), [
       "a=a2 create 3 mod 21 version 3 lease 0",
       "compact_rev_key=22 create 4 mod 23 version 8 lease 0",
     ]);
-    assert.equal((await client.kv.get("compact_rev_key", { revision: 22n }))?.value, "20");
+    assert.equal((await client.kv.get("compact_rev_key", { revision: 22 }))?.value, "20");
   });
 
   it("continues after kine's revision if no key has that revision", { timeout }, async () => {
@@ -207,7 +207,7 @@ describe("etclite utl import-kine", () => {
     assert.deepEqual(await keysAt(afterGap.client), ["a=v create 3 mod 3 version 1 lease 0"]);
     assert.deepEqual(await eventsFrom(afterGap.client, 2, 5), ["3 put a=v after undefined"]);
     await using afterCompaction = await serve(stoppedKine([compactedAt(9), create(2, "a")]));
-    assert.equal(await afterCompaction.client.kv.put("a", ""), 10n);
+    assert.equal(await afterCompaction.client.kv.put("a", ""), 10);
   });
 
   it("reads the -wal file of a killed kine, and modifies neither file", { timeout }, async () => {
@@ -225,7 +225,7 @@ describe("etclite utl import-kine", () => {
         .digest("hex");
     const before = suffixes.map(hashOf);
     await using etcd = await serve(`sqlite://${copy}?_journal=WAL`);
-    assert.equal((await etcd.client.kv.get("logged"))?.modRevision, 3n);
+    assert.equal((await etcd.client.kv.get("logged"))?.modRevision, 3);
     assert.deepEqual(suffixes.map(hashOf), before);
   });
 
@@ -245,8 +245,8 @@ describe("etclite utl import-kine", () => {
     });
     await using etcd = await serve(from);
     for (const id of [3, 998, 999, 1000, 1001, 1005, 1102]) {
-      const found = await etcd.client.kv.get("a", { revision: BigInt(id) });
-      assert.equal(found?.version, BigInt(id - 1));
+      const found = await etcd.client.kv.get("a", { revision: id });
+      assert.equal(found?.version, id - 1);
       assert.equal(Buffer.compare(found.valueBytes, rowValue(id)), 0, `revision ${id}`);
     }
   });

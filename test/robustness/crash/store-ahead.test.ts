@@ -56,8 +56,8 @@ async function withLog(name: string, change: (found: WalContents) => Partial<Wal
 }
 
 /** Asserts that the member has every key, also after a restart, and returns its revision. */
-async function assertStarts(dataDir: string): Promise<bigint> {
-  let revision = 0n;
+async function assertStarts(dataDir: string): Promise<number> {
+  let revision = 0;
   for (let start = 1; start <= 2; start++) {
     await using etcd = await Etcd.start({ dataDir });
     const found = await etcd.client.kv.list("", { prefix: true });
@@ -74,11 +74,11 @@ describe("a store that is ahead of its WAL", () => {
     const dataDir = await withLog("commit", ({ hardState }) => ({ hardState: { ...hardState!, commit } }));
     await using etcd = await Etcd.start({ dataDir });
     const { kv } = etcd.client;
-    assert.equal(await kv.put("e", "e"), 6n);
+    assert.equal(await kv.put("e", "e"), 6);
     const found = await kv.list("", { prefix: true });
     assert.deepEqual(
       found.map(({ key, modRevision, version }) => [key, modRevision, version]),
-      [...keys, "e"].map((key, i) => [key, BigInt(i + 2), 1n]),
+      [...keys, "e"].map((key, i) => [key, i + 2, 1]),
     );
   });
 
@@ -87,7 +87,7 @@ describe("a store that is ahead of its WAL", () => {
       entries: entries.slice(0, -1),
       hardState: { ...hardState!, commit },
     }));
-    assert.equal(await assertStarts(dataDir), 1_000_000_007n);
+    assert.equal(await assertStarts(dataDir), 1_000_000_007);
   });
 
   it("is rejected when the WAL has entries of an older term in place of the lost ones", async () => {
@@ -114,6 +114,6 @@ describe("a store that lost entries recorded as synced in the WAL", () => {
     const store = join(dataDir, "member", "store");
     rmSync(store, { recursive: true });
     cpSync(olderStore, store, { recursive: true });
-    assert.equal(await assertStarts(dataDir), 7n);
+    assert.equal(await assertStarts(dataDir), 7);
   });
 });

@@ -1,0 +1,68 @@
+// biome-ignore-all lint/suspicious/noConsole: an application's console is the only log that the client has
+/** Tells the application about the connection's state and about errors that the client retries. */
+import { EtcdError } from "../../errors/etcd-error.ts";
+import { ClientError } from "../client-error.ts";
+import type { ConnectionState, EtcdClient } from "./etcd-client.ts";
+import { plainText, reworded } from "./keyspace.ts";
+
+export interface HookOptions {
+  /** Called whenever `client.state` changes after `connect` has resolved. */
+  readonly onStateChange?: ((state: ConnectionState) => unknown) | undefined;
+  /**
+   * Called for each error that the client retries instead of throwing it, several times a second during an outage.
+   * Default: `console.warn` once errors have lasted for 10 s, and then every 10 minutes.
+   */
+  readonly onRetry?: ((error: Error) => unknown) | undefined;
+}
+
+/** Errors more than `gapMs` apart are separate outages. */
+const warning = { afterMs: 10_000, intervalMs: 600_000, gapMs: 30_000 } as const;
+
+export class Hooks {
+  readonly #options: HookOptions;
+  #client: EtcdClient | undefined;
+  #state: ConnectionState = "connected";
+  #lastErrorMs = Number.NEGATIVE_INFINITY;
+  #warnAtMs = 0;
+
+  constructor(options: HookOptions) {
+    this.#options = options;
+  }
+
+  /** Starts reporting the state of `client`. */
+  attach(client: EtcdClient): EtcdClient {
+    this.#client = client;
+    client.raw.closed.addEventListener("abort", () => this.onChange());
+    return client;
+  }
+
+  /** The channel's listener. */
+  readonly onChange = (error?: Error): void => {
+    const state = this.#client?.state ?? this.#state;
+    if (state !== this.#state) call(this.#options.onStateChange, state);
+    this.#state = state;
+    if (error !== undefined && state !== "closed") this.onRetry(EtcdError.from(error));
+  };
+
+  readonly onRetry = (cause: unknown): void => {
+    let error = cause instanceof Error ? cause : new Error(String(cause));
+    if (cause instanceof EtcdError) error = new ClientError(cause, plainText(cause));
+    else if (cause instanceof ClientError && cause.constructor === ClientError) error = reworded(cause);
+    const { onRetry } = this.#options;
+    call(onRetry, error);
+    const now = performance.now();
+    if (now - this.#lastErrorMs > warning.gapMs) this.#warnAtMs = now + warning.afterMs;
+    this.#lastErrorMs = now;
+    if (onRetry !== undefined || now < this.#warnAtMs) return;
+    this.#warnAtMs = now + warning.intervalMs;
+    console.warn(`etclite/client keeps retrying: ${error.message}`);
+  };
+}
+
+/** Calls a hook outside the client's own code, so that it can use the client, and its failure changes nothing. */
+function call<T>(hook: ((value: T) => unknown) | undefined, value: T): void {
+  if (hook === undefined) return;
+  Promise.resolve(value)
+    .then(hook)
+    .catch((error: unknown) => console.warn("a hook of etclite/client failed:", error));
+}
