@@ -517,7 +517,7 @@ describe("BackupWriter", () => {
       clock.wallMs = () => wallMs.call(clock) + aheadDays * 86_400_000;
       await member.startWriter({ snapshotIntervalMs: 5000, retentionMs: 3_600_000 });
       await member.write(1);
-      await member.advance(12_000);
+      await member.advance(45_000);
       await member.writer.stop();
     }
     assert.deepEqual(await member.windows(), [[1, 4]]);
@@ -627,6 +627,18 @@ describe("BackupWriter", () => {
     assert.ok(requests <= 30 && listed <= 200, JSON.stringify(target.traffic));
   });
 
+  it("repeats an unchanged snapshot only every seventh interval", async () => {
+    const member = await TestMember.start(new FaultyTarget());
+    await member.startWriter({ snapshotIntervalMs: 5000 });
+    const snapshotsAfter = async (ms: number) => {
+      await member.advance(ms);
+      return member.metric("etclite_backup_snapshots_total");
+    };
+    assert.deepEqual([await snapshotsAfter(33_000), await snapshotsAfter(12_000)], [1, 2]);
+    await member.write(1);
+    assert.equal(await snapshotsAfter(2000), 3);
+  });
+
   it("lets the age grow while an idle cluster's snapshot is gone or its target is unreachable", async () => {
     for (const isReachable of [true, false]) {
       const target = new FaultyTarget();
@@ -664,7 +676,7 @@ describe("BackupWriter", () => {
     target.remove = () => new Promise(() => removals++);
     const member = await TestMember.start(target);
     await member.startWriter({ snapshotIntervalMs: 5000, snapshotsMax: 1 });
-    await member.advance(12_000);
+    await member.advance(45_000);
     assert.ok(removals > 0);
     await member.write(3);
     await member.advance(10_000);

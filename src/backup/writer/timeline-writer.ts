@@ -21,6 +21,8 @@ import { FileGoneError, upload } from "./upload.ts";
 const fingerprintEntries = 16;
 /** The delay before the second replacement snapshot in a row. It doubles, because a target may make every file unreadable. */
 const replacementDelayMs = 5000;
+/** While no key changes, a snapshot is taken only once in this many intervals. It replaces one that may have decayed in the target. */
+const unchangedIntervals = 7;
 
 export interface WriterContext extends MonitorContext {
   readonly points: RecoveryPointIndex;
@@ -254,7 +256,10 @@ export class TimelineWriter {
     this.#snapshotFailure = undefined;
     if (failure !== undefined) throw failure;
     if (this.#base !== undefined && this.#base === this.monitor.verified) this.#brokenInARow = 0;
-    const isDue = this.#context.deps.clock.monotonicMs() >= this.#snapshotDueMs;
+    const { clock, server, settings } = this.#context.deps;
+    const isUnchanged = this.#base?.revision === server.applied.revision;
+    const delayMs = isUnchanged ? (unchangedIntervals - 1) * settings.snapshotIntervalMs : 0;
+    const isDue = clock.monotonicMs() >= this.#snapshotDueMs + delayMs;
     if (!isDue || this.#snapshotUpload !== undefined) return;
     this.#rotateIfDue();
     await this.#startSnapshot();
