@@ -451,7 +451,7 @@ max-learners: 1
 downgrade-check-time: '5s'
 
 # Number of entries retained for lagging followers, in up to 1 GiB of WAL. A follower that lags further receives a
-# snapshot.
+# snapshot, unless this is at least 5000 and its backlog is smaller than the database.
 snapshot-catchup-entries: 5000
 
 # -------- Unsafe --------

@@ -33,14 +33,14 @@ function setUp(keepEntries = 1000, maxInflightMessages = 512) {
     cluster.settle();
     leader.node.createSnapshot(leader.machine.index as RaftIndex, cluster.confState);
   };
-  const serve = (isReadable = true) => {
+  const serve = (succeeds = (_read: LogRead) => true) => {
     leader.node.tick();
     for (cluster.settle(); reads.length > 0; cluster.settle()) {
       const read = reads.shift()!;
       seen.reads++;
       const entries = leader.disk.entries.slice(read.after, Math.min(read.after + 5, read.last.index));
       const prevTerm = (leader.disk.term(read.after) ?? 0) as Term;
-      leader.node.logRead(read, isReadable ? { prevTerm, entries } : undefined);
+      leader.node.logRead(read, succeeds(read) ? { prevTerm, entries } : undefined);
     }
   };
   const assertCaughtUp = () => assert.deepEqual(cluster.member(3).machine.texts, leader.machine.texts);
@@ -66,7 +66,7 @@ describe("a follower whose next entry was evicted from the leader's memory", () 
   it("receives a snapshot if the read fails", () => {
     const { seen, serve, lagBy, assertCaughtUp } = setUp();
     lagBy(200);
-    serve(false);
+    serve(() => false);
     assertCaughtUp();
     assert.deepEqual(seen, { reads: 1, snapshots: 1 });
   });
@@ -77,6 +77,16 @@ describe("a follower whose next entry was evicted from the leader's memory", () 
     serve();
     assertCaughtUp();
     assert.deepEqual(seen, { reads: 0, snapshots: 1 });
+  });
+
+  it("receives more than the default keepEntries from the durable log, unless the server declines", () => {
+    for (const isCheaper of [true, false]) {
+      const { seen, serve, lagBy, assertCaughtUp } = setUp(5000);
+      lagBy(5100);
+      serve((read) => isCheaper || !read.isOptional);
+      assertCaughtUp();
+      assert.equal(seen.snapshots, isCheaper ? 0 : 1);
+    }
   });
 
   it("is sent a bounded window, and recovers when all of it is lost", () => {

@@ -66,6 +66,8 @@ export interface RaftConfig {
   readonly logger?: RaftLogger;
 }
 
+export const defaultKeepEntries = 5_000;
+
 export type ResolvedConfig = Required<RaftConfig>;
 
 const silent: RaftLogger = { debug() {}, info() {}, warn() {} };
@@ -91,7 +93,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     maxUncommittedBytes: config.maxUncommittedBytes ?? Number.POSITIVE_INFINITY,
     maxPendingReads: config.maxPendingReads ?? 100_000,
     readsDurableLog: config.readsDurableLog ?? false,
-    keepEntries: config.keepEntries ?? 5_000,
+    keepEntries: config.keepEntries ?? defaultKeepEntries,
     maxLogBytes,
     maxCatchUpBytes: config.maxCatchUpBytes ?? 8 * maxLogBytes,
     logger: config.logger ?? silent,

@@ -113,3 +113,14 @@ describe("a follower on a slow link", () => {
     });
   }
 });
+
+it("a leader stays while a follower's responses wait behind its proposals", () => {
+  const cluster = new Cluster({ size: 2 });
+  cluster.elect(1);
+  cluster.drop(({ to, type }) => to === cluster.member(1).id && type !== MessageType.prop);
+  for (let tick = 0; tick < 50; tick++) {
+    cluster.member(2).propose("a");
+    cluster.advance(1);
+  }
+  assert.equal(cluster.leader(), cluster.member(1));
+});

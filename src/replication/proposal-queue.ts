@@ -1,5 +1,6 @@
 /** The local proposals that wait for a leader, for space in the proposal window, or for the state machine's admission. */
 import type { Entry } from "../codec/raftpb/entry.ts";
+import { errors } from "../errors/table.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { Term } from "../lib/ids.ts";
 import type { StateMachine } from "../state/state-machine.ts";
@@ -55,8 +56,14 @@ export class ProposalQueue {
     if (this.#entries.length === 0 || this.#paceTimer !== undefined) return;
     const { machine, submit } = this.#options;
     const queued = this.#entries;
+    const wasBlocked = this.#isBlocked;
     this.#entries = [];
     this.#isBlocked = false;
+    // The link is saturated. These would be sent just before their own timeout, and delay later ones beyond theirs.
+    if (this.#window.restartAfterTimeout() && wasBlocked) {
+      machine.proposals.failEntries(queued, errors.tooManyRequests);
+      return;
+    }
     // Proposals expire in order. An expired one must not be proposed: its client may have retried.
     let start = 0;
     while (start < queued.length && !machine.proposals.isWanted(queued[start]!)) start++;
@@ -78,9 +85,9 @@ export class ProposalQueue {
     this.#entries = this.#entries.length === 0 ? queued : queued.concat(this.#entries);
   }
 
-  /** Call when submitted batches may have been lost. */
-  resetWindow(): void {
-    this.#window.reset();
+  /** Call when submitted batches may have been lost. With `isForwarding`, the window then adapts to the link to the leader. */
+  resetWindow(isForwarding = false): void {
+    this.#window.reset(isForwarding);
   }
 
   stop(): void {

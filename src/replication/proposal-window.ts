@@ -2,6 +2,9 @@
  * Flow control for the proposals of one member. Raft has none: a leader cannot ask a follower to slow down,
  * and every queue between them drops messages on overflow. Each member therefore keeps its proposed but
  * unapplied entries below the capacity of those queues. Further proposals wait on the proposing member.
+ *
+ * A follower's acknowledgments share a connection with its proposals, and a proposal that was sent cannot be withdrawn. Its
+ * window therefore adapts to the link: it starts small, doubles per round trip while proposals wait, and restarts after a timeout.
  */
 import type { Entry } from "../codec/raftpb/entry.ts";
 import { Proposal, type Proposals } from "../state/apply/proposal.ts";
@@ -13,15 +16,23 @@ const windowBatchesMax = 2048;
 /** The default size of the window. */
 export const windowBytesMax = 32 * 1024 * 1024;
 
+/** A follower's initial window: two seconds at 256 kbit/s. */
+const forwardedBytesMin = 64 * 1024;
+
 export class ProposalWindow {
-  readonly #proposals: Pick<Proposals, "has">;
+  readonly #proposals: Pick<Proposals, "has" | "timeouts">;
   /** Batches in the order proposed, each with the ID suffix of its last proposal. Completed ones are removed lazily. */
   #batches: { readonly suffix: number; readonly bytes: number }[] = [];
   #bytes = 0;
   readonly #bytesMax: number;
+  #initialBytes: number;
+  #limitBytes: number;
+  #timeouts = 0;
+  /** Whether the last batch was denied. */
+  #isLimiting = false;
 
-  constructor(proposals: Pick<Proposals, "has">, bytesMax = windowBytesMax) {
-    this.#bytesMax = bytesMax;
+  constructor(proposals: Pick<Proposals, "has" | "timeouts">, bytesMax = windowBytesMax) {
+    this.#limitBytes = this.#initialBytes = this.#bytesMax = bytesMax;
     this.#proposals = proposals;
   }
 
@@ -30,14 +41,25 @@ export class ProposalWindow {
     return this.#bytes;
   }
 
+  /** Restarts a follower's window if a proposal has timed out since the last call. Returns whether others were waiting for it. */
+  restartAfterTimeout(): boolean {
+    if (this.#timeouts === this.#proposals.timeouts) return false;
+    this.#timeouts = this.#proposals.timeouts;
+    this.#limitBytes = this.#initialBytes;
+    const wasLimiting = this.#isLimiting;
+    this.#isLimiting = false;
+    return wasLimiting && this.#initialBytes < this.#bytesMax;
+  }
+
   /** Returns how many of `entries`, from index `start`, form the next batch; 0 while the window is full. */
   nextBatchLength(entries: readonly Entry[], start: number): number {
     this.#releaseCompleted();
-    if (this.#isFull) return 0;
+    this.#isLimiting = this.#isFull;
+    if (this.#isLimiting) return 0;
     let end = start;
     for (let bytes = 0; end < entries.length; end++) {
       bytes += entries[end]!.data.length;
-      if (bytes > batchBytesMax && end > start) break;
+      if (bytes > Math.min(batchBytesMax, this.#limitBytes) && end > start) break;
     }
     return end - start;
   }
@@ -53,13 +75,15 @@ export class ProposalWindow {
   }
 
   /** Empties the window because its batches may be lost. Otherwise they would block new proposals until they time out. */
-  reset(): void {
+  reset(isForwarding = false): void {
+    this.#limitBytes = this.#initialBytes = isForwarding ? forwardedBytesMin : this.#bytesMax;
     this.#batches = [];
     this.#bytes = 0;
+    this.#isLimiting = false;
   }
 
   get #isFull(): boolean {
-    return this.#bytes >= this.#bytesMax || this.#batches.length >= windowBatchesMax;
+    return this.#bytes >= this.#limitBytes || this.#batches.length >= windowBatchesMax;
   }
 
   /** Batches travel in order, so one that precedes a completed batch is no longer in transit either. */
@@ -67,6 +91,9 @@ export class ProposalWindow {
     const isComplete = ({ suffix }: { suffix: number }) => !this.#proposals.has(suffix);
     if (!this.#isFull && !(this.#batches[0] && isComplete(this.#batches[0]))) return;
     const last = this.#batches.findLastIndex(isComplete);
-    for (const { bytes } of this.#batches.splice(0, last + 1)) this.#bytes -= bytes;
+    for (const { bytes } of this.#batches.splice(0, last + 1)) {
+      this.#bytes -= bytes;
+      if (this.#isLimiting) this.#limitBytes = Math.min(this.#limitBytes + bytes, this.#bytesMax);
+    }
   }
 }

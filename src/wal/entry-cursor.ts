@@ -5,16 +5,28 @@ import type { Entry, LogPosition } from "../codec/raftpb/entry.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { EntriesGoneError } from "./entry-runs.ts";
 import { LiveReader, type LiveReaderOptions } from "./live-reader.ts";
+import type { SegmentFile } from "./segment-writer.ts";
 import type { EntryCursor } from "./wal.ts";
 
 export class SegmentCursor implements EntryCursor {
   readonly #options: LiveReaderOptions;
+  readonly #segments: readonly SegmentFile[];
   #reader: LiveReader | undefined;
   /** Consecutive entries up to the reader's position: those last returned, plus the rest of their frame. */
   #buffered: Entry[] = [];
 
-  constructor(options: LiveReaderOptions) {
+  /** `segments` is the writer's list, which it keeps current. */
+  constructor(options: LiveReaderOptions, segments: readonly SegmentFile[]) {
     this.#options = options;
+    this.#segments = segments;
+  }
+
+  get remainingBytes(): number {
+    const { sequence, offset } = this.#reader!.location;
+    return this.#segments.reduce(
+      (sum, file) => sum + (file.name.sequence >= sequence ? file.sizeBytes : 0),
+      -offset,
+    );
   }
 
   async read(

@@ -117,7 +117,7 @@ export class GroupCommit implements Wal {
   }
 
   openCursor(): SegmentCursor {
-    return new SegmentCursor(this.#writer.files);
+    return new SegmentCursor(this.#writer.files, this.#writer.segments);
   }
 
   openReader(after: RaftIndex, recent?: RecentEntries): Promise<LiveReader> {

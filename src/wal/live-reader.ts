@@ -67,6 +67,11 @@ export class LiveReader {
     );
   }
 
+  /** The segment and the offset of the next frame. */
+  get location(): { readonly sequence: number; readonly offset: number } {
+    return { sequence: this.#next.start.name.sequence, offset: this.#next.position };
+  }
+
   /** Index of the last entry returned. */
   get index(): RaftIndex {
     return this.#runs.emitted;

@@ -93,6 +93,8 @@ export interface EntryCursor {
    * @throws EntriesGoneError if the WAL no longer has the entries; WalCorruptError; WalIoError.
    */
   read(after: RaftIndex, last: LogPosition, bytesMax: number): Promise<{ prevTerm: Term; entries: Entry[] }>;
+  /** The approximate size of the WAL after the entries that the last successful `read` returned. */
+  readonly remainingBytes: number;
 }
 
 /**
@@ -162,6 +164,7 @@ export class WalMetadataError extends Error {
 
 /** A file operation failed. `code` is the errno name, such as ENOSPC, EROFS, EIO or EACCES. */
 export class WalIoError extends Error {
+  readonly operation: string;
   readonly file: string;
   readonly code: string;
   constructor(operation: string, file: string, cause: unknown) {
@@ -173,6 +176,7 @@ export class WalIoError extends Error {
       { cause },
     );
     this.name = "WalIoError";
+    this.operation = operation;
     this.file = file;
     this.code = typeof code === "string" ? code : "";
   }

@@ -7,6 +7,7 @@
 import type { Entry } from "../../codec/raftpb/entry.ts";
 import { MessageType, noEntries } from "../../codec/raftpb/message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
+import { defaultKeepEntries } from "../config.ts";
 import type { LogRead, LogReadResult } from "../log/raft-log.ts";
 import { entryBytes } from "../log/window.ts";
 import type { Raft } from "../raft.ts";
@@ -20,13 +21,15 @@ const windowMessages = 8;
 
 /**
  * Serves a follower whose next entry is not in memory. Returns false if it needs a snapshot instead: the durable log lacks
- * the entry, or the follower is more than `keepEntries` behind and is not already being streamed to.
+ * the entry, or the server has declined an optional read.
  */
 export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
   const { log, config } = raft;
   const after = (progress.next - 1) as RaftIndex;
   if (!config.readsDurableLog || after === progress.unreadableAfter) return false;
-  if (progress.state !== "replicate" && after < catchUpFloor(raft)) return false;
+  const isOptional = progress.state !== "replicate" && after < catchUpFloor(raft);
+  // A new member loads a snapshot faster than the complete log, and an operator who lowers `keepEntries` wants snapshots.
+  if (isOptional && (after === 0 || config.keepEntries < defaultKeepEntries)) return false;
   const isFull = isWindowFull(raft, progress);
   if (isFull && !progress.appendPending) return true;
   // A probe is empty, and so is the append whose response frees a window that was lost. Both need the term at `after`.
@@ -42,12 +45,13 @@ export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
       after,
       last: { index, term: log.term(index)! },
       bytesMax: progress.appendBytes(config.maxMessageBytes),
+      isOptional,
     });
   }
   return true;
 }
 
-/** The lowest index from which a follower may start to catch up from the durable log. */
+/** The lowest index from which a follower catches up from the durable log whatever that costs. */
 export function catchUpFloor({ log, config }: Raft): number {
   return Math.max(log.applied - config.keepEntries, 0);
 }
@@ -76,7 +80,7 @@ export function finishLogRead(raft: Raft, { to, after }: LogRead, result: LogRea
 export function probeBelow(raft: Raft, progress: Progress, index: number): number {
   const floor = catchUpFloor(raft);
   progress.probeStep *= 2;
-  return index > floor ? Math.max(index - progress.probeStep, floor) : index;
+  return Math.max(index - progress.probeStep, index > floor ? floor : 0);
 }
 
 function isWindowFull({ config }: Raft, { inflights }: Progress): boolean {

@@ -9,15 +9,17 @@ import { confirmReads, parseHeartbeatContext, requestRead } from "./read-index.t
 import { transferLeader } from "./transfer.ts";
 
 export function stepLeader(raft: Raft, message: Message): void {
+  const progress = raft.tracker.progress.get(message.from);
   switch (message.type) {
     case MessageType.prop:
+      // On a slow link, the follower's responses wait behind its proposals.
+      if (progress !== undefined) progress.recentActive = true;
       proposeForwarded(raft, message);
       return;
     case MessageType.readIndex:
       requestRead(raft, message);
       return;
   }
-  const progress = raft.tracker.progress.get(message.from);
   if (progress === undefined) return;
   switch (message.type) {
     case MessageType.appResp:

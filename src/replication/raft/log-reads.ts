@@ -12,22 +12,26 @@ const idleTicksMax = 50;
 export class LogReads {
   readonly #wal: Wal;
   readonly #logger: Logger;
+  readonly #storeBytes: () => number;
   /** Idle cursors by follower. A cursor is removed from this map during a read, so reads never share one. */
   readonly #idle = new Map<MemberId, { readonly cursor: EntryCursor; ticks: number }>();
 
-  constructor(wal: Wal, logger: Logger) {
+  /** `storeBytes` returns the size of the database, as an estimate of that of a snapshot. */
+  constructor(wal: Wal, logger: Logger, storeBytes: () => number) {
+    this.#storeBytes = storeBytes;
     this.#wal = wal;
     this.#logger = logger;
   }
 
-  /** Never rejects. Resolves to undefined if the entries cannot be read; the follower then gets a snapshot. */
-  async read({ to, after, last, bytesMax }: LogRead): Promise<LogReadResult | undefined> {
+  /** Never rejects. Resolves to undefined if the entries cannot be read or cost too much; the follower then gets a snapshot. */
+  async read({ to, after, last, bytesMax, isOptional }: LogRead): Promise<LogReadResult | undefined> {
     const known = this.#idle.get(to)?.cursor;
     this.#idle.delete(to);
     const cursor = known ?? this.#wal.openCursor!();
     const fields = { to: formatId(to), "after-index": after };
     try {
       const result = await cursor.read(after, last, bytesMax);
+      if (isOptional && cursor.remainingBytes > this.#storeBytes()) return undefined;
       if (known === undefined) this.#logger.info("sending entries from the WAL to a lagging member", fields);
       this.#idle.set(to, { cursor, ticks: 0 });
       return result;

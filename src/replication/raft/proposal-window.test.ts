@@ -5,6 +5,7 @@ import { describe, it } from "node:test";
 import { startTestServer } from "../../../test/support/test-server.ts";
 import { type Entry, EntryType, emptyConfState } from "../../codec/raftpb/entry.ts";
 import { createMessage, type Message, MessageType } from "../../codec/raftpb/message.ts";
+import { errors } from "../../errors/table.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
@@ -55,8 +56,9 @@ function startFollower() {
   });
   loop.receive(createMessage({ type: MessageType.heartbeat, from: leader, to: follower, term: 1 as Term }));
   clock.turn();
-  const propose = (data: Uint8Array): Entry => {
-    const decoded = proposals.register(0, ignore).proposal;
+  const failures: (string | undefined)[] = [];
+  const propose = (data: Uint8Array, nowMs = 0): Entry => {
+    const decoded = proposals.register(nowMs, (error) => error && failures.push(error.reason)).proposal;
     const entry = { type: EntryType.normal, term: 0 as Term, index: 0 as RaftIndex, data, decoded };
     loop.propose(entry);
     return entry;
@@ -68,7 +70,7 @@ function startFollower() {
     loop.flush();
     return entries;
   };
-  return { loop, clock, forwarded, pauses, propose, complete };
+  return { loop, clock, forwarded, pauses, proposals, failures, propose, complete };
 }
 
 const bytesOf = ({ entries }: Message): number => entries.reduce((sum, { data }) => sum + data.length, 0);
@@ -87,6 +89,25 @@ describe("forwarded proposals", () => {
     }
     assert.equal(completed.length, proposed.length);
     assert.ok(completed.every(({ decoded }, index) => decoded === proposed[index]!.decoded));
+  });
+
+  it("fill a link only as far as earlier ones have crossed it in time", () => {
+    const { loop, clock, forwarded, proposals, failures, propose, complete } = startFollower();
+    const data = new Uint8Array(1024);
+    const inFlight = () => forwarded.flatMap(({ entries }) => entries).length;
+    for (let count = 0; count < 2000; count++) propose(data, count < 1000 ? 0 : 1);
+    clock.turn();
+    assert.deepEqual([complete().length, complete().length, complete().length], [64, 128, 256]);
+    assert.equal(inFlight(), 512);
+
+    forwarded.length = 0;
+    proposals.expire(0, errors.timeout, 1000);
+    loop.flush();
+    assert.equal(inFlight(), 0);
+    assert.equal(failures.filter((reason) => reason === "tooManyRequests").length, 1000);
+    for (let count = 0; count < 1000; count++) propose(data, 2);
+    clock.turn();
+    assert.equal(inFlight(), 64);
   });
 
   it("never fill the 4,096 slots of an etcd leader's receive queue", () => {

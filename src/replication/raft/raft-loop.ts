@@ -88,7 +88,11 @@ export class RaftLoop {
       submit: (batch) => this.#submit(batch),
       onPace: () => this.flush(),
     });
-    this.#logReads = new LogReads(options.wal, options.logger);
+    this.#logReads = new LogReads(
+      options.wal,
+      options.logger,
+      () => options.machine.storage.backend.sizes().inUseBytes,
+    );
     this.#outbox = new Outbox({
       ...options,
       hasWatchers: () => options.machine.watchHub.counts.streams > 0,
@@ -160,7 +164,7 @@ export class RaftLoop {
 
   /** Reports that messages to member `id` were lost. */
   reportUnreachable(id: MemberId): void {
-    if (id === this.#options.node.leader) this.#queue.resetWindow();
+    if (id === this.#options.node.leader) this.#queue.resetWindow(true);
     this.withNode((node) => node.reportUnreachable(id));
   }
 
@@ -262,7 +266,7 @@ export class RaftLoop {
     const ready = node.ready();
     if (ready.softState) {
       onSoftState(ready.softState);
-      this.#queue.resetWindow();
+      this.#queue.resetWindow(ready.softState.role !== "leader");
       this.#outbox.reset();
       if (this.#queue.isBlocked) this.#runSoon();
     }
