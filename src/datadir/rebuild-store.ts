@@ -3,8 +3,9 @@ import type { Backend, MetaChange, Version, VersionHead } from "../backend/backe
 import { BackendCorruptError } from "../backend/errors.ts";
 import type { Salvage, Salvaged } from "../backend/sqlite/salvage.ts";
 import { sealBucket } from "../backend/sqlite/seal.ts";
+import type { PutRequest } from "../codec/kv.ts";
 import { decodeRaftRequest } from "../codec/raft-internal.ts";
-import type { Entry } from "../codec/raftpb/entry.ts";
+import { type Entry, EntryType } from "../codec/raftpb/entry.ts";
 import { Lessor, leaseBucket } from "../lease/lessor.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../lib/ids.ts";
 import { silentLogger } from "../lib/logger.ts";
@@ -15,9 +16,12 @@ import { MvccStore } from "../mvcc/store.ts";
 import { Replay } from "../replication/raft/replay.ts";
 import { alarmBucket } from "../requests/alarm/alarms.ts";
 import { kindOf } from "../requests/all-kinds.ts";
+import { put } from "../requests/kv/put.ts";
+import { everyOp, txn } from "../requests/kv/txn.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { plainBuckets } from "../state/snapshot/etcd-buckets.ts";
 import { timesBucket } from "../state/store/revision-times.ts";
+import { scanEntries, type WalFiles } from "../wal/salvage.ts";
 
 /** The TTL of a lease whose row is lost. Its owner has this long to renew it. */
 export const recreatedLeaseTtlSeconds = 60;
@@ -29,6 +33,8 @@ export interface RebuildSource {
   readonly salvage: Salvage | undefined;
   /** The entries after the salvaged database's applied index. */
   readonly entries: readonly Entry[];
+  /** The WAL, whose older entries may hold values that are corrupt in the database. */
+  readonly walFiles: WalFiles;
   /** The indexes of the entries that the server rejected, in ascending order. */
   readonly rejected: readonly number[];
   /** The position that the new database gets: one entry beyond the end of the WAL. */
@@ -66,6 +72,7 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
     (await salvage?.copyTo(target, {
       buckets: [...plainBuckets, timesBucket],
       expendableBuckets: [leaseBucket, alarmBucket, timesBucket, keyCountBucket, sealBucket],
+      findValues: (offer) => forEachPut(source.walFiles, ({ key, value }) => offer(key, value)),
     })) ?? nothingLost;
   const recreatedLeases = salvaged.incompleteBuckets.includes(leaseBucket)
     ? await recreateLeases(target)
@@ -106,6 +113,21 @@ export async function rebuildStore(target: Backend, source: RebuildSource): Prom
     historyBefore,
     recoveredRevision: position.revision,
   };
+}
+
+/** Includes puts that never took effect. */
+function forEachPut(files: WalFiles, onPut: (request: PutRequest) => void): Promise<void> {
+  return scanEntries(files, (type, data) => {
+    if (type !== EntryType.normal || data.length === 0) return;
+    const { body } = decodeRaftRequest(data);
+    if (body.kind !== "request") return;
+    if (body.field === put.field) onPut(put.decode(body.bytes));
+    if (body.field !== txn.field) return;
+    everyOp(txn.decode(body.bytes), (op) => {
+      if (op.kind === "put") onPut(op.put);
+      return true;
+    });
+  });
 }
 
 const idOf = (head: VersionHead | undefined): string => `${head?.modRevision}.${head?.sub}`;

@@ -122,7 +122,14 @@ async function build(store: string, files: WalFiles, dir: string) {
   const target = await openBackend({ kind: "sqlite", dir, sync: false });
   const fill = async () => {
     const [index, term] = [(log.last.index + 1) as RaftIndex, termOf(log)];
-    const losses = await rebuildStore(target, { salvage, entries: log.entries, rejected, index, term });
+    const losses = await rebuildStore(target, {
+      salvage,
+      entries: log.entries,
+      walFiles: files,
+      rejected,
+      index,
+      term,
+    });
     const confState = storedConfState(target);
     if (confState === undefined)
       throw new Error(

@@ -18,10 +18,12 @@ export class FileTruncatedError extends Error {
   }
 }
 
+export type ReadableFile = Pick<DiskFile, "size" | "read">;
+
 export class FileWindow {
   readonly path: string;
   readonly sizeBytes: number;
-  readonly #file: DiskFile;
+  readonly #file: ReadableFile;
   readonly #readBytes: number;
   /** The backing buffer. `#bytes` is the part that is in use. */
   #buffer = new Uint8Array(0);
@@ -29,14 +31,14 @@ export class FileWindow {
   #from = 0;
   #pinned = false;
 
-  private constructor(file: DiskFile, path: string, sizeBytes: number, readBytes: number) {
+  private constructor(file: ReadableFile, path: string, sizeBytes: number, readBytes: number) {
     this.#file = file;
     this.path = path;
     this.sizeBytes = sizeBytes;
     this.#readBytes = readBytes;
   }
 
-  static async create(file: DiskFile, path: string, readBytes = defaultReadBytes): Promise<FileWindow> {
+  static async create(file: ReadableFile, path: string, readBytes = defaultReadBytes): Promise<FileWindow> {
     return new FileWindow(file, path, await withIoContext("read", path, file.size()), readBytes);
   }
 

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import type { Entry, HardState } from "../codec/raftpb/entry.ts";
 import { Prng } from "../lib/prng.ts";
+import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { replaceWal, salvageWal } from "./salvage.ts";
 import { entries, hardState, logDir, logMetadata, SmallLog, snapshotAt } from "./testing/small-log.ts";
 
@@ -75,4 +77,37 @@ it("a power failure during a replacement leaves the old WAL or the new one", asy
   }
   assert.deepEqual(lastIndexes, new Set([all.length, 103]));
   assert.ok(disks[0]!.paths().some((path) => path.endsWith(".broken")));
+});
+
+it("takes a page that stays unreadable for corruption, but not one that fails for a while, or a disk that fails entirely", async () => {
+  const log = new SmallLog();
+  await log.open(0, { segmentBytes: 1e6 });
+  for (let index = 1; index <= 20; index++)
+    await log.save({ entries: entries(index, index, 1, 900), hardState: hardState(1, 0n, index) });
+  await log.wal.close();
+  const salvage = async (applied: number, from: number, to: number, failsMs = Number.POSITIVE_INFINITY) => {
+    const clock = new FakeClock();
+    const endMs = clock.monotonicMs() + failsMs;
+    log.disk.hook = ({ kind, position, length }) =>
+      kind === "read" && position < to && position + length > from && clock.monotonicMs() < endMs
+        ? { code: "EIO" }
+        : undefined;
+    let isDone = false;
+    const found = salvageWal({ ...filesOf(log), clock }, snapshotAt(applied, 1)).finally(() => {
+      isDone = true;
+    });
+    found.catch(() => {});
+    while (!isDone) {
+      clock.turn();
+      await clock.advance(clock.pendingTimers > 0 ? 500 : 0);
+      await setImmediate();
+    }
+    const { last, endIndex, isComplete } = await found;
+    return [last.index, endIndex, isComplete];
+  };
+  assert.deepEqual(await salvage(15, 8192, 8704), [20, 20, true]);
+  assert.deepEqual(await salvage(2, 8192, 8704), [8, 20, false]);
+  assert.deepEqual(await salvage(2, 16_384, 1e6), [16, 16, false]);
+  assert.deepEqual(await salvage(2, 8192, 8704, 5_000), [20, 20, true]);
+  await assert.rejects(salvage(15, 0, 1e6), /EIO.*No entry is readable/);
 });

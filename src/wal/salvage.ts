@@ -1,12 +1,12 @@
 /** Reads what is left of a WAL that `openWal` rejects, and replaces such a WAL. */
 import type { Entry, EntryType, HardState, LogPosition, SnapshotMetadata } from "../codec/raftpb/entry.ts";
 import type { Clock } from "../lib/clock.ts";
-import type { Disk } from "../lib/disk.ts";
+import type { Disk, DiskFile } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { confirmRead } from "../runtime/confirm-read.ts";
 import { randomU32 } from "../runtime/random.ts";
 import { createSegment } from "./create-segment.ts";
-import { FileWindow } from "./file-window.ts";
+import { FileWindow, type ReadableFile } from "./file-window.ts";
 import {
   frameHeaderBytes,
   readFrameHeader,
@@ -20,7 +20,10 @@ import { listSegments } from "./segment-list.ts";
 import { brokenSuffix, type SegmentName } from "./segment-name.ts";
 import { readFrame } from "./segment-reader.ts";
 import { classifyTail, viewOf } from "./tail.ts";
-import { WalCorruptError, withIoContext } from "./wal.ts";
+import { WalCorruptError, WalIoError, withIoContext } from "./wal.ts";
+
+/** The unit in which the operating system reads files, and fails to. */
+const pageBytes = 4096;
 
 export interface WalFiles {
   readonly disk: Disk;
@@ -48,35 +51,86 @@ export interface SalvagedLog {
 }
 
 /**
- * Reads every valid frame, also those that follow corrupt ones, and returns the log after `after`. Changes nothing.
- * @throws WalCorruptError if the segments belong to different members; WalIoError if a file cannot be read.
+ * Reads every valid frame, also those that follow corrupt ones, and returns the log after `after`. A page that stays unreadable
+ * counts as corrupt. Changes nothing.
+ * @throws WalCorruptError if the segments belong to different members; WalIoError if a file cannot be opened or no page read.
  */
 export async function salvageWal({ disk, dir, clock }: WalFiles, after: LogPosition): Promise<SalvagedLog> {
   const paths = (await allSegments(disk, dir)).map(({ name }) => `${dir}/${name}`);
-  return confirmRead(() => readAll(paths, { disk, dir, clock }, after), {
-    clock,
-    dropCaches: () => Promise.all(paths.map((path) => disk.dropCache?.(path))),
-    // A read that returns zeros looks like the end of the log, so every result needs confirmation.
-    findingOf: ({ last, endIndex, isComplete }) => `${last.index} ${endIndex} ${isComplete}`,
+  const readAll = async (skipsPages: boolean) => {
+    const sink = new Salvager(after);
+    for (const path of paths) await readSegment({ disk, clock }, path, sink, skipsPages);
+    return sink.result();
+  };
+  const confirmed = (skipsPages: boolean) =>
+    confirmRead(() => readAll(skipsPages), {
+      clock,
+      dropCaches: () => Promise.all(paths.map((path) => disk.dropCache?.(path))),
+      // A read that returns zeros looks like the end of the log, so every result needs confirmation.
+      findingOf: ({ last, endIndex, isComplete }) => `${last.index} ${endIndex} ${isComplete}`,
+    });
+  return confirmed(false).catch(async (error) => {
+    if (!isUnreadable(error)) throw error;
+    const log = await confirmed(true);
+    if (log.endIndex > 0) return log;
+    error.message +=
+      ". No entry is readable: check the disk, or move the WAL's segments away to continue without them";
+    throw error;
   });
 }
 
-async function readAll(
-  paths: readonly string[],
-  { disk, clock }: WalFiles,
-  after: LogPosition,
-): Promise<SalvagedLog> {
-  const sink = new Salvager(after);
-  for (const path of paths) {
-    sink.path = path;
-    const file = await withIoContext("open", path, disk.open(path, "read"));
-    try {
-      await readFrames(await FileWindow.create(file, path), sink, clock);
-    } finally {
-      await file.close();
-    }
+export const isUnreadable = (error: unknown): error is WalIoError =>
+  error instanceof WalIoError && error.code === "EIO" && error.operation === "read";
+
+/**
+ * Passes the data of every readable entry to `onEntry`, in no useful order. That includes entries that were overwritten, and
+ * those of replaced WALs. The data is valid only during the call.
+ */
+export async function scanEntries(
+  files: WalFiles,
+  onEntry: (type: EntryType, data: Uint8Array) => void,
+): Promise<void> {
+  const ignore = () => {};
+  const sink: SalvageSink = {
+    ...{ metadata: ignore, hardState: ignore, snapshot: ignore, position: ignore, unreadable: ignore },
+    entry: (type, _term, _index, payload, from, to) => onEntry(type, payload.subarray(from, to)),
+  };
+  const { detached, segments, broken } = await listSegments(files.disk, files.dir);
+  for (const name of [...broken, ...[...detached, ...segments].map(({ name }) => name)])
+    await readSegment(files, `${files.dir}/${name}`, sink, true);
+}
+
+interface SalvageSink extends RecordSink {
+  unreadable(error: WalCorruptError): void;
+}
+
+async function readSegment(
+  { disk, clock }: Omit<WalFiles, "dir">,
+  path: string,
+  sink: SalvageSink,
+  skipsPages: boolean,
+): Promise<void> {
+  const file = await withIoContext("open", path, disk.open(path, "read"));
+  try {
+    await readFrames(await FileWindow.create(skipsPages ? withoutBadPages(file) : file, path), sink, clock);
+  } finally {
+    await file.close();
   }
-  return sink.result();
+}
+
+/** Returns garbage for each page that fails with EIO. Zeros would look like the end of the log. */
+function withoutBadPages(file: DiskFile): ReadableFile {
+  const read = (into: Uint8Array, position: number): Promise<number> =>
+    file.read(into, position).catch(async (error) => {
+      if (error.code !== "EIO") throw error;
+      const firstBytes = pageBytes - (position % pageBytes);
+      if (into.length <= firstBytes) return into.fill(0xee).length;
+      let count = 0;
+      for (let from = 0, to = firstBytes; from < into.length; from = to, to += pageBytes)
+        count += await read(into.subarray(from, to), position + from);
+      return count;
+    });
+  return { size: () => file.size(), read };
 }
 
 async function allSegments(disk: Disk, dir: string): Promise<SegmentName[]> {
@@ -85,11 +139,13 @@ async function allSegments(disk: Disk, dir: string): Promise<SegmentName[]> {
 }
 
 /** Frames are aligned, and name their salt and offset, so the next one can be found after a corrupt one. */
-async function readFrames(window: FileWindow, sink: Salvager, clock: Clock): Promise<void> {
+async function readFrames(window: FileWindow, sink: SalvageSink, clock: Clock): Promise<void> {
+  const unreadable = (offset: number, reason: string) =>
+    sink.unreadable(new WalCorruptError(window.path, offset, reason));
   const start = readSegmentHeader(viewOf(await window.bytes(0, segmentHeaderBytes)));
   let known = typeof start === "string" ? undefined : { salt: start.header.salt, chain: start.checksum };
   let isSearching = true;
-  sink.unreadable(0, "missing or corrupt data before the first valid frame");
+  unreadable(0, "missing or corrupt data before the first valid frame");
   for (let position = segmentHeaderBytes; position + frameHeaderBytes <= window.sizeBytes; ) {
     const view = viewOf(await window.bytes(position, frameHeaderBytes));
     const salt = known?.salt ?? view.getUint32(4, true);
@@ -97,7 +153,7 @@ async function readFrames(window: FileWindow, sink: Salvager, clock: Clock): Pro
     const chain = typeof header === "string" ? 0 : header.chain;
     const frame = await readFrame(window, { position, salt, chain }, clock);
     if ("payload" in frame) {
-      if (!isSearching && chain !== known?.chain) sink.unreadable(position, "broken frame checksum chain");
+      if (!isSearching && chain !== known?.chain) unreadable(position, "broken frame checksum chain");
       readRecords(frame.payload, sink);
       known = { salt, chain: frame.header.headerChecksum };
       isSearching = false;
@@ -108,7 +164,7 @@ async function readFrames(window: FileWindow, sink: Salvager, clock: Clock): Pro
       if (!isSearching) return void (await classifyTail(window, frame, clock));
     } catch (error) {
       if (!(error instanceof WalCorruptError)) throw error;
-      sink.unreadable(position, frame.reason);
+      unreadable(position, frame.reason);
       isSearching = true;
     }
     position += unitBytes;
@@ -116,13 +172,14 @@ async function readFrames(window: FileWindow, sink: Salvager, clock: Clock): Pro
 }
 
 /** Like `Replay`, but records may be missing anywhere. They may have overwritten entries that were read before them. */
-class Salvager implements RecordSink {
-  path = "";
+class Salvager implements SalvageSink {
   readonly #after: LogPosition;
   readonly #entries: Entry[] = [];
   #metadata: Uint8Array | undefined;
   #hardState: HardState | undefined;
   #snapshotIndex = 0;
+  /** The current segment. Each starts with a call of `unreadable`. */
+  #path = "";
   /** The end of the log according to the latest record. */
   #end = { index: 0, term: 0 };
   /** The latest commit index that was written while the log was known to end with `#entries`. */
@@ -160,15 +217,15 @@ class Salvager implements RecordSink {
     return index === this.#end.index && term === this.#end.term;
   }
 
-  unreadable(offset: number, reason: string): void {
-    const error = new WalCorruptError(this.path, offset, reason);
+  unreadable(error: WalCorruptError): void {
+    this.#path = error.file;
     this.#hidesEntries ??= error;
     this.#hidesHardState ??= error;
   }
 
   metadata(metadata: Uint8Array): void {
     if (this.#metadata !== undefined && !sameBytes(this.#metadata, metadata))
-      throw new WalCorruptError(this.path, 0, "metadata mismatch with the previous segment");
+      throw new WalCorruptError(this.#path, 0, "metadata mismatch with the previous segment");
     this.#metadata = metadata;
   }
 

@@ -5,6 +5,7 @@
 
 import { join } from "node:path";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { crc32 } from "../../runtime/crc32.ts";
 import type { SqliteDatabase } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
@@ -18,7 +19,7 @@ import { noBytes, versionFrom } from "./heads.ts";
 import { type CurRow, fileName, type HeadTableName, type LogRow, type MetaRow, tableOf } from "./schema.ts";
 import { emptyState, readState, type State, toPosition } from "./state.ts";
 import { headTablesOf } from "./upgrade.ts";
-import { ValueReader } from "./value-file.ts";
+import { parseReference, ValueReader } from "./value-file.ts";
 import { isHeadIntact, keyName } from "./verify-row.ts";
 
 const cacheBytes = 16 * 1024 * 1024;
@@ -32,6 +33,8 @@ export interface SalvageOptions {
   readonly buckets: readonly string[];
   /** The buckets that may lose rows. A corrupt row in any other bucket fails the salvage. */
   readonly expendableBuckets: readonly string[];
+  /** Called if values are corrupt. Offers values that keys may have had; one that passes a row's checksum replaces the corrupt one. */
+  readonly findValues?: (offer: (key: Uint8Array, value: Uint8Array) => void) => Promise<void>;
 }
 
 export interface Salvaged {
@@ -51,6 +54,8 @@ export class Salvage {
   readonly #state: State;
   readonly #values: ValueReader;
   readonly #headTables: readonly HeadTableName[];
+  /** Replacements for corrupt values, by seq. */
+  readonly #found = new Map<number, Uint8Array>();
 
   private constructor(db: SqliteDatabase, file: string) {
     this.#headTables = headTablesOf(verify(db, file));
@@ -108,6 +113,11 @@ export class Salvage {
     );
     const { meta, incompleteBuckets, replacements, unconfirmed, isIndexIntact, unexplained, hasLostRows } =
       found;
+    if (found.corruptValues.size > 0)
+      await options.findValues?.((key, value) => {
+        for (const row of found.corruptValues.get(toBinaryKey(key)) ?? [])
+          if (isValueOf(row, value)) this.#found.set(row.seq, Uint8Array.from(value));
+      });
     const lastUnexplained = isIndexIntact ? 0 : (unexplained.at(-1) ?? 0);
     const placeholders: Version[] = [];
     const empty = toPosition(emptyState);
@@ -129,7 +139,7 @@ export class Salvage {
       if (value !== undefined) values++;
       sizeBytes += row.key.length + version.value.length + rowOverheadBytes;
     }
-    if (copied !== found.rowCount || values !== found.valueCount)
+    if (copied !== found.rowCount || values !== found.valueCount + this.#found.size)
       throw new Error(`${this.#file} returned different rows when read again: check the disk and try again`);
     await target.write({ ...this.position, versions, meta, isImport: true });
     return {
@@ -146,11 +156,14 @@ export class Salvage {
     const unconfirmed = new Map<BinaryKey, number>();
     const lost = new Set<number>();
     const superseded = new Set<number>();
+    const corruptValues = new Map<BinaryKey, LogRow[]>();
     let [intactRows, intactValues] = [0, 0];
     for (const row of this.#logRows((seq) => lost.add(seq))) {
-      unconfirmed.set(toBinaryKey(row.key), row.seq);
+      const key = toBinaryKey(row.key);
+      unconfirmed.set(key, row.seq);
       intactRows++;
       if (this.#intactValue(row, row.head_check)) intactValues++;
+      else corruptValues.set(key, [...(corruptValues.get(key) ?? []), row]);
       if (lost.has(row.prev)) superseded.add(row.prev);
     }
     const replacements: CurRow[] = [];
@@ -171,6 +184,7 @@ export class Salvage {
       replacements: replacements.sort((a, b) => a.seq - b.seq),
       rowCount: intactRows + replacements.length,
       valueCount: intactValues + replacements.filter((row) => this.#recover(row).value).length,
+      corruptValues,
       unconfirmed,
       isIndexIntact: isIndexIntact && unconfirmed.size === 0,
       unexplained: [...lost].filter((seq) => !superseded.has(seq)),
@@ -185,7 +199,7 @@ export class Salvage {
       while (next < replacements.length && replacements[next]!.seq < row.seq) {
         yield this.#recover(replacements[next++]!);
       }
-      yield { row, value: this.#intactValue(row, row.head_check) };
+      yield { row, value: this.#found.get(row.seq) ?? this.#intactValue(row, row.head_check) };
     }
     for (const row of replacements.slice(next)) yield this.#recover(row);
   }
@@ -310,4 +324,12 @@ export class Salvage {
       throw error;
     }
   }
+}
+
+/** Whether `value` passes the checksum in `row`, or in the intact reference that `row` holds. */
+function isValueOf(row: LogRow, value: Uint8Array): boolean {
+  if (typeof row.value !== "string" || valueCheck(row.value, row.head_check) !== row.value_check)
+    return valueCheck(value, row.head_check) === row.value_check;
+  const reference = parseReference(row.value);
+  return value.length === reference.valueBytes && crc32(value) === reference.crc32;
 }

@@ -16,6 +16,7 @@ import { bumpedTo } from "../../state/snapshot/file-rows.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 import { type OpenedWal, walExists } from "../../wal/open.ts";
 import {
+  isUnreadable,
   type ReplacementLog,
   replaceWal,
   type SalvagedLog,
@@ -56,7 +57,7 @@ export async function reconcile(options: ReconcileOptions): Promise<OpenedWal> {
     if (walFiles === undefined || (await walExists(walFiles.dir, walFiles.disk))) opened = await open();
     if (opened !== undefined && (await selectStore(options, opened.contents))) return opened;
   } catch (error) {
-    if (opened !== undefined || !(error instanceof WalCorruptError)) {
+    if (opened !== undefined || !(error instanceof WalCorruptError || isUnreadable(error))) {
       await opened?.wal.close().catch(() => {});
       throw error;
     }

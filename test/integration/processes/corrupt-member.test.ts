@@ -413,6 +413,25 @@ describe("utl repair", () => {
     assert.equal(await member.get("/readyz"), "ok\n");
   });
 
+  it("takes corrupt values from a WAL that cannot rebuild the database", slow, async () => {
+    const member = await (await prepared("from-wal")).start();
+    const values = { small: "small value", large: "large value".padEnd(5000) };
+    await member.call("kv/put", put("small", "older"));
+    await member.call("kv/put", put("small", values.small));
+    const [success, failure] = [values.large, "never written"].map((value) => [
+      { request_put: put("large", value) },
+    ]);
+    await member.call("kv/txn", { success, failure });
+    await member.stop();
+    member.replace("small value", "small vague");
+    const valueFile = member.database.replace(/db$/, "values");
+    writeFileSync(valueFile, readFileSync(valueFile).fill(0));
+    assert.match(await member.repair(), /from its intact rows.*\nno data was lost/);
+    await member.start();
+    for (const [name, value] of Object.entries(values))
+      assert.equal(atob((await member.call("kv/range", key(name))).kvs[0].value), value);
+  });
+
   it("loses no key to a corrupt index or head, and recreates a lost lease", slow, async () => {
     const [index, head] = [await prepared("index"), await prepared("head")];
     await index.zeroTable("cur");
@@ -452,7 +471,7 @@ describe("utl repair", () => {
     const options = { disk: nodeDisk, clock: systemClock, dir: join(member.dataDir, "member", "log") };
     const { firstIndex } = await verifyWal(options.dir);
     const last = { index: firstIndex, term: 100 as Term };
-    const read = new SegmentCursor(options).read((firstIndex - 4) as RaftIndex, last, 1);
+    const read = new SegmentCursor(options, []).read((firstIndex - 4) as RaftIndex, last, 1);
     await assert.rejects(read, EntriesGoneError);
   });
 
