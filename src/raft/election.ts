@@ -91,7 +91,14 @@ export function countVote(raft: Raft, from: Message["from"], granted: boolean, i
     );
     becomeFollower(raft, raft.term, noMember);
   } else if (raft.role === "preCandidate") campaign(raft, "election");
-  else becomeLeader(raft);
+  else {
+    if (raft.tracker.isQuorumConditional)
+      raft.config.logger.warn(
+        `a majority has lost the end of its log; any writes after entry ${log.last} are lost, and their revisions will be used again. ` +
+          "Restart the clients that watch or cache keys",
+      );
+    becomeLeader(raft);
+  }
 }
 
 /**

@@ -23,6 +23,7 @@ import { isForwardable, isLocal, isResponse } from "./message.ts";
 import { Raft, type Role } from "./raft.ts";
 import { type Ready, ReadyBuilder } from "./ready.ts";
 import { applyConfChange, maybeLeaveJoint } from "./reconfigure.ts";
+import { awaitedVoters } from "./recovery.ts";
 import { releaseProposals } from "./release-proposals.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
 import { step } from "./step.ts";
@@ -64,6 +65,10 @@ export class RawNode {
   /** Whether this member may lack entries or a vote that it has acknowledged (recovery.ts). */
   get isRecovering(): boolean {
     return this.raft.recovery !== undefined;
+  }
+  /** The voters that must respond before the recovery can continue. */
+  get awaitedVoters(): MemberId[] {
+    return awaitedVoters(this.raft);
   }
   get term(): Term {
     return this.raft.term;

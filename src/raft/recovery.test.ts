@@ -47,6 +47,7 @@ describe("a member that has lost the end of its log", () => {
     cluster.member(2).restart();
     cluster.advance(60);
     assert.equal(cluster.leader(), undefined);
+    assert.deepEqual(cluster.node(2).awaitedVoters, [cluster.member(1).id]);
     cluster.heal();
     assertRecovered(cluster, 3);
   });

@@ -3,7 +3,7 @@
  * but nothing may depend on those promises. DESIGN.md ("Lost log tails") has the argument.
  */
 import { type Message, MessageType } from "../codec/raftpb/message.ts";
-import { noMember, type Term } from "../lib/ids.ts";
+import { type MemberId, noMember, type Term } from "../lib/ids.ts";
 import { type Raft, Recovery } from "./raft.ts";
 import { becomeFollower } from "./roles.ts";
 
@@ -13,6 +13,10 @@ const probeTerm = 1 as Term;
 /** Whether this member may have promised to follow a later leader than its current one. */
 export const mayHaveLostTerm = ({ recovery }: Raft): boolean =>
   recovery !== undefined && recovery.safeTerm === undefined;
+
+/** The voters whose terms a recovering member still needs. */
+export const awaitedVoters = ({ id: self, tracker, recovery }: Raft): MemberId[] =>
+  recovery ? tracker.voterIds().filter((id) => id !== self && !recovery.responded.has(id)) : [];
 
 /** Call for every pre-vote response. A grant carries the requested term, so it bounds the voter's term only if that is the lowest. */
 export function recordTerm({ recovery }: Raft, { from, reject, term }: Message): void {
@@ -32,7 +36,7 @@ export function startRecovery(raft: Raft, { from, commit }: Message): void {
 
 export function tickRecovery(raft: Raft, recovery: Recovery): void {
   const { tracker, log, config } = raft;
-  const silent = tracker.voterIds().filter((id) => id !== raft.id && !recovery.responded.has(id));
+  const silent = awaitedVoters(raft);
   if (silent.length > 0 || !tracker.progress.has(raft.id)) {
     recovery.safeTerm = undefined;
     if (recovery.ticks++ % config.electionTicks !== 0) return;

@@ -35,8 +35,8 @@ export interface ReplicatedLog {
   readonly sizeBytes: number;
   /** Undefined if members cannot be added or removed. */
   readonly reconfiguration: Reconfiguration | undefined;
-  /** `problem` is set while this member cannot catch up, because the leader's snapshot does not fit on its disk. */
-  readonly snapshotSpace?: { readonly problem: string | undefined };
+  /** Why this member cannot acknowledge new entries for now, and so is not ready. Undefined if it can. */
+  readonly problem?: string | undefined;
   readonly dependency?: Dependency;
 
   /** Starts replication and the calls to the listener. */

@@ -62,7 +62,7 @@ import { LeaseManager } from "./leases/lease-manager.ts";
 import { ClusterVersions } from "./members/cluster-versions.ts";
 import { Downgrades } from "./members/downgrade.ts";
 import { MemberMaintenance } from "./members/member-maintenance.ts";
-import { type MemberReport, statusFields } from "./members/member-report.ts";
+import { corruptDataProblem, type MemberReport, statusFields } from "./members/member-report.ts";
 import { MemberStates } from "./members/member-states.ts";
 import { publish } from "./members/publisher.ts";
 import { ReadTimes } from "./metrics/read-times.ts";
@@ -539,9 +539,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     );
     const problem = this.isWalStalled
       ? "its writes are stalled"
-      : isCorrupt
-        ? "its data is corrupt or unreadable"
-        : (this.log.snapshotSpace?.problem ?? "");
+      : (this.log.problem ?? (isCorrupt ? corruptDataProblem : ""));
     return { status: statusFields(this), problem, ...this.#options.reportDetails?.() };
   }
 

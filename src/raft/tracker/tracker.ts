@@ -100,6 +100,11 @@ export class Tracker {
     this.#conditional.clear();
   }
 
+  /** Whether the conditional voters of this election form a quorum, which may have been the only one to have a committed entry. */
+  get isQuorumConditional(): boolean {
+    return this.quorumOf((id) => Number(this.#conditional.has(id))) === 1;
+  }
+
   /** Records a vote and returns the tally. Only a member's first vote in an election counts. */
   recordVote(id: MemberId, granted: boolean, isConditional = false): VoteResult {
     if (!this.#votes.has(id)) {

@@ -34,6 +34,7 @@ import { MemberChanges } from "./member-changes.ts";
 import type { RaftEnvironment, RaftPeers } from "./options.ts";
 import { RaftLoop } from "./raft-loop.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "./receive-snapshot.ts";
+import { RecoveryStatus } from "./recovery-status.ts";
 import { SnapshotSender } from "./send-snapshot.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
@@ -66,13 +67,13 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   readonly #departure: Departure;
   readonly #peerSet: PeerSet;
   readonly #walStall: WalStallMonitor;
+  readonly #recovery: RecoveryStatus;
   readonly #reconciler: MembershipReconciler | undefined;
   /** Replaced together with the store when a snapshot is installed. */
   #trimmer: LogTrimmer;
   #retainedAfter = 0 as RaftIndex;
   #isStopped = false;
   #isRemoved = false;
-  #isRecovering = false;
 
   constructor(options: RaftLogOptions, machine: StateMachine, listener: LogListener) {
     const { node, settings, clock, peers } = options;
@@ -97,6 +98,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     });
     this.#receiver = new SnapshotReceiver({ ...shared, loop, holdTrimmer: () => this.#trimmer.hold() });
     this.snapshotSpace = new SnapshotSpace(options);
+    this.#recovery = new RecoveryStatus({ ...options, revision: () => machine.storage.store.revision });
     this.#transfer = new LeaderTransfer({ ...shared, loop });
     this.#departure = new Departure({
       ...shared,
@@ -213,6 +215,10 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     return this.#options.wal.sizeBytes;
   }
 
+  get problem(): string | undefined {
+    return this.snapshotSpace.problem ?? this.#recovery.problem;
+  }
+
   start(): void {
     const { node, clock, remotes } = this.#options;
     const cluster = this.#cluster;
@@ -244,7 +250,8 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     const { diskSpace, settings } = this.#options;
     // A follower without disk space cannot catch up. Fail at once, so that the client retries elsewhere.
     const isStuck = diskSpace.isFull && !this.isLeader && this.stalledMs > electionTimeoutMs(settings);
-    if (isStuck || this.snapshotSpace.problem !== undefined) failed(errors.unhealthy());
+    if (isStuck || this.#recovery.isBlocked || this.snapshotSpace.problem !== undefined)
+      failed(errors.unhealthy());
     else if (this.#isStopped || this.#isRemoved) failed(errors.stopped());
     else this.#reads.add(ready, failed);
   }
@@ -454,22 +461,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     this.#reconciler?.tick();
     this.snapshotSpace.tick();
     this.#walStall.tick(nowMs);
-    if (this.#options.node.isRecovering !== this.#isRecovering) this.#recoveryChanged();
-  }
-
-  #recoveryChanged(): void {
-    const { node, logger, metrics } = this.#options;
-    const fields = { revision: this.#machine.storage.store.revision };
-    this.#isRecovering = node.isRecovering;
-    metrics.recovering.set(Number(this.#isRecovering));
-    if (!this.#isRecovering) logger.info("this member has caught up after losing the end of its WAL", fields);
-    else {
-      metrics.walLosses.inc();
-      logger.warn(
-        "this member has lost the end of its WAL; it counts in a quorum again once all voters have responded",
-        fields,
-      );
-    }
+    this.#recovery.tick(nowMs);
   }
 
   #failed(error: Error): void {

@@ -10,6 +10,7 @@ import { quorumOf } from "../../lib/quorum.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
+import { corruptDataProblem } from "../members/member-report.ts";
 import type { PeerQueries } from "../peers.ts";
 
 export interface LeaveDependencies {
@@ -27,6 +28,8 @@ interface Peer {
   readonly isLearner: boolean;
   readonly isLeader: boolean;
   readonly isHealthy: boolean;
+  /** Whether corruption is its only problem. With any other, it does not count in a quorum. */
+  readonly isCorrupt: boolean;
 }
 
 /** Transfers leadership to a healthy voter, if this member is the leader and there is one. Never rejects. */
@@ -55,7 +58,7 @@ function reasonAmong(
   const rejoins = prepareReplacement !== undefined;
   const quorum = quorumOf(cluster.members().filter(({ isLearner }) => !isLearner).length);
   // A corrupt peer keeps voting until this member is back. One that never comes back must not rely on that.
-  const staying = peers.filter(({ isLearner, isHealthy }) => !isLearner && (isHealthy || rejoins));
+  const staying = peers.filter((peer) => !peer.isLearner && (peer.isHealthy || (peer.isCorrupt && rejoins)));
   if (staying.length < quorum) {
     const id = formatId(cluster.localId);
     return `the other members have no quorum without it; repair or start them, or run \`etclite ctl member remove ${id}\``;
@@ -64,7 +67,7 @@ function reasonAmong(
     return "no intact member is the leader";
   if (!rejoins || cluster.isLearner) return undefined;
   const first = peers.find(
-    ({ id, isLearner, isHealthy }) => isLearner || (!isHealthy && id < cluster.localId),
+    ({ id, isLearner, isCorrupt }) => isLearner || (isCorrupt && id < cluster.localId),
   );
   return first && `member ${formatId(first.id)} is replaced first`;
 }
@@ -78,8 +81,16 @@ async function pollPeers({ cluster, peers, log }: LeaveDependencies): Promise<Pe
     if (status?.leader === noMember || (status?.header?.clusterId ?? cluster.id) !== cluster.id) return [];
     // An etcd member reports only its version.
     const isLeader = (status?.leader ?? log.leader) === id;
+    const isLearner = status?.isLearner ?? member.isLearner;
     return [
-      { member, id, isLeader, isLearner: status?.isLearner ?? member.isLearner, isHealthy: problem === "" },
+      {
+        member,
+        id,
+        isLeader,
+        isLearner,
+        isHealthy: problem === "",
+        isCorrupt: problem === corruptDataProblem,
+      },
     ];
   };
   const others = cluster.members().filter(({ id }) => id !== cluster.localId);

@@ -12,6 +12,9 @@ import type { ReplicatedLog } from "../../replication/log.ts";
 
 export type StatusFields = MessageInit<typeof StatusResponseSchema>;
 
+/** The only problem with which a member still counts in a quorum. Peers compare the text, so it must not change. */
+export const corruptDataProblem = "its data is corrupt or unreadable";
+
 export interface MemberReport {
   readonly status?: StatusFields;
   /** A problem that the status does not show; empty if there is none. */
@@ -28,7 +31,7 @@ export interface StatusSource {
   readonly store: { readonly revision: number };
   readonly versions: Pick<MemberVersions, "server" | "storage">;
   readonly quotaBackendBytes: number;
-  readonly log?: Pick<ReplicatedLog, "name" | "dependency">;
+  readonly log?: Pick<ReplicatedLog, "name" | "dependency" | "problem">;
   raftStatus(): {
     readonly term: Term;
     readonly leader: MemberId;
@@ -45,7 +48,7 @@ export function statusFields(server: StatusSource): StatusFields {
   const sizes = server.backendSizes();
   const { id: clusterId, localId: memberId, downgrade, isLearner } = server.cluster;
   const statusErrors = raft.leader === noMember ? [errors.noLeader.text] : [];
-  const problem = server.log?.dependency?.problem;
+  const problem = server.log?.dependency?.problem ?? server.log?.problem;
   if (problem !== undefined) statusErrors.push(problem);
   for (const { memberID, alarm } of server.alarms()) statusErrors.push(alarmText(memberID, alarm));
   const raftTerm = BigInt(raft.term);

@@ -41,11 +41,16 @@ const single: Table<SingleOutcome> = {
     corrupt: ["repair", all],
     missing: ["start", all],
   },
-  short: { intact: ["continue", all], behind: ["start", short], corrupt: lostKey, missing: ["start", short] },
+  short: {
+    intact: ["continue", all],
+    behind: ["start", short],
+    corrupt: ["repair", all],
+    missing: ["start", short],
+  },
   corrupt: {
     intact: ["start", all],
     behind: ["repair, loss", corrupt],
-    corrupt: lostKey,
+    corrupt: ["repair", all],
     missing: ["repair, loss", corrupt],
   },
   missing: {
@@ -350,6 +355,20 @@ async function clusterLosses(check: Check): Promise<void> {
     await copies.startAll([intact!]);
     await assertHealed(copies, all);
   });
+  await check(
+    "a member with a short WAL names the voter that is gone, and the way out",
+    async (copies, member) => {
+      const intact = copies.cluster.members[1]!;
+      applyFaults(member, "short", "intact");
+      await copies.startAll([member, intact]);
+      const namesWayOut = () => /waits for member \w+".*--force-new-cluster/.test(member.server!.log());
+      await eventually("the way out is logged", namesWayOut, { timeoutMs: 30_000 });
+      assert.match(await (await fetch(`${member.url}/readyz`)).text(), /lost the end of its WAL/);
+      await copies.cluster.close();
+      assert.equal(await tryStart(copies, intact, { "force-new-cluster": true }), all);
+      await put(intact, "later");
+    },
+  );
   for (const databases of [
     [short, all, short],
     [short, short, short],
@@ -363,6 +382,8 @@ async function clusterLosses(check: Check): Promise<void> {
         }
         await copies.startAll();
         await assertHealed(copies, Math.max(...databases));
+        const logs = copies.cluster.members.map(({ server }) => server!.log());
+        assert.match(logs.join(), /their revisions will be used again/);
       },
     );
   }

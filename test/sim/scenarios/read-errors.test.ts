@@ -113,6 +113,24 @@ describe("a corrupt member", () => {
     assert.deepEqual(left, [victim]);
   });
 
+  it("stays if the quorum would need a peer that has lost the end of its WAL", async () => {
+    const { cluster, client, left, detect } = await started(5, true);
+    const leader = cluster.leader!;
+    const [victim, down, recovering] = cluster.members.filter((member) => member !== leader) as SimMember[];
+    recovering!.keepImage();
+    await client.put(leader, "lost", "1");
+    await cluster.run(6_000);
+    for (const member of [down!, recovering!]) member.crash("kill");
+    recovering!.rollBackWal();
+    recovering!.start();
+    await cluster.run(10_000);
+    await assert.rejects(client.get(recovering!, "k0"), /unhealthy cluster/);
+    await detect(victim!, "k0");
+    await cluster.run(30_000);
+    assert.deepEqual(left, []);
+    await client.put(cluster.leader!, "meanwhile", "1");
+  });
+
   for (const size of [2, 3]) {
     it(`without auto that cannot apply entries ${size === 2 ? "keeps voting" : "halts"} in a cluster of ${size}`, async () => {
       const { cluster, client, left, corrupt, touch } = await started(size, false);

@@ -1,0 +1,57 @@
+/** Reports a member's recovery from a lost WAL tail (raft/recovery.ts): in the server log, in metrics and as a health problem. */
+import { formatId } from "../../membership/member.ts";
+import type { RawNode } from "../../raft/raw-node.ts";
+import { requestTimeoutMs } from "../log.ts";
+import type { RaftEnvironment } from "./options.ts";
+
+const logIntervalMs = 60_000;
+
+export interface RecoveryStatusOptions extends Pick<RaftEnvironment, "logger" | "metrics" | "settings"> {
+  readonly node: Pick<RawNode, "isRecovering" | "awaitedVoters">;
+  readonly revision: () => number;
+}
+
+export class RecoveryStatus {
+  readonly #options: RecoveryStatusOptions;
+  /** When the recovery started, on the monotonic clock. Undefined if there is none. */
+  #sinceMs: number | undefined;
+  #logAtMs = 0;
+  /** Whether the recovery has waited for a voter for longer than a request would. */
+  isBlocked = false;
+
+  constructor(options: RecoveryStatusOptions) {
+    this.#options = options;
+  }
+
+  /** Undefined unless this member is recovering. */
+  get problem(): string | undefined {
+    const { isRecovering, awaitedVoters } = this.#options.node;
+    if (!isRecovering) return undefined;
+    const awaited = awaitedVoters.map((id) => `member ${formatId(id)}`).join(" and ") || "a leader";
+    return `this member has lost the end of its WAL, and counts in no quorum while it waits for ${awaited}`;
+  }
+
+  /** Must be called on every Raft tick. */
+  tick(nowMs: number): void {
+    const { node, logger, metrics, settings, revision } = this.#options;
+    if (node.isRecovering !== (this.#sinceMs !== undefined)) {
+      this.#sinceMs = node.isRecovering ? nowMs : undefined;
+      metrics.recovering.set(Number(node.isRecovering));
+      if (node.isRecovering) {
+        metrics.walLosses.inc();
+        logger.warn(this.problem!, { revision: revision() });
+      } else
+        logger.info("this member has caught up after losing the end of its WAL", { revision: revision() });
+    }
+    this.isBlocked =
+      nowMs - (this.#sinceMs ?? nowMs) > requestTimeoutMs(settings) && node.awaitedVoters.length > 0;
+    if (!this.isBlocked || nowMs < this.#logAtMs) return;
+    this.#logAtMs = nowMs + logIntervalMs;
+    logger.error(this.problem!, {
+      revision: revision(),
+      remedy:
+        "start that member, or run `etclite ctl member remove` for it. If the cluster has no quorum for that, stop all members " +
+        "and start the one with the most data with --force-new-cluster",
+    });
+  }
+}
