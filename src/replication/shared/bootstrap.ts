@@ -88,7 +88,7 @@ export async function prepareMember(options: PrepareOptions): Promise<PreparedMe
 }
 
 /**
- * Only a member with data can tell whether a promotion has lost entries. One without data gives the others time to do so, and
+ * Only a member with data can check whether a promotion has lost entries. One without data gives its peers time to do so, and
  * otherwise assumes a restore.
  */
 async function settleAtStart(options: PrepareOptions, isNew: boolean): Promise<void> {

@@ -244,6 +244,21 @@ const weakenings = [
 ] as const;
 
 async function checkKeys(report: Report, server: PostgresServer): Promise<void> {
+  await report.check("a log without an origin that the role does not own", () =>
+    withStore(server.url({ schema: "earlier" }), "", async (store) => {
+      await createTestLog(store);
+      await server.sql(
+        `ALTER TABLE earlier.cluster DROP origin, OWNER TO postgres; GRANT ALL ON earlier.cluster TO ${owner}`,
+      );
+      const settle = () => store.settle(() => undefined);
+      const { message } = await settle().then(
+        () => assert.fail("settled"),
+        (error: Error) => error,
+      );
+      await server.sql(message.split("run as the owner: ")[1]!);
+      await settle();
+    }),
+  );
   for (const [table, change] of weakenings) {
     await report.check(`ALTER TABLE ${table} ${change}`, async () => {
       const schema = newSchema();

@@ -137,7 +137,12 @@ export class PostgresLogStore implements LogStore {
       const end = positionOf(row.end_index, row.end_term);
       const record = decide({ end, move: moveOf(row), nowMs: Number(row.now_ms) });
       if (record !== undefined) await query(this.#log.append, [...columnsOf(record), end.term]);
-      if (!row.has_column) await query(this.#origin.addColumn);
+      if (!row.has_column) {
+        const { addColumn } = this.#origin;
+        await query(addColumn).catch((error) => {
+          throw error.isPermanent ? permanent(`${error.message}, or run as the owner: ${addColumn}`) : error;
+        });
+      }
       await query(this.#origin.record);
     });
   }
