@@ -12,7 +12,7 @@ import {
   toUrl,
 } from "./bytes.ts";
 import { guessFormat, hexDump, indentJson } from "./decode-value.ts";
-import { diffLines, foldLines } from "./diff-lines.ts";
+import { lineDiff } from "./line-diff.ts";
 import { parseMetrics, quantile, rate } from "./metrics-text.ts";
 import { fieldTree, readFields } from "./protobuf.ts";
 import { type Version, WatchPosition } from "./store.ts";
@@ -108,21 +108,25 @@ describe("values", () => {
 
 describe("a diff", () => {
   it("keeps unchanged lines", () => {
-    const lines = diffLines("a\nb\nc\nd", "a\nx\nc\nd\ne").map(({ kind, text }) => `${kind} ${text}`);
+    const lines = lineDiff("a\nb\nc\nd", "a\nx\nc\nd\ne").map(({ kind, text }) => `${kind} ${text}`);
     assert.deepEqual(lines, ["same a", "removed b", "added x", "same c", "same d", "added e"]);
   });
 
   it("folds distant context and truncates long output", () => {
     const many = Array.from({ length: 100 }, (_, i) => `line ${i}`);
     const changed = many.with(50, "x".repeat(5_000));
-    const shown = foldLines(diffLines(many.join("\n"), changed.join("\n")));
+    const shown = lineDiff(many.join("\n"), changed.join("\n"));
     assert.equal(shown.length, 10);
     assert.deepEqual(shown[0], { kind: "folded", text: "… 47 lines unchanged" });
     assert.deepEqual(shown[4], { kind: "removed", text: "line 50" });
     assert.deepEqual(shown[5], { kind: "added", text: `${"x".repeat(2_000)}…` });
     assert.deepEqual(shown[9], { kind: "folded", text: "… 46 lines unchanged" });
-    const all = Array.from({ length: 50_000 }, (_, i) => ({ kind: "added" as const, text: String(i) }));
-    assert.deepEqual(foldLines(all).at(-1), { kind: "folded", text: "… 48000 lines more" });
+    const all = Array.from({ length: 50_000 }, (_, i) => i).join("\n");
+    assert.deepEqual(lineDiff("none", all).at(-1), { kind: "folded", text: "… 48001 lines more" });
+    assert.deepEqual(lineDiff(all, all), [{ kind: "folded", text: "… 50000 lines unchanged" }]);
+    // Two distant changes in a long text.
+    const kinds = lineDiff(all, `first\n${all}\nlast`).map(({ kind }) => kind);
+    assert.equal(kinds.join(), "added,same,same,same,folded,same,same,same,added");
   });
 });
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { formatsOf, guessFormat, objectTitle } from "../decode-value.ts";
-import { diffLines } from "../diff-lines.ts";
 import { comparableText } from "../format-value.ts";
+import { lineDiff } from "../line-diff.ts";
 import { deployment, event, node } from "./testing/objects.ts";
 import { kubernetesYaml } from "./to-yaml.ts";
 
@@ -21,9 +21,9 @@ describe("Kubernetes objects", () => {
   it("differ in one line if an image changes", async () => {
     const before = atob(deployment.stored);
     const after = before.replace("nginx:1.27.3", "nginx:1.28.0");
-    const lines = diffLines(await comparableText(before, false), await comparableText(after, false));
+    const lines = lineDiff(await comparableText(before, false), await comparableText(after, false));
     assert.deepEqual(
-      lines.filter(({ kind }) => kind !== "same").map(({ text }) => text.trim()),
+      lines.filter(({ kind }) => kind === "added" || kind === "removed").map(({ text }) => text.trim()),
       ["image: nginx:1.27.3", "image: nginx:1.28.0"],
     );
   });

@@ -1,11 +1,11 @@
 /** A key's history: its versions with timestamps, a diff of any two, and a way to restore each. */
 import { textOf } from "../bytes.ts";
 import { guessFormat, objectTitle } from "../decode-value.ts";
-import { diffLines, foldLines } from "../diff-lines.ts";
-import { h, messageOf, replace, tableHead } from "../dom.ts";
-import { comparableText, hasManagedFields } from "../format-value.ts";
+import { h, replace, tableHead } from "../dom.ts";
+import { hasManagedFields } from "../format-value.ts";
 import { type Author, authorsOf, historyOf, type RevisionTime, timesOf, type Version } from "../store.ts";
 import { clockTime } from "../times.ts";
+import { drawDiff } from "./diff.ts";
 import { managedFieldsOption } from "./value-pane.ts";
 
 /** Maximum number of versions listed. */
@@ -104,11 +104,7 @@ function comparisonOf(chosen: readonly Version[], onDrawn: () => void): HTMLElem
   const [before, after] = [...chosen].sort((a, b) => a.modRevision - b.modRevision);
   if (!before || !after) return h("p", { class: "dim" }, "Choose two revisions to compare them.");
   const diff = h("pre", { class: "diff", tabindex: "0" }, "Loading…");
-  const draw = () =>
-    diffOf(before, after, managed.box.checked).then(
-      (lines) => replace(diff, lines),
-      (error: unknown) => replace(diff, h("span", { class: "problem" }, messageOf(error))),
-    );
+  const draw = () => drawDiff(diff, before.value, after.value, managed.box.checked);
   const managed = managedFieldsOption(() => void draw());
   void draw().then(onDrawn);
   return h(
@@ -119,12 +115,4 @@ function comparisonOf(chosen: readonly Version[], onDrawn: () => void): HTMLElem
     chosen.some(({ value }) => hasManagedFields(value) && guessFormat(value) === "kubernetes") &&
       managed.element,
   );
-}
-
-const signs = { same: " ", added: "+", removed: "−", folded: " " } as const;
-
-async function diffOf(before: Version, after: Version, showsManagedFields: boolean): Promise<HTMLElement[]> {
-  const textOfVersion = ({ value }: Version) => comparableText(value, showsManagedFields);
-  const lines = foldLines(diffLines(await textOfVersion(before), await textOfVersion(after)));
-  return lines.map(({ kind, text }) => h("span", { class: kind }, `${signs[kind]} ${text}\n`));
 }
