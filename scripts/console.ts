@@ -14,7 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { extname, join } from "node:path";
+import { dirname, extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 
@@ -48,14 +48,19 @@ const denoArgs = [
   ...["--quiet", "--no-lock", "--node-modules-dir=none"],
 ];
 
-/** Hashes everything that determines the bundle. The console imports only its own files and npm packages. */
+/** Hashes everything that determines the bundle: the console's files, the modules that they import, and the npm packages. */
 function inputsHash(source: string, args: readonly string[]): string {
   const own = readdirSync(source, { recursive: true, encoding: "utf8" })
     .filter((name) => /(?<!\.test)\.(ts|json|css|html|svg)$/.test(name))
     .sort()
     .map((name) => join(source, name));
+  const paths = new Set(own);
+  for (const path of paths) {
+    for (const [, imported] of readFileSync(path, "utf8").matchAll(/ from "(\.[^"]+)"/g))
+      paths.add(join(dirname(path), imported!));
+  }
   const hash = createHash("sha256").update(args.join(" "));
-  for (const path of [fileURLToPath(import.meta.url), join(root, "package-lock.json"), ...own])
+  for (const path of [fileURLToPath(import.meta.url), join(root, "package-lock.json"), ...paths])
     hash.update(`\0${path}\0`).update(readFileSync(path));
   return hash.digest("hex").slice(0, 16);
 }

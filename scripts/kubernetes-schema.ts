@@ -37,6 +37,8 @@ export function downloadModule(name: string, version: string): string {
   const go = spawnSync("go", ["mod", "download", "-json", `${name}@${version}`], {
     cwd: tmpdir(),
     encoding: "utf8",
+    // Go does not unpack a module that requires a later version of Go.
+    env: { ...process.env, GOTOOLCHAIN: "auto" },
   });
   if (go.status !== 0)
     throw new Error(`cannot download ${name}@${version}: ${go.error?.message ?? go.stdout + go.stderr}`);

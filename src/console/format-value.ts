@@ -1,6 +1,7 @@
 /** Converts values to the text that is displayed and compared. */
 import { textOf } from "./bytes.ts";
 import { type Format, guessFormat, hexDump, indentJson, protobufFields, toHex } from "./decode-value.ts";
+import { decompress } from "./kubernetes/compression.ts";
 import { fieldTree } from "./protobuf.ts";
 
 /**
@@ -21,8 +22,9 @@ export async function formatValue(
   return kubernetesYaml(value, showsManagedFields);
 }
 
-/** Formats `value` for a diff. Hex has no offsets there, and is not truncated. */
-export async function comparableText(value: string, showsManagedFields: boolean): Promise<string> {
+/** Formats a stored value for a diff. Hex has no offsets there, and is not truncated. */
+export async function comparableText(stored: string, showsManagedFields: boolean): Promise<string> {
+  const value = decompress(stored).content;
   const format = guessFormat(value);
   if (format === "hex") return toHex(value).replaceAll(/(.{48})/g, "$1\n");
   const text = await formatValue(value, format, showsManagedFields);

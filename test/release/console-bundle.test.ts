@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
 import { buildConsole } from "../../scripts/console.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "etclite-bundle-"));
-after(() => rmSync(dir, { recursive: true }));
+const root = mkdtempSync(join(tmpdir(), "etclite-bundle-"));
+const dir = join(root, "console");
+mkdirSync(dir);
+after(() => rmSync(root, { recursive: true }));
 
 it("rebuilds the console bundle only when a source changes, and keeps it if the build fails", () => {
   const output = join(dir, "bundle.out");
@@ -20,7 +22,11 @@ it("rebuilds the console bundle only when a source changes, and keeps it if the 
   write("main.test.ts", "// Tests are not part of the bundle.");
   assert.equal(buildConsole(dir, output), false);
 
-  write("main.ts", "alert(2);");
+  write("../shared.ts", "export const n = 1;");
+  write("main.ts", 'import { n } from "../shared.ts"; alert(n);');
+  assert.equal(buildConsole(dir, output), true);
+
+  write("../shared.ts", "export const n = 2;");
   assert.equal(buildConsole(dir, output), true);
 
   const bundle = readFileSync(output, "utf8");

@@ -3,6 +3,7 @@ import { textOf } from "../bytes.ts";
 import { guessFormat, objectTitle } from "../decode-value.ts";
 import { h, replace, tableHead } from "../dom.ts";
 import { hasManagedFields } from "../format-value.ts";
+import { decompress } from "../kubernetes/compression.ts";
 import { type Author, authorsOf, historyOf, type RevisionTime, timesOf, type Version } from "../store.ts";
 import { clockTime } from "../times.ts";
 import { drawDiff } from "./diff.ts";
@@ -96,7 +97,8 @@ export function timeText({ timeMs = "0", isUncertain }: RevisionTime = {}): stri
 }
 
 export function preview(value: string): string {
-  const text = objectTitle(value) ?? textOf(value);
+  const { content } = decompress(value);
+  const text = objectTitle(content) ?? textOf(content);
   return text === undefined ? `${value.length} bytes` : text.slice(0, 200);
 }
 
@@ -112,7 +114,9 @@ function comparisonOf(chosen: readonly Version[], onDrawn: () => void): HTMLElem
     { "aria-label": "Comparison" },
     h("h3", {}, `Revision ${before.modRevision} to ${after.modRevision}`),
     diff,
-    chosen.some(({ value }) => hasManagedFields(value) && guessFormat(value) === "kubernetes") &&
+    chosen
+      .map(({ value }) => decompress(value))
+      .some(({ content }) => hasManagedFields(content) && guessFormat(content) === "kubernetes") &&
       managed.element,
   );
 }

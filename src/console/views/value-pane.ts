@@ -4,6 +4,7 @@ import { type Format, formatsOf, guessFormat } from "../decode-value.ts";
 import { h, messageOf, replace } from "../dom.ts";
 import { copyText, download } from "../files.ts";
 import { formatValue, hasManagedFields } from "../format-value.ts";
+import { decompress } from "../kubernetes/compression.ts";
 
 const names: Readonly<Record<Format, string>> = {
   kubernetes: "YAML",
@@ -23,7 +24,8 @@ export function managedFieldsOption(onChange: () => void): { element: HTMLElemen
 }
 
 /** `key` determines the file name for downloads. */
-export function valuePane(key: string, value: string): HTMLElement {
+export function valuePane(key: string, stored: string): HTMLElement {
+  const { content: value, problem } = decompress(stored);
   const body = h("div", { class: "value" });
   const formats = formatsOf(value);
   let current = guessFormat(value);
@@ -39,7 +41,7 @@ export function valuePane(key: string, value: string): HTMLElement {
     managed.element.hidden = format !== "kubernetes" || !hasManagedFields(value);
     if (!body.hasChildNodes()) replace(body, h("p", { class: "dim" }, "Loading…"));
     try {
-      const text = await formatValue(value, format, managed.box.checked);
+      const text = await formatValue(format === "hex" ? stored : value, format, managed.box.checked);
       if (current !== format) return;
       shown = text;
       replace(body, render(format, text));
@@ -48,10 +50,15 @@ export function valuePane(key: string, value: string): HTMLElement {
     }
   };
   void show(current);
-  const size = h("span", { class: "dim grow num" }, humanBytes(value.length));
+  const size = h(
+    "span",
+    { class: "dim size num" },
+    humanBytes(stored.length),
+    value !== stored && `, ${humanBytes(value.length)} decompressed`,
+  );
   // JSON is copied as stored, and the other formats as displayed.
   const copy = () => copyText(current === "json" ? textOf(value)! : shown);
-  const save = () => download(textOf(key.split("/").at(-1)!) || "value", [bytesOf(value)]);
+  const save = () => download(textOf(key.split("/").at(-1)!) || "value", [bytesOf(stored)]);
   return h(
     "section",
     { "aria-label": "Value" },
@@ -67,6 +74,7 @@ export function valuePane(key: string, value: string): HTMLElement {
         h("button", { class: "small", "aria-label": "Download the value", onclick: save }, "Download"),
       ),
     ),
+    problem && h("p", { class: "problem" }, problem),
     body,
     managed.element,
   );

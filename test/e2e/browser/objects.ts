@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { downloadModule } from "../../../scripts/kubernetes-schema.ts";
 import { readEnvelope } from "../../../src/console/decode-value.ts";
 import schema from "../../../src/console/kubernetes/schema.json" with { type: "json" };
-import { deployment } from "../../../src/console/kubernetes/testing/objects.ts";
+import { compressed, deployment } from "../../../src/console/kubernetes/testing/objects.ts";
 import { kubernetesYaml } from "../../../src/console/kubernetes/to-yaml.ts";
 import { postJson } from "../../support/http.ts";
 import { eventually, skip } from "../../support/report.ts";
@@ -54,7 +54,8 @@ function everyKind(): void {
 async function objects(suite: ConsoleSuite, server: ServerProcess): Promise<void> {
   const key = "/registry/deployments/shop/web";
   await put(server, key, atob(deployment.stored).replace("nginx:1.27.3", "nginx:1.26.0"));
-  await put(server, key, atob(deployment.stored));
+  // Compression was enabled between the two versions.
+  await put(server, key, atob(compressed.deployment));
   await put(
     server,
     "/registry/a.example/widgets/w",
@@ -63,6 +64,7 @@ async function objects(suite: ConsoleSuite, server: ServerProcess): Promise<void
   await put(server, "/values/message", "\x08\x96\x01\x12\x09\x0a\x05hello\x10\x01");
   const { page, problems, close } = await openConsole(suite, server.url, { at: `keys/${toUrl(key)}` });
   await page.getByText("kind: Deployment").waitFor();
+  await page.getByText("B decompressed").waitFor();
   await screenshots(suite, page, "kubernetes-yaml");
   await page.getByLabel("Show managed fields").check();
   await page.getByText("managedFields:").waitFor();
@@ -73,6 +75,7 @@ async function objects(suite: ConsoleSuite, server: ServerProcess): Promise<void
     "−         image: nginx:1.26.0\n",
     "+         image: nginx:1.27.3\n",
   ]);
+  assert.equal(await page.getByRole("cell", { name: "Deployment web" }).count(), 2);
   await page.locator(".diff").scrollIntoViewIfNeeded();
   await screenshots(suite, page, "kubernetes-diff");
   await page.goto(`${server.url}/console#/keys//registry/a.example/widgets/w`);

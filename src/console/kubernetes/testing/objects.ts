@@ -139,3 +139,23 @@ status:
     systemUUID: ""
 `,
 };
+
+/** Base64 of what `compression.WithCompression` of k8s.io/apiserver v0.38.0 stores, with the algorithm Deflate. */
+export const compressed = {
+  /** From `deployment.stored`. */
+  deployment: `
+AGs4cwFjrOrDhwVUkLFr1GAcht/vkkvSn63GjwpnKFozSD1oe0kFQ5biIYKCS1GRTia5X3tpc8lHkl49SqE6lU43dxE6iaurINjF
+pVO7dnR2c1Uopej7D7zP82wGFegWmZFS1eLQk/SEVVaMBpzX8qdO3wRp2xxLOHrVL5SLNnwEeteyzk/PTgwbq0RapJTUtjmOJ6jJ
+A1WPJOLrZHIexRn3pDbiKp4hPS9qltPr5fHX449MFSdF3pvN0pwpniKr5GFapUUuxcMD8YzMza2YkzqTxivVi2p24F59+tbTlLNe
+9doL79DMjrsWVooTN9xx18KSVZYmUeWGO7u7u13IXw0LcpL+wXTOGjRDkHBw6YPufx7yS4OmqJlESZ+lLhsEmiYjKfK1dF3SoTCp
+Sdo2x/LzZZ3JfD3N34Xegv9oYck15udVUdauHnSCjos2/Buk9+ta2WiNl1200b1LRFqitqRGwqObZAx4UJQjaVLT84MX6cptmnKu
+kWnBHi87kLDRwizm0MHqfXJki4zFkqPeSJIlbDh6v66VAxc2WpjFHDrYQIk9gX2BscCRgHxAZpX2OIlKSZwPi1HoLSx5bXSxgRJ7
+AvsCY4EjAQc+uniOFbzBW/RRTtjv9y5mfxA4EDgU+CTwXeCH+P3ncsJtEOYQwFm0rjD8ezTxeBilWRRnLPWX5RZfBLGs89OzE8NG
+iAAOXPwdAA==`,
+  /** From 100,000 times "a", whose length takes three bytes. */
+  long: `
+AGs4cwFGJZltoI0G7MGBDAAADAQx1vOXWMbxTQsAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
+AAAAAAAAAAAAAAAAAAAAAIBx79iDYxoAAAAAQf1bW8ODAQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAwFQDAA==`,
+  /** From `{"a":1}`, which DEFLATE cannot shrink. */
+  verbatim: "AGs4cwC9nv8FeyJhIjoxfQ==",
+};
