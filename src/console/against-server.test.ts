@@ -54,7 +54,7 @@ describe("the history of a key", () => {
   it("is complete even with large versions", async () => {
     const values = ["a", "b", "c", "d", "e"].map((letter) => letter.repeat(1_000_000));
     for (const value of values) {
-      await putIfUnchanged("/large", value, (await getKey("/large"))?.modRevision ?? 0, { lease: "0" });
+      await putIfUnchanged("/large", value, (await getKey("/large"))?.modRevision ?? 0);
     }
     assert.deepEqual(await historyValues("/large"), values.toReversed());
   });
@@ -62,10 +62,10 @@ describe("the history of a key", () => {
   it("includes a deletion and the versions that survive compaction", async () => {
     const revisions: number[] = [];
     for (const value of ["one", "two", "three"]) {
-      await putIfUnchanged("/short", value, revisions.at(-1) ?? 0, { lease: "0" });
+      await putIfUnchanged("/short", value, revisions.at(-1) ?? 0);
       revisions.push((await getKey("/short"))!.modRevision);
       // Leaves gaps between the key's revisions.
-      await putIfUnchanged(`/between/${value}`, "", 0, { lease: "0" });
+      await putIfUnchanged(`/between/${value}`, "", 0);
     }
     await deleteIfUnchanged("/short", revisions.at(-1)!);
     assert.deepEqual(await historyValues("/short"), ["deleted", "three", "two", "one"]);
@@ -75,7 +75,7 @@ describe("the history of a key", () => {
     assert.deepEqual(await historyValues("/short"), ["deleted", "three", "two"]);
     await compact(revisions[2]! + 2);
     assert.deepEqual(await historyValues("/short"), ["deleted"]);
-    await putIfUnchanged("/last", "", 0, { lease: "0" });
+    await putIfUnchanged("/last", "", 0);
     await compact((await getKey("/last"))!.modRevision);
     assert.deepEqual(await historyValues("/short"), []);
     assert.deepEqual(await historyValues("/between/one"), [""]);
@@ -102,7 +102,7 @@ describe("a directory of large values", () => {
 
 describe("a transaction with an oversized response", () => {
   it("fails with an error that makes the console use smaller batches", async () => {
-    await putIfUnchanged("/huge", "x".repeat(1_400_000), 0, { lease: "0" });
+    await putIfUnchanged("/huge", "x".repeat(1_400_000), 0);
     const success = Array(100).fill({ requestRange: { key: btoa("/huge") } });
     await assert.rejects(
       call("KV/Txn", { success }),

@@ -97,6 +97,8 @@ export interface Field {
   readonly choices?: readonly string[];
   /** Replaces the native input. */
   readonly control?: Control;
+  /** Buttons below the input. */
+  readonly tools?: HTMLElement;
 }
 
 interface Control {
@@ -128,73 +130,151 @@ export interface DialogOptions {
   readonly body?: HTMLElement;
   readonly fields?: readonly Field[];
   readonly button: string;
+  /** The text of the button that cancels. */
+  readonly cancel?: string;
   readonly danger?: boolean;
   /** The dialog cannot be cancelled. */
   readonly mandatory?: boolean;
   readonly submit: (values: Readonly<Record<string, string>>, running: Running) => Promise<void>;
 }
 
-/** Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. */
+/** An error of `submit`, with content that the dialog shows below the message. */
+export class DetailedError extends Error {
+  readonly detail: HTMLElement | undefined;
+
+  constructor(message: string, detail: HTMLElement | undefined) {
+    super(message);
+    this.detail = detail;
+  }
+}
+
+/**
+ * Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. Typed text is discarded only after
+ * the user confirms that.
+ */
 export function showDialog(options: DialogOptions): Promise<void> {
   const view = document.querySelector("main")?.lastElementChild;
   const closed = new AbortController();
+  const { signal } = closed;
   const progress = h("p", { class: "dim progress", role: "status" });
   const problem = h("p", { class: "problem", role: "alert" });
-  const controls = (options.fields ?? []).map(
-    (field) => [field, field.control ?? nativeControl(field)] as const,
-  );
+  const detail = h("div", {});
+  const { fields, read, hasEdits, destroy } = createFields(options.fields ?? []);
+  const dismiss = async () => {
+    if (!options.mandatory && (!hasEdits() || (await userConfirms(discardQuestion)))) closed.abort();
+  };
   const submit = h("button", { class: options.danger ? "danger" : "primary" }, options.button);
-  const cancel = h("button", { type: "button", onclick: () => dialog.close() }, "Cancel");
   const onsubmit = (event: Event) => {
     event.preventDefault();
-    submit.disabled = true;
-    replace(problem);
-    const values = Object.fromEntries(controls.map(([field, control]) => [field.name, control.read()]));
-    options.submit(values, { signal: closed.signal, report: (text) => replace(progress, text) }).then(
-      () => dialog.close(),
+    const focused = document.activeElement as HTMLElement | null;
+    // Text typed from now on would be lost when the dialog closes.
+    fields.inert = submit.disabled = true;
+    for (const part of [problem, detail]) replace(part);
+    options.submit(read(), { signal, report: (text) => replace(progress, text) }).then(
+      () => closed.abort(),
       (error: unknown) => {
         // A request that was already sent can still fail after its dialog has closed.
-        if (!dialog.open && error !== closed.signal.reason) notify(messageOf(error), "bad");
+        if (signal.aborted && error !== signal.reason) notify(messageOf(error), "bad");
         replace(progress);
         replace(problem, messageOf(error));
-        submit.disabled = false;
+        replace(detail, error instanceof DetailedError && error.detail);
+        fields.inert = submit.disabled = false;
+        focused?.focus();
       },
     );
   };
-  const form = h(
-    "form",
-    { onsubmit },
-    h("h2", {}, options.title),
-    [options.text ?? []].flat().map((text) => h("p", {}, text)),
+  const cancel =
+    !options.mandatory && h("button", { type: "button", onclick: dismiss }, options.cancel ?? "Cancel");
+  const paragraphs = [options.text ?? []].flat().map((text) => h("p", {}, text));
+  const content = [
     options.body,
-    controls.map(([field, { element }]) =>
-      h(
-        "label",
-        { class: field.type === "checkbox" ? "check" : "" },
-        h("span", {}, field.label),
-        element,
-        field.hint && h("small", {}, field.hint),
-      ),
-    ),
+    fields,
     progress,
     problem,
-    h("div", { class: "row wrap end" }, !options.mandatory && cancel, submit),
+    detail,
+    h("div", { class: "row wrap end" }, cancel, submit),
+  ];
+  const form = h("form", { onsubmit }, h("h2", {}, options.title), paragraphs, content);
+  openModal(h("dialog", { "aria-label": options.title }, form), dismiss, signal);
+  options.fields?.[0]?.control?.focus?.();
+  window.addEventListener(
+    "beforeunload",
+    (event) => !options.mandatory && hasEdits() && event.preventDefault(),
+    { signal },
   );
-  const dialog = h("dialog", { "aria-label": options.title }, form);
-  dialog.addEventListener("cancel", (event) => options.mandatory && event.preventDefault());
-  document.body.append(dialog);
-  dialog.showModal();
-  if (options.fields?.[0]?.control) options.fields[0].control.focus?.();
   return new Promise((resolve) => {
-    dialog.addEventListener("close", () => {
-      closed.abort();
-      for (const [, control] of controls) control.destroy?.();
-      dialog.remove();
+    signal.addEventListener("abort", () => {
+      destroy();
       resolve();
-      if (view?.isConnected === false) viewStale.handle();
+      if (view?.isConnected === false && !hasDialog()) viewStale.handle();
     });
   });
 }
+
+function createFields(all: readonly Field[]) {
+  const controls = all.map((field) => [field, field.control ?? nativeControl(field)] as const);
+  const read = () => Object.fromEntries(controls.map(([field, control]) => [field.name, control.read()]));
+  const initial = read();
+  const typed = controls.filter(([{ type, choices }]) => type !== "checkbox" && !choices);
+  return {
+    fields: h(
+      "div",
+      {},
+      controls.flatMap(([field, { element }]) => [labelled(field, element), field.tools]),
+    ),
+    read,
+    hasEdits: () => typed.some(([{ name }, control]) => control.read() !== initial[name]),
+    destroy() {
+      for (const [, control] of controls) control.destroy?.();
+    },
+  };
+}
+
+const discardQuestion = { title: "Discard your changes?", button: "Discard", cancel: "Keep editing" };
+
+/** Resolves to whether the user confirms an action that loses data. */
+export async function userConfirms(question: Omit<DialogOptions, "submit">): Promise<boolean> {
+  let isConfirmed = false;
+  const submit = async () => {
+    isConfirmed = true;
+  };
+  await showDialog({ ...question, danger: true, submit });
+  return isConfirmed;
+}
+
+export const hasDialog = (): boolean => document.querySelector("dialog") !== null;
+
+/** Keeps `dialog` open until `closed` aborts. Escape and a phone's back gesture only call `dismiss`. */
+function openModal(dialog: HTMLDialogElement, dismiss: () => void, closed: AbortSignal): void {
+  const onKey = (event: KeyboardEvent) => {
+    if (event.key !== "Escape" || event.defaultPrevented || event.isComposing) return;
+    if ([...document.querySelectorAll("dialog")].at(-1) !== dialog) return;
+    event.preventDefault();
+    if (!event.repeat) dismiss();
+  };
+  document.addEventListener("keydown", onKey, { signal: closed });
+  // A page cannot prevent every `cancel` event, so a dialog that the browser has closed is opened again.
+  const reopen = () => {
+    dialog.showModal();
+    dismiss();
+  };
+  dialog.addEventListener("close", reopen, { signal: closed });
+  closed.addEventListener("abort", () => {
+    dialog.close();
+    dialog.remove();
+  });
+  document.body.append(dialog);
+  dialog.showModal();
+}
+
+const labelled = ({ type, label, hint }: Field, input: HTMLElement): HTMLElement =>
+  h(
+    "label",
+    { class: type === "checkbox" ? "check" : "" },
+    h("span", {}, label),
+    input,
+    hint && h("small", {}, hint),
+  );
 
 function nativeControl(field: Field): Control {
   const element = inputFor(field);

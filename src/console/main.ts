@@ -1,7 +1,7 @@
 /** The application shell: navigation, login, theme and the current view. */
 import { ApiError, call, fetchRelative, loginRequired, session } from "./api.ts";
 import { cluster } from "./cluster.ts";
-import { h, messageOf, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
+import { h, hasDialog, messageOf, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
 import { stateBar } from "./state-bar.ts";
 import { ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";
@@ -140,14 +140,15 @@ async function logIn(): Promise<void> {
       { name: "password", label: "Password", type: "password", required: true },
     ],
     button: "Log in",
-    mandatory: true,
+    // Cancelling returns to the dialog underneath, whose text the user may have to copy.
+    mandatory: !hasDialog(),
     submit: async ({ name = "", password = "" }) => {
       const { token = "" } = await call<{ token?: string }>("Auth/Authenticate", { name, password });
       session.start(name, token);
     },
   });
   isPrompting = false;
-  await start();
+  if (session.user !== null) await start();
 }
 
 /** Checks for a leader through /health, which needs no authentication. */

@@ -50,30 +50,23 @@ interface TxnResponse {
   readonly succeeded?: boolean;
 }
 
-interface PutOptions {
-  /** A lease ID, "0" for no lease, or "keep" to retain the key's current lease. */
-  readonly lease: string;
-}
-
 /**
- * Writes the key only if its mod revision is still `modRevision`. Pass 0 to require that the key does not
- * exist.
- * @throws Error if the comparison fails.
+ * Writes the key only if its mod revision is still `modRevision`. Pass 0 to require that the key does not exist.
+ * @param lease A lease ID, or "0" for none.
+ * @returns undefined on success, and otherwise the key's current version, if it has one.
  */
 export async function putIfUnchanged(
   key: string,
   value: string,
   modRevision: number,
-  { lease }: PutOptions,
-): Promise<void> {
+  lease = "0",
+): Promise<{ readonly current: Version | undefined } | undefined> {
   const encoded = toBase64(key);
-  const leased = lease === "keep" ? { ignoreLease: true } : { lease };
   const { succeeded } = await call<TxnResponse>("KV/Txn", {
     compare: [{ key: encoded, target: "MOD", result: "EQUAL", modRevision: String(modRevision) }],
-    success: [{ requestPut: { key: encoded, value: toBase64(value), ...leased } }],
+    success: [{ requestPut: { key: encoded, value: toBase64(value), lease } }],
   });
-  if (succeeded) return;
-  throw new Error(modRevision === 0 ? "the key already exists" : "the key was modified concurrently");
+  return succeeded ? undefined : { current: await getKey(key) };
 }
 
 /**

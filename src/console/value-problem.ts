@@ -14,7 +14,7 @@ async function kindOf(key: string, value: string, before?: string): Promise<Kind
   return (kind === "JSON" ? jsonProblem(before) : await yamlProblem(before)) === undefined ? kind : undefined;
 }
 
-function jsonProblem(text: string): string | undefined {
+export function jsonProblem(text: string): string | undefined {
   try {
     JSON.parse(text);
     return undefined;

@@ -1,5 +1,5 @@
 /** The value editor, CodeMirror 6. Loaded on demand. */
-import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
+import { defaultKeymap, history, historyKeymap, isolateHistory } from "@codemirror/commands";
 import { json } from "@codemirror/lang-json";
 import { yaml } from "@codemirror/lang-yaml";
 import { bracketMatching, HighlightStyle, indentOnInput, syntaxHighlighting } from "@codemirror/language";
@@ -62,12 +62,12 @@ const languageOf = (text: string): Extension => languages[apparentSyntax(text) ?
 /** The syntax is detected from this many characters at the start of the text. */
 const detectedCharacters = 4_096;
 
-/** Creates an editor in `host`. Returns functions that read its text, focus it and release it. */
+/** Creates an editor in `host`. Returns functions that read its text, replace it as one undoable edit, focus it and release it. */
 export function mountEditor(
   host: HTMLElement,
   text: string,
   label: string,
-): { read(): string; focus(): void; destroy(): void } {
+): { read(): string; write(text: string): void; focus(): void; destroy(): void } {
   // In a document, CodeMirror adds a <style> element, which the Content Security Policy blocks. In a shadow root it uses a
   // constructed style sheet, which is allowed.
   const root = host.attachShadow({ mode: "open" });
@@ -93,5 +93,16 @@ export function mountEditor(
       EditorView.contentAttributes.of({ "aria-label": label }),
     ],
   });
-  return { read: () => view.state.doc.toString(), focus: () => view.focus(), destroy: () => view.destroy() };
+  return {
+    read: () => view.state.doc.toString(),
+    write: (insert) => {
+      view.dispatch({
+        changes: { from: 0, to: view.state.doc.length, insert },
+        annotations: isolateHistory.of("full"),
+      });
+      view.focus();
+    },
+    focus: () => view.focus(),
+    destroy: () => view.destroy(),
+  };
 }

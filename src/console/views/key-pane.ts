@@ -6,9 +6,10 @@ import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";
 import { valueField } from "../editor/value-field.ts";
 import { factList } from "../facts.ts";
 import { copyText } from "../files.ts";
-import { deleteIfUnchanged, getKey, mayWrite, putIfUnchanged, type Version } from "../store.ts";
+import { deleteIfUnchanged, getKey, mayWrite, type Version } from "../store.ts";
 import type { Shared } from "../view.ts";
 import { fillHistory } from "./history.ts";
+import { saveValue } from "./save-value.ts";
 import { valuePane } from "./value-pane.ts";
 
 interface Options extends Shared {
@@ -171,9 +172,7 @@ class KeyPane {
 
   async #save(value: string): Promise<void> {
     const version = this.#version;
-    const lease = version && version.lease !== "0" ? "keep" : "0";
-    await putIfUnchanged(this.#key, value, version?.modRevision ?? 0, { lease });
-    notify("Saved.");
+    await saveValue(this.#key, value, version);
     if (!version) this.#options.onChanged();
   }
 }

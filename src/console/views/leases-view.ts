@@ -132,7 +132,7 @@ class LeasesView implements View {
       h("td", { class: "mono" }, BigInt(lease.id).toString(16)),
       left,
       h("td", { class: "num" }, lease.grantedTtl === 0 ? "" : humanSeconds(lease.grantedTtl)),
-      h("td", { class: "mono clip" }, keyLinks(lease.keys)),
+      h("td", { class: "mono key" }, keyLinks(lease.keys)),
       h("td", {}, revoke),
     );
   }
@@ -170,6 +170,6 @@ const linksMax = 5;
 function keyLinks(keys: readonly string[]): (HTMLElement | string)[] {
   const links = keys
     .slice(0, linksMax)
-    .flatMap((key) => [h("a", { href: `#/keys/${toUrl(key)}` }, displayKey(key)), " "]);
+    .map((key) => h("a", { href: `#/keys/${toUrl(key)}` }, displayKey(key)));
   return keys.length > linksMax ? [...links, `and ${keys.length - linksMax} more`] : links;
 }

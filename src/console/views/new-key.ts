@@ -2,9 +2,9 @@
 import { call } from "../api.ts";
 import { fromText, parseKey, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
-import { notify, showDialog } from "../dom.ts";
+import { showDialog } from "../dom.ts";
 import { valueField } from "../editor/value-field.ts";
-import { putIfUnchanged } from "../store.ts";
+import { saveValue } from "./save-value.ts";
 
 /** Maximum number of existing leases offered. */
 const leasesMax = 100;
@@ -30,8 +30,7 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
     submit: async ({ key: typed = "", value = "", lease = none, seconds = "" }) => {
       const key = parseKey(typed);
       await checkBeforeSaving(key, value);
-      await withLease(lease, seconds, (id) => putIfUnchanged(key, fromText(value), 0, { lease: id }));
-      notify("Saved.");
+      await withLease(lease, seconds, (id) => saveValue(key, fromText(value), undefined, id));
       location.hash = `#/keys/${toUrl(key)}`;
       onDone();
     },

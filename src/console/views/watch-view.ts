@@ -172,7 +172,7 @@ function rowOf(event: Version, time: HTMLElement): HTMLElement {
     time,
     h("td", { class: "num" }, event.modRevision),
     h("td", {}, h("span", { class: `tag ${kind}` }, kind)),
-    h("td", { class: "mono" }, h("a", { href: `#/keys/${toUrl(event.key)}` }, displayKey(event.key))),
+    h("td", { class: "mono key" }, h("a", { href: `#/keys/${toUrl(event.key)}` }, displayKey(event.key))),
     h("td", { class: "mono clip" }, event.isDeleted ? "" : preview(event.value)),
   );
 }

@@ -2,10 +2,25 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
+import { postJson } from "../../support/http.ts";
+import type { ServerProcess } from "../../support/server-process.ts";
 import type { BrowserSuite } from "./protocols.ts";
 
 export const base64 = (text: string): string => Buffer.from(text).toString("base64");
 export const toUrl = (key: string): string => Buffer.from(key).toString("base64url");
+
+/** Reads and writes keys as another client. */
+export const keysOf = ({ clientPort }: ServerProcess) => ({
+  put: (key: string, value: string, lease = "0") =>
+    postJson(clientPort, "/v3/kv/put", { key: base64(key), value: base64(value), lease }),
+  remove: (key: string) => postJson(clientPort, "/v3/kv/deleterange", { key: base64(key) }),
+  async storedAt(key: string): Promise<string | undefined> {
+    const { kvs } = await postJson<{ kvs?: { value?: string }[] }>(clientPort, "/v3/kv/range", {
+      key: base64(key),
+    });
+    return kvs?.[0] && Buffer.from(kvs[0].value ?? "", "base64").toString();
+  },
+});
 
 export const screens = [
   { name: "desktop", viewport: { width: 1280, height: 800 } },
@@ -54,6 +69,13 @@ export async function openConsole(
   return { page, problems, close: () => context.close() };
 }
 
+export async function logIn(page: Page, name: string, password: string): Promise<void> {
+  const dialog = page.getByRole("dialog", { name: "Log in" });
+  await dialog.getByLabel("User", { exact: true }).fill(name);
+  await dialog.getByLabel("Password").fill(password);
+  await dialog.getByRole("button", { name: "Log in" }).click();
+}
+
 export const node = (page: Page, name: string) =>
   page.getByRole("treeitem", { name, exact: true }).locator(".node").first();
 
@@ -69,10 +91,10 @@ export async function screenshots(suite: ConsoleSuite, page: Page, name: string)
   }
 }
 
-/** Returns the containers that overflow horizontally. */
+/** Returns the containers that overflow horizontally, and the key names that are cut off. */
 export const tooWide = (page: Page): Promise<string[]> =>
   page.evaluate(`
-    [...document.querySelectorAll("main, .scroll, .pane, dialog")]
+    [...document.querySelectorAll("main, .scroll, .pane, dialog, .tree .name, td.key")]
       .filter((box) => box.scrollWidth > box.clientWidth + 1)
       .map((box) => box.className + ": " + box.scrollWidth + " of " + box.clientWidth)
   `);

@@ -11,6 +11,8 @@ import {
   type ConsoleSuite,
   colorSchemes,
   covered,
+  keysOf,
+  logIn,
   node,
   openConsole,
   screens,
@@ -18,10 +20,11 @@ import {
   tooWide,
   toUrl,
 } from "./console-page.ts";
+import { checkEditing, typedText } from "./editing.ts";
 import { checkFailureHandling } from "./failure-handling.ts";
 import { checkObjects } from "./objects.ts";
 import { createRootUser } from "./protocols.ts";
-import { writeManyKeys, writeSampleData } from "./sample-data.ts";
+import { leaseIds, longKey, writeManyKeys, writeSampleData } from "./sample-data.ts";
 import { checkValues } from "./values.ts";
 
 export async function checkConsole(suite: ConsoleSuite): Promise<void> {
@@ -53,7 +56,8 @@ export async function checkConsole(suite: ConsoleSuite): Promise<void> {
       );
     }
   }
-  await report.check("edits, detects conflicts and deletes", () => editing(suite, server));
+  await report.check("creates and deletes a key", () => editing(suite, server));
+  await checkEditing(suite, server);
   await checkValues(suite, server);
   await checkObjects(suite, server);
   await checkBulkActions(suite, server);
@@ -85,12 +89,14 @@ async function visitAllViews(
   await page.goto(`${server.url}/console#/keys/${toUrl("/registry/pods/default/web-1")}`);
   await page.getByText("kind: Pod").waitFor();
   await take("kubernetes");
-  await page.goto(`${server.url}/console#/watch/${toUrl("/features/dark-mode")}`);
+  await page.goto(`${server.url}/console#/keys`);
+  await page.getByRole("searchbox").fill("leases/");
+  await page.keyboard.press("Enter");
+  await node(page, longKey).waitFor();
+  await take("found");
+  await page.goto(`${server.url}/console#/watch/${toUrl(longKey)}`);
   await page.getByText("Watching: 0 events").waitFor();
-  await postJson(server.clientPort, "/v3/kv/put", {
-    key: base64("/features/dark-mode"),
-    value: base64("off"),
-  });
+  await keysOf(server).put(longKey, "a value of a few words, to fill the column", leaseIds[1]);
   await page.getByText("Watching: 1 event,").waitFor();
   await take("watch");
   await page.goto(`${server.url}/console#/leases`);
@@ -114,18 +120,6 @@ async function editing(suite: ConsoleSuite, server: ServerProcess): Promise<void
   await page.getByRole("textbox", { name: "Value" }).fill("<b>first</b>");
   await page.getByRole("button", { name: "Put" }).click();
   await page.locator("pre", { hasText: "<b>first</b>" }).waitFor();
-  await page.getByRole("button", { name: "Edit" }).click();
-  await page.getByRole("textbox", { name: "Value" }).fill("second");
-  // Another client modifies the key first.
-  await postJson(server.clientPort, "/v3/kv/put", { key: base64("/edit/me"), value: base64("theirs") });
-  await page.getByRole("button", { name: "Save" }).click();
-  await page.getByText("the key was modified concurrently").waitFor();
-  await page.getByRole("button", { name: "Cancel" }).click();
-  await page
-    .getByRole("region", { name: "Key", exact: true })
-    .getByRole("button", { name: "Reload" })
-    .click();
-  await page.locator("pre", { hasText: "theirs" }).waitFor();
   await page.getByRole("button", { name: "Delete" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
   await page.getByText("This key does not currently exist.").waitFor();
@@ -221,16 +215,10 @@ async function permissions(suite: ConsoleSuite, server: ServerProcess): Promise<
   await authCall("user/grant", { user: "alice", role: "features" });
   await authCall("enable", {});
   const { page, close } = await openConsole(suite, server.url);
-  const logIn = async (name: string, password: string) => {
-    const dialog = page.getByRole("dialog", { name: "Log in" });
-    await dialog.getByLabel("User", { exact: true }).fill(name);
-    await dialog.getByLabel("Password").fill(password);
-    await dialog.getByRole("button", { name: "Log in" }).click();
-  };
-  await logIn("alice", "wrong");
+  await logIn(page, "alice", "wrong");
   await page.getByText("authentication failed, invalid user ID or password").waitFor();
   await page.screenshot({ path: join(suite.pictures, "login.png") });
-  await logIn("alice", "wonder");
+  await logIn(page, "alice", "wonder");
   await node(page, "/features/dark-mode").click();
   await page.locator("pre", { hasText: /^(on|off)$/ }).waitFor();
   assert.equal(await page.getByRole("button", { name: "Edit" }).count(), 0);
@@ -242,7 +230,7 @@ async function permissions(suite: ConsoleSuite, server: ServerProcess): Promise<
   await page.getByRole("searchbox").fill("");
   await node(page, "/features/dark-mode").waitFor();
   await page.getByRole("button", { name: "Log out" }).click();
-  await logIn("root", "secret");
+  await logIn(page, "root", "secret");
   await node(page, "services/").waitFor();
   await page.goto(`${server.url}/console#/users`);
   await page.getByText("alice").waitFor();
@@ -252,8 +240,11 @@ async function permissions(suite: ConsoleSuite, server: ServerProcess): Promise<
   await page.getByRole("button", { name: "Edit" }).click();
   await page.getByRole("textbox", { name: "Value" }).fill("saved late");
   await page.evaluate(`sessionStorage.setItem("etclite-token", "ended")`);
+  // The next poll prompts. A user who cannot log in can still reach the text.
+  await page.getByRole("dialog", { name: "Log in" }).getByRole("button", { name: "Cancel" }).click();
+  assert.equal(await typedText(page), "saved late");
   await page.getByRole("button", { name: "Save" }).click();
-  await logIn("root", "secret");
+  await logIn(page, "root", "secret");
   await page.getByRole("button", { name: "Save" }).click();
   await page.locator("pre", { hasText: "saved late" }).waitFor();
   await close();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { httpGet, postJson } from "../../support/http.ts";
 import { eventually } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
-import { base64, type ConsoleSuite, openConsole, screenshot, toUrl } from "./console-page.ts";
+import { base64, type ConsoleSuite, keysOf, openConsole, screenshot, toUrl } from "./console-page.ts";
 
 /** `manyPrefix` is the prefix of a large set of keys, which these checks delete. */
 export async function checkFailureHandling(
@@ -12,8 +12,7 @@ export async function checkFailureHandling(
   manyPrefix: string,
 ): Promise<void> {
   const { report } = suite;
-  const put = (key: string, value: string) =>
-    postJson(server.clientPort, "/v3/kv/put", { key: base64(key), value: base64(value) });
+  const { put } = keysOf(server);
 
   await report.check("shows the most recently opened key even if responses arrive out of order", async () => {
     await put("/late/first", "one");

@@ -115,6 +115,7 @@ async function compaction(scene: Scene): Promise<void> {
   await act(scene, "Compact", undefined, { revision: "soon" });
   await page.getByText("expected a revision from 1 to").waitFor();
   await page.getByRole("button", { name: "Cancel" }).click();
+  await page.getByRole("button", { name: "Discard" }).click();
   await act(scene, "Compact", "confirm-compact", { revision: second });
   await page.getByText(`Compacted at revision ${second}.`).waitFor();
   const read = (revision: string) =>
@@ -229,5 +230,6 @@ async function withoutRoot(scene: Scene): Promise<void> {
     await page.getByRole("dialog").getByText("etcdserver: permission denied", { exact: true }).waitFor();
     if (button === "Compact") await screenshots(suite, page, "permission-denied");
     await page.getByRole("button", { name: "Cancel" }).click();
+    if (button === "Add member") await page.getByRole("button", { name: "Discard" }).click();
   }
 }

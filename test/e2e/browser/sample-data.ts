@@ -17,18 +17,22 @@ function pod(namespace: string, name: string): Uint8Array {
   return Buffer.concat([Buffer.from("k8s\0"), delimited(1, type), delimited(2, delimited(1, metadata))]);
 }
 
+/** As long as generated lease IDs and the keys of Kubernetes. */
+export const leaseIds = ["7587890765432101001", "7587890765432101002", "7587890765432101003"] as const;
+export const longKey = "/registry/leases/kube-system/apiserver-c7uylvfxlbqccnk6myfkwetzze";
+
 export async function writeSampleData(port: number): Promise<void> {
   const put = (key: string, value: string | Uint8Array, lease?: string) =>
     postJson(port, "/v3/kv/put", { key: base64(key), value: base64(value), ...(lease && { lease }) });
   for (const [id, ttl] of [
-    ["1001", "600"],
-    ["1002", "1800"],
-    ["1003", "7200"],
+    [leaseIds[0], "600"],
+    [leaseIds[1], "1800"],
+    [leaseIds[2], "7200"],
   ]) {
     await postJson(port, "/v3/lease/grant", { ID: id, TTL: ttl });
   }
   for (const name of ["api", "worker", "scheduler", "mailer"]) {
-    await put(`/services/${name}/address`, `10.0.0.${name.length}:8080`, "1001");
+    await put(`/services/${name}/address`, `10.0.0.${name.length}:8080`, leaseIds[0]);
     await put(
       `/services/${name}/config`,
       JSON.stringify({ replicas: 2, image: `registry/${name}:1.4`, env: { LOG: "info" } }),
@@ -42,7 +46,8 @@ export async function writeSampleData(port: number): Promise<void> {
     "/services/api/config",
     `{"replicas":5,"image":"registry/api:1.6","env":{"LOG":"debug","TRACE":true},"id":9007199254740993}`,
   );
-  await put("/locks/backup", "worker-2", "1002");
+  await put("/locks/backup", "worker-2", leaseIds[1]);
+  await put(longKey, "", leaseIds[1]);
   await put("/features/dark-mode", "on");
   await put("/features/unicode/grüße 👋", "Hallo, Welt\n<script>alert(1)</script>");
   await put("/binary", Buffer.from([0, 1, 2, 0xff]));

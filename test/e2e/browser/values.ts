@@ -2,23 +2,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
-import { postJson } from "../../support/http.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
-import { base64, type ConsoleSuite, openConsole, screenshot, toUrl } from "./console-page.ts";
+import { type ConsoleSuite, keysOf, openConsole, screenshot, toUrl } from "./console-page.ts";
 
 export async function checkValues(suite: ConsoleSuite, server: ServerProcess): Promise<void> {
   const { report } = suite;
-  const put = (key: string, value: string) =>
-    postJson(server.clientPort, "/v3/kv/put", { key: base64(key), value: base64(value) });
-  const storedAt = async (key: string): Promise<string | undefined> => {
-    const request = { key: base64(key) };
-    const { kvs } = await postJson<{ kvs?: { value?: string }[] }>(
-      server.clientPort,
-      "/v3/kv/range",
-      request,
-    );
-    return kvs?.[0] && Buffer.from(kvs[0].value ?? "", "base64").toString();
-  };
+  const { put, storedAt } = keysOf(server);
 
   await report.check("copies and downloads a value", async () => {
     const value = "line one\nline two\n";
