@@ -97,15 +97,11 @@ export interface WatchResponse {
 }
 
 const tokenName = "etclite-token";
-const userName = "etclite-user";
 const permissionsName = "etclite-permissions";
 
 export const session = {
   get token(): string | null {
     return sessionStorage.getItem(tokenName);
-  },
-  get user(): string | null {
-    return sessionStorage.getItem(userName);
   },
   /** The user's permissions as JSON, cached for use while there is no leader. */
   get permissions(): string | null {
@@ -114,13 +110,11 @@ export const session = {
   set permissions(text: string) {
     sessionStorage.setItem(permissionsName, text);
   },
-  start(user: string, token: string): void {
+  start(token: string): void {
     sessionStorage.setItem(tokenName, token);
-    sessionStorage.setItem(userName, user);
   },
   end(): void {
     sessionStorage.removeItem(tokenName);
-    sessionStorage.removeItem(userName);
     sessionStorage.removeItem(permissionsName);
   },
 };

@@ -44,6 +44,7 @@ export interface ClusterState {
   readonly leaderMs?: string;
   readonly members?: MemberState[];
   readonly alarms?: Alarm[];
+  readonly user?: string;
 }
 
 const pollIntervalMs = 5_000;

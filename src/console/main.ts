@@ -124,11 +124,11 @@ function recreateView(): void {
 
 let isPrompting = false;
 
-async function logIn(): Promise<void> {
+async function logIn(isRequired = true): Promise<void> {
   if (isPrompting) return;
   isPrompting = true;
   session.end();
-  showAccount();
+  if (isRequired) replace(account);
   const text = (await isLeaderless())
     ? "The cluster has no leader. Logging in is not possible until one is elected."
     : undefined;
@@ -141,14 +141,14 @@ async function logIn(): Promise<void> {
     ],
     button: "Log in",
     // Cancelling returns to the dialog underneath, whose text the user may have to copy.
-    mandatory: !hasDialog(),
+    mandatory: isRequired && !hasDialog(),
     submit: async ({ name = "", password = "" }) => {
       const { token = "" } = await call<{ token?: string }>("Auth/Authenticate", { name, password });
-      session.start(name, token);
+      session.start(token);
     },
   });
   isPrompting = false;
-  if (session.user !== null) await start();
+  if (session.token !== null) await start();
 }
 
 /** Checks for a leader through /health, which needs no authentication. */
@@ -162,12 +162,12 @@ function showAccount(): void {
     session.end();
     void start();
   };
+  const user = cluster.state?.user;
+  // A user without a token is the one that the browser's client certificate names.
+  const [text, onclick] = session.token === null ? ["Log in", () => logIn(false)] : ["Log out", out];
   replace(
     account,
-    session.user !== null && [
-      h("span", { class: "user" }, session.user),
-      h("button", { class: "quiet", onclick: out }, "Log out"),
-    ],
+    user && [h("span", { class: "user" }, user), h("button", { class: "quiet", onclick }, text)],
   );
 }
 

@@ -12,7 +12,7 @@ import {
   type WatchResponse,
 } from "./api.ts";
 import { fromBase64, prefixEnd, toBase64 } from "./bytes.ts";
-import { read } from "./cluster.ts";
+import { cluster, read } from "./cluster.ts";
 
 /** A version of a key. */
 export interface Version {
@@ -251,9 +251,10 @@ interface RoleResponse {
 
 /** Returns the current user's permissions, or undefined if access is unrestricted. */
 export async function ownPermissions(): Promise<readonly Permission[] | undefined> {
-  if (session.user === null) return undefined;
+  const user = cluster.state?.user;
+  if (!user) return undefined;
   try {
-    const permissions = await readPermissions(session.user);
+    const permissions = await readPermissions(user);
     session.permissions = JSON.stringify(permissions ?? null);
     return permissions;
   } catch (error) {

@@ -29,7 +29,7 @@ import type { MemberId, Revision } from "../lib/ids.ts";
 import type { LevelRequest } from "../mvcc/read/level.ts";
 import { spanOf } from "../mvcc/read/read-view.ts";
 import type { SingleRequestHandler } from "../transport/grpc.ts";
-import { asCaller, audited, checkNotStale } from "./caller.ts";
+import { asCaller, audited, callerOf, checkNotStale } from "./caller.ts";
 import { memberMessage } from "./cluster.ts";
 import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
 import type { RpcMethod } from "./method.ts";
@@ -202,7 +202,8 @@ export const clusterStateMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages(ClusterStateRequestSchema, ClusterStateResponseSchema, async ({ alone }) => {
+  return unaryMessages(ClusterStateRequestSchema, ClusterStateResponseSchema, async ({ alone }, call) => {
+    const caller = await callerOf(server, call);
     const states = alone ? server.memberStates.localOnly() : await server.memberStates.all();
     return {
       header: responseHeader(server),
@@ -211,6 +212,7 @@ function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
       leaderMs: BigInt(Math.round(server.leaderMs)),
       members: states.map(({ member, ...state }) => ({ member: memberMessage(member), ...state })),
       alarms: [...server.alarms()],
+      user: caller?.username ?? "",
     };
   });
 }

@@ -3,16 +3,18 @@
  * downloaded.
  */
 import { existsSync } from "node:fs";
-import { type Browser, chromium } from "playwright-core";
+import { type Browser, chromium, type LaunchOptions } from "playwright-core";
 
 const candidates = [process.env["ETCLITE_CHROMIUM"], "/usr/bin/chromium", "/usr/bin/google-chrome"];
 
-export async function launchChromium(): Promise<Browser> {
+export const launchChromium = async (): Promise<Browser> => chromium.launch(launchOptions());
+
+export function launchOptions(): LaunchOptions {
   const executablePath = candidates.find((path) => path !== undefined && existsSync(path));
   if (executablePath === undefined) {
     throw new Error("Chromium not found: install the chromium package, or set ETCLITE_CHROMIUM");
   }
-  return chromium.launch({
+  return {
     executablePath,
     args: [
       "--headless",
@@ -24,5 +26,5 @@ export async function launchChromium(): Promise<Browser> {
       "--disable-component-update",
       "--disable-sync",
     ],
-  });
+  };
 }

@@ -197,7 +197,10 @@ export const guides: readonly Document[] = [
     path: "docs/production.md",
     workDir: "empty",
     script: production,
-    notRun: { "apt install": "needs a host with systemd; the deb suite installs the package" },
+    notRun: {
+      "apt install": "needs a host with systemd; the deb suite installs the package",
+      "root.p12": "the browser suite runs it",
+    },
     expected: {
       "three members are healthy": /(?:^https:\S+ is healthy.*\n){3}/m,
       "authentication is enabled": /^Authentication Status: true$/m,

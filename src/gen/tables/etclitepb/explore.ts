@@ -179,6 +179,7 @@ export interface ClusterStateResponse {
   leader_ms: bigint;
   members: MemberState[];
   alarms: AlarmMember[];
+  user: string;
 }
 
 /** @internal */ export const ClusterStateResponseSchema: MessageTable<typeof pb.ClusterStateResponseSchema, ClusterStateResponse> = {
@@ -191,6 +192,7 @@ export interface ClusterStateResponse {
     [4, "leader_ms", "int64"],
     [5, "members", MemberStateSchema, "repeated"],
     [6, "alarms", AlarmMemberSchema, "repeated"],
+    [7, "user", "string"],
   ],
 };
 
