@@ -1,5 +1,4 @@
 /** Builds client options from the flags: endpoints, TLS and credentials. */
-import type { ConnectionOptions } from "node:tls";
 import type { ClientOptions } from "../client/client.ts";
 import type { FlagValues } from "../lib/command-line/flags.ts";
 import { badArguments, Exit, ExitCode, orExit } from "./exit.ts";
@@ -21,12 +20,12 @@ export async function optionsFromFlags(call: Invocation): Promise<ClientOptions>
     endpoints,
     user,
     token,
-    tls: await tlsFrom({
+    ...(await tlsFrom({
       ...paths,
       serverName,
       isPlain: flags.bool("insecure-transport"),
       skipsVerify: flags.bool("insecure-skip-tls-verify"),
-    }),
+    })),
     connectTimeoutMs: flags.durationMs("dial-timeout") || undefined,
     ...limitsFromFlags(call),
   };
@@ -96,25 +95,27 @@ export interface TlsSettings extends Paths {
 }
 
 /**
- * Returns the TLS options, or undefined for plaintext.
+ * Returns the TLS options, or none for plaintext. As in etcdctl, the key pair is read again for each connection.
  * @throws Exit if a certificate or key file is invalid.
  */
-export async function tlsFrom(settings: TlsSettings): Promise<ConnectionOptions | undefined> {
+export async function tlsFrom(settings: TlsSettings): Promise<Pick<ClientOptions, "tls" | "loadTls">> {
   const { cert, key, cacert, serverName, isPlain, skipsVerify } = settings;
   if ((cert === "") !== (key === "")) {
     badArguments(`KeyFile and CertFile must both be present[key: ${key}, cert: ${cert}]`);
   }
   const isNeeded = cert !== "" || cacert !== "" || serverName !== "" || !isPlain || skipsVerify;
-  if (!isNeeded) return undefined;
+  if (!isNeeded) return {};
   const { readCaBundle, readPair } = await import("../transport/tls/load-material.ts");
   const status = ExitCode.badArguments;
-  return {
+  const tls: ClientOptions["tls"] = {
     minVersion: "TLSv1.2",
     ...(cert !== "" && (await orExit(readPair(cert, key), status))),
     ...(cacert !== "" && { ca: await orExit(readCaBundle(cacert), status), allowPartialTrustChain: true }),
     ...(serverName === "" ? {} : { servername: serverName }),
     ...(skipsVerify ? { rejectUnauthorized: false } : {}),
   };
+  const loadTls = async () => ({ ...tls, ...(await readPair(cert, key).catch(() => undefined)) });
+  return cert === "" ? { tls } : { tls, loadTls };
 }
 
 type Credentials = Pick<ClientOptions, "user" | "token">;

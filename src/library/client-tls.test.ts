@@ -1,11 +1,15 @@
 /** The errors of "etclite/client" when TLS is misconfigured. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
+import { Client } from "../client/client.ts";
 import { parseEndpoint } from "../client/endpoint.ts";
 import { ClientConnection } from "../client/http2/connection.ts";
 import { dial } from "../client/http2/dial.ts";
+import { memberList } from "../client/methods/cluster.ts";
+import { tlsFrom } from "../ctl/connect.ts";
 import { EtcdCluster } from "../embed/local/cluster.ts";
+import { testCertificates } from "../transport/testing/certificates.ts";
 import { connect, type TlsOptions } from "./client.ts";
 
 describe("a TLS failure", { timeout: 120_000 }, () => {
@@ -34,6 +38,37 @@ describe("a TLS failure", { timeout: 120_000 }, () => {
       assert.match(message, expected);
       assert.doesNotMatch(message, /SSL routines/);
     }
+  });
+
+  it("ends when the certificate files are renewed, for applications and for ctl", async () => {
+    const { caFile } = cluster.certificates!;
+    const [certFile, keyFile] = [`${caFile}.renewed.crt`, `${caFile}.renewed.key`];
+    const write = ({ cert, key }: { cert: string; key: string }) => {
+      writeFileSync(certFile, cert);
+      writeFileSync(keyFile, key);
+    };
+    const renew = () => write({ cert: pem("CERT"), key: pem("KEY") });
+    const { endpoints } = cluster;
+    write(testCertificates.client);
+    const tls = { caFile, certFile, keyFile };
+    await (await connect({ endpoints, tls, onRetry: renew, connectTimeoutMs: 30_000 })).close();
+
+    write(testCertificates.client);
+    const paths = { cacert: caFile, cert: certFile, key: keyFile };
+    const options = await tlsFrom({ ...paths, serverName: "", isPlain: true, skipsVerify: false });
+    const ctl = new Client({ endpoints, ...options, onConnect: renew, firstRetryMs: 10 });
+    await ctl.unary(memberList, {}, { timeoutMs: 30_000 }).finally(() => ctl.close());
+  });
+
+  it("of the application's function is reported and retried", async () => {
+    const messages: string[] = [];
+    await using _client = await connect({
+      endpoints: cluster.endpoints,
+      tls: async () => (messages.length > 0 ? cluster.certificates! : Promise.reject(new Error("not yet"))),
+      onRetry: ({ message }) => messages.push(message),
+      connectTimeoutMs: 30_000,
+    });
+    assert.equal(messages[0], "the tls function failed: not yet");
   });
 
   it("is reported in Go's words if the alert precedes the HTTP/2 connection", async () => {

@@ -45,7 +45,7 @@ async function destinationOptions(call: CtlCall, endpoint: string): Promise<Clie
   const password = flags.string("dest-password");
   return {
     endpoints: [endpoint],
-    tls,
+    ...tls,
     user: await userFrom(call, flags.string("dest-user"), password, "Destination Password: "),
     connectTimeoutMs: flags.durationMs("dial-timeout") || undefined,
     ...limitsFromFlags(call),

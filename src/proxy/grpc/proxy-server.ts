@@ -4,7 +4,7 @@ import { Channel } from "../../client/channel.ts";
 import { Client } from "../../client/client.ts";
 import type { Profiles } from "../../http/debug/pprof.ts";
 import type { FlagValues } from "../../lib/command-line/flags.ts";
-import type { Logger } from "../../lib/logger.ts";
+import { type Logger, silentLogger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { registerTransportMetrics } from "../../rpc/transport-metrics.ts";
 import { openFilesMax } from "../../runtime/process-stats.ts";
@@ -156,6 +156,7 @@ function channelOptions(flags: FlagValues, tls: ConnectionOptions | undefined) {
   const receive = Number(flags.int("max-recv-bytes"));
   return {
     tls,
+    loadTls: tls && (() => dialTls(flags, silentLogger).catch(() => tls)),
     keepAlive: {
       timeMs: pingMs > 0 ? Math.max(pingMsMin, pingMs) : 0,
       timeoutMs: flags.durationMs("dial-keepalive-timeout"),

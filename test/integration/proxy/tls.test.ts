@@ -56,6 +56,19 @@ describe("the gRPC proxy with TLS", () => {
     }
   });
 
+  it("reads its files again for each connection to a server", async () => {
+    writeFileSync(file("renewed.crt"), client.cert);
+    const proxy = await start(`--cacert=${file("renewed.crt")}`);
+    writeFileSync(file("renewed.crt"), authority);
+    const caller = new Client({ endpoints: [`127.0.0.1:${proxy.port}`] });
+    try {
+      await caller.unary(range, { key: Buffer.from("k") }, { timeoutMs: 30_000, failsOver: true });
+    } finally {
+      caller.close();
+      await proxy.stop(0);
+    }
+  });
+
   it("generates a self-signed certificate and does not connect to untrusted servers", async () => {
     const proxy = await start("--auto-tls", `--data-dir=${file("data")}`);
     const tls = { rejectUnauthorized: false };
