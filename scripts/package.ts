@@ -4,7 +4,7 @@
  * files.
  */
 import { spawnSync } from "node:child_process";
-import { copyFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { protoFiles } from "../src/gen/descriptors.ts";
 import { keepReachable } from "./package-types.ts";
@@ -17,6 +17,40 @@ const out = join(root, "dist", "npm");
 function run(command: string, ...args: string[]): void {
   const { status } = spawnSync(command, args, { cwd: root, stdio: ["ignore", process.stderr, "inherit"] });
   if (status !== 0) process.exit(status ?? 1);
+}
+
+/**
+ * Bun's helper for bundled CommonJS packages calls `createRequire(import.meta.url)` at load, and every chunk imports
+ * it. That throws in an application's CommonJS bundle. The packages require only built-in modules.
+ */
+function removeCreateRequire(dir: string): void {
+  const call = "/* @__PURE__ */ createRequire(import.meta.url)";
+  const found = readdirSync(dir)
+    .map((name) => ({ path: join(dir, name), text: readFileSync(join(dir, name), "utf8") }))
+    .filter(({ text }) => text.includes(`__require = ${call}`));
+  if (found.length !== 1) throw new Error(`expected Bun's helper in one chunk, found it in ${found.length}`);
+  const { path, text } = found[0]!;
+  const replaced = text.replace(call, "(name) => process.getBuiltinModule(name)");
+  writeFileSync(path, replaced.replace('import { createRequire } from "node:module";\n', ""));
+}
+
+/**
+ * Writes the declarations and CommonJS files next to the ES modules. Node's `require` loads the ES modules, so that a
+ * process has one copy of each class. The CommonJS client is for loaders that cannot, such as Jest's.
+ */
+function writeEntryPoints(dir: string): void {
+  // Both kinds of module can import CommonJS declarations.
+  writeFileSync(join(types, "package.json"), '{ "type": "commonjs" }\n');
+  for (const name of ["index", "client", "methods"]) {
+    for (const extension of ["d.ts", "d.cts"])
+      writeFileSync(join(dir, `${name}.${extension}`), `export * from "../types/src/library/${name}.js";\n`);
+  }
+  const sources = ["src/library/client.ts", "src/library/methods.ts", "src/runtime/node-version.ts"];
+  const flags = ["--target=node", "--format=cjs", "--minify-syntax", "--entry-naming=[name].cjs"];
+  run(process.execPath, "build", ...flags, `--outdir=${dir}`, ...sources);
+  const index =
+    'require("./node-version.cjs").checkNodeVersion();\nmodule.exports = require("./index.js");\n';
+  writeFileSync(join(dir, "index.cjs"), index);
 }
 
 rmSync(out, { recursive: true, force: true });
@@ -48,9 +82,11 @@ run(
   "src/backup/sorted-names-worker.ts",
   "src/runtime/password-worker.ts",
 );
+removeCreateRequire(join(out, "chunks"));
+writeEntryPoints(join(out, "library"));
 const browserClient = join(out, "library", "client-browser.js");
 run(process.execPath, "scripts/browser-client.ts", browserClient);
-// The chunks above import node:module, so browsers need their own build of the descriptors too.
+// Browsers get single files, which a page can load without a bundler.
 const browserMethods = join(out, "library", "methods-browser.js");
 run(process.execPath, "scripts/browser-client.ts", browserMethods, "src/library/methods.ts");
 const metafiles = [metafile, `${browserClient}.meta.json`, `${browserMethods}.meta.json`];

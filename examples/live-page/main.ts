@@ -18,10 +18,9 @@ async function main(): Promise<void> {
     client.kv.update(key, (current) => String(Number(current?.value ?? 0) + 1)).catch(showError);
   };
 
-  const watcher = await client.watch(key);
-  output.value = (await client.kv.get(key, { revision: watcher.revision }))?.value ?? "0";
+  const view = await client.view(key, { prefix: false });
   button.disabled = false;
-  for await (const { type, kv } of watcher) output.value = type === "put" ? kv.value : "0";
+  for await (const [clicks] of view) output.value = clicks?.value ?? "0";
 }
 
 main().catch(showError);

@@ -1,5 +1,6 @@
 /** Exports of "etclite/client" in browsers. The types and documentation are those of client.ts. */
 import "../client/web/async-dispose.ts";
+import { restoreNames } from "../client/api/class-names.ts";
 import {
   type ConnectOptions,
   connectOptionsOf,
@@ -8,9 +9,12 @@ import {
   splitEndpoints,
 } from "../client/api/connect.ts";
 import type { EtcdClient } from "../client/api/etcd-client.ts";
+import * as api from "../client/api/exports.ts";
 import { WebChannel } from "../client/web/web-channel.ts";
 
 export * from "../client/api/exports.ts";
+
+restoreNames(api);
 
 export async function connect(target: ConnectOptions | string | readonly string[] = {}): Promise<EtcdClient> {
   const options = connectOptionsOf(target);

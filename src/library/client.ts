@@ -2,6 +2,7 @@
 import { readFile } from "node:fs/promises";
 import type { ConnectionOptions } from "node:tls";
 import { checkOptions, type Rule, rule } from "../client/api/arguments.ts";
+import { restoreNames } from "../client/api/class-names.ts";
 import {
   type ConnectOptions,
   connectOptionsOf,
@@ -11,6 +12,7 @@ import {
   type TlsOptions,
 } from "../client/api/connect.ts";
 import type { EtcdClient } from "../client/api/etcd-client.ts";
+import * as api from "../client/api/exports.ts";
 import { Channel } from "../client/channel.ts";
 import { isDowngrade } from "../client/endpoint.ts";
 import { memberList } from "../client/methods/cluster.ts";
@@ -20,6 +22,8 @@ import { callApplication, pause } from "../client/waiting.ts";
 import { checkNodeVersion } from "../runtime/node-version.ts";
 
 export * from "../client/api/exports.ts";
+
+restoreNames(api);
 
 /** Servers close connections that ping more often than every 5 s without receiving responses. */
 const pingIntervalMs = 10_000;

@@ -1,6 +1,13 @@
 /** Public exports of the "etclite" package. */
+import { restoreNames } from "../client/api/class-names.ts";
+import * as api from "../client/api/exports.ts";
+import { ConfigError } from "../config/config.ts";
+import { EtcdCluster } from "../embed/local/cluster.ts";
+import { Etcd } from "./etcd.ts";
+
 export * from "../client/api/exports.ts";
-export { ConfigError } from "../config/config.ts";
-export { EtcdCluster } from "../embed/local/cluster.ts";
 export type { ClusterUser, EtcdClusterOptions, Grant, MemberStatus } from "../embed/local/options.ts";
-export { Etcd, type EtcdOptions } from "./etcd.ts";
+export type { EtcdOptions } from "./etcd.ts";
+export { ConfigError, Etcd, EtcdCluster };
+
+restoreNames({ ...api, ConfigError, Etcd, EtcdCluster });

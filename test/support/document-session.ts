@@ -5,7 +5,8 @@ import { repository } from "./paths.ts";
 
 /**
  * Returns the script for a document, or for its section `## SECTION`. `sh` blocks are included verbatim. Any
- * other block must name a file in a first-line comment (`# hello.py`) and is written to that file.
+ * other block must name a file in a first-line comment (`# hello.py`) and is written to that file. `ts` blocks are
+ * left to the package suite.
  * @throws Error if a block is neither, so that no block goes untested.
  */
 export function sessionOf(path: string, section?: string): string {
@@ -23,6 +24,7 @@ export function sessionOf(path: string, section?: string): string {
 }
 
 function commandsFor(path: string, language: string, lines: string): string {
+  if (language === "ts") return "";
   if (language === "sh") {
     // Interactive zsh, the default shell on macOS, passes a pasted comment to the command as arguments.
     const comment = /^.*(?:^|\s)#\s.*$/m.exec(lines);
@@ -74,8 +76,12 @@ export class CodeBlocks {
 
   /** The `sh` blocks that have not been taken. */
   get unusedCommands(): string[] {
+    return this.unused("sh");
+  }
+
+  unused(language: string): string[] {
     return this.#blocks
-      .filter(({ language, isUsed }) => language === "sh" && !isUsed)
+      .filter((block) => block.language === language && !block.isUsed)
       .map(({ text }) => text);
   }
 }

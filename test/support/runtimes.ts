@@ -1,6 +1,6 @@
 /**
- * Installs pinned npm tools into the tools directory on first use: other JavaScript runtimes and a registry
- * server.
+ * Installs pinned npm tools into the tools directory on first use: other JavaScript runtimes, a registry
+ * server, and the tools that check the package.
  */
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,9 +8,11 @@ import { mustExec } from "./exec.ts";
 import { toolsDir } from "./paths.ts";
 
 export interface NpmBinary {
-  /** The name of both the package and its executable. */
-  readonly name: "deno" | "node" | "verdaccio";
+  /** The name of the package. */
+  readonly name: string;
   readonly version: string;
+  /** The name of its executable, if that differs. */
+  readonly command?: string;
 }
 
 export const deno: NpmBinary = { name: "deno", version: "2.9.6" };
@@ -18,9 +20,9 @@ export const node: NpmBinary = { name: "node", version: "24.21.0" };
 export const verdaccio: NpmBinary = { name: "verdaccio", version: "6.8.0" };
 
 /** Returns the path of the executable, installing it if necessary. */
-export async function fetchBinary({ name, version }: NpmBinary): Promise<string> {
-  const dir = join(toolsDir, `${name}-${version}`);
-  const binary = join(dir, "node_modules", ".bin", name);
+export async function fetchBinary({ name, version, command = name }: NpmBinary): Promise<string> {
+  const dir = join(toolsDir, `${command}-${version}`);
+  const binary = join(dir, "node_modules", ".bin", command);
   if (existsSync(binary)) return binary;
   mkdirSync(dir, { recursive: true });
   const wanted = {

@@ -1,4 +1,5 @@
 /** The exports that "etclite" and both builds of "etclite/client" share. */
+/// <reference lib="es2022" preserve="true" />
 /// <reference lib="esnext.disposable" preserve="true" />
 export { GrpcCode } from "../../errors/etcd-error.ts";
 export type { ErrorReason } from "../../errors/reasons.ts";

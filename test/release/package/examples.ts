@@ -1,32 +1,58 @@
 /** Runs the examples and docs/test-runners.md as written, in a project that has the packed package installed. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { connect } from "../../../src/library/client.ts";
 import { Etcd } from "../../../src/library/index.ts";
 import { launchChromium } from "../../e2e/browser/chromium.ts";
 import { CodeBlocks, sessionOf } from "../../support/document-session.ts";
 import { exec, killOnExit, mustExec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
-import type { Report } from "../../support/report.ts";
+import { eventually, type Report } from "../../support/report.ts";
 import { fetchBinary, node } from "../../support/runtimes.ts";
 
 const timeoutMs = 600_000;
+const page = new CodeBlocks("examples/README.md");
+/** Longer than the examples' TTL and than the client's timeout of 15 s. */
+const longOutageMs = 22_000;
 
-const expectedOutput = `serving up to 10 users
-ignoring an invalid configuration: {"maxUsers":"many"}
-serving up to 500 users
-live instances: 10.0.0.1:80
-live instances: 10.0.0.1:80, 10.0.0.2:80
-live instances: 10.0.0.2:80
-live instances: none
-leader: worker-1
-worker-1 wrote the schedule
-worker-1 stops
-leader: worker-2
-worker-1 is no longer the leader
-worker-2 wrote the schedule
-`;
+/** A process that runs until it is disposed of. */
+export class Service implements Disposable {
+  /** Its standard output and standard error. */
+  output = "";
+  readonly #child: ChildProcess;
+
+  constructor(command: string, args: readonly string[], cwd: string, env: object = {}) {
+    this.#child = spawn(command, args, { cwd, env: { ...process.env, NO_COLOR: "1", ...env } });
+    killOnExit(this.#child);
+    for (const stream of [this.#child.stdout, this.#child.stderr])
+      stream!.on("data", (chunk) => (this.output += chunk));
+  }
+
+  get status(): number | null {
+    return this.#child.exitCode;
+  }
+
+  /** Waits until the output matches, and returns the first group or else the match. */
+  async prints(pattern: RegExp): Promise<string> {
+    const isOver = () =>
+      pattern.test(this.output) || (this.status !== null && this.#child.stdout!.readableEnded);
+    await eventually("", isOver, { timeoutMs: 45_000 }).catch(() => {});
+    assert.match(this.output, pattern);
+    const [match, group] = pattern.exec(this.output)!;
+    return group ?? match;
+  }
+
+  stop(): void {
+    this.#child.kill();
+  }
+
+  [Symbol.dispose](): void {
+    this.#child.kill("SIGKILL");
+  }
+}
 
 export async function checkExamples(cwd: string, report: Report): Promise<void> {
   const check = (name: string, run: () => Promise<void>) => report.check(name, run, timeoutMs);
@@ -37,9 +63,10 @@ export async function checkExamples(cwd: string, report: Report): Promise<void> 
   const shell = async (script: string) =>
     (await mustExec("bash", ["-ec", script], { cwd, env, timeoutMs })).stdout;
 
-  await check("the examples run", async () => {
-    assert.equal(await shell(new CodeBlocks("examples/README.md").take("cp -r")), expectedOutput);
-  });
+  await shell(page.take("cp -r").replace(/^npx etclite dev .*/m, ""));
+  await check("the examples recover from outages that are longer than their TTL", () =>
+    checkOutages(cwd, shell),
+  );
   await check("the examples compile under --strict, with no other package installed", async () => {
     const files = readdirSync(join(cwd, "examples"), { recursive: true, encoding: "utf8" })
       .filter((name) => name.endsWith(".ts"))
@@ -54,20 +81,67 @@ export async function checkExamples(cwd: string, report: Report): Promise<void> 
   await check("the live page shares its counter between two tabs", () => checkLivePage(cwd));
 }
 
+/** Runs two copies of each example against `etclite dev`, connected to m1 as in examples/README.md. */
+async function checkOutages(cwd: string, shell: (script: string) => Promise<string>): Promise<void> {
+  const nodeBinary = await fetchBinary(node);
+  const etclite = join(cwd, "node_modules", ".bin", "etclite");
+  using dev = new Service(nodeBinary, [etclite, "dev", "--members=3", "--port=0"], cwd);
+  const [m1, ...others] = (await dev.prints(/ETCDCTL_ENDPOINTS=(\S+)\s/)).split(",");
+  const run = (script: string) =>
+    shell(`export ETCDCTL_ENDPOINTS=${m1}\n${script.replace(/ dev .*/g, `$& --port=${new URL(m1!).port}`)}`);
+  const [partition, restore] = page.take("dev partition").split(/^sleep .*/m);
+  await using observer = await connect({ endpoints: others, timeoutMs, onRetry() {} });
+  const { kv } = observer.namespace("examples/");
+  using services = new DisposableStack();
+  const start = (name: string) =>
+    [1, 2].map(() =>
+      services.use(new Service(nodeBinary, [`examples/${name}.ts`], cwd, { ETCDCTL_ENDPOINTS: m1 })),
+    );
+  const [readers, instances, workers] = [
+    start("config-reload"),
+    start("service-discovery"),
+    start("leader-election"),
+  ];
+  const leaders = () => workers.filter(({ output }) => output.match(/leads|stops/g)?.at(-1) === "leads");
+  const keys = async () => [await kv.count("services/"), await kv.count("scheduler/")].join();
+  const hasRecovered = async (maxUsers: number, since: number): Promise<void> => {
+    for (const reader of readers) await reader.prints(new RegExp(`serving up to ${maxUsers} users`));
+    await eventually("new keys and a leader", async () => {
+      const all = [...(await kv.list("services/")), ...(await kv.list("scheduler/"))];
+      return (
+        all.length === 4 && all.every(({ modRevision }) => modRevision > since) && leaders().length === 1
+      );
+    });
+    for (const instance of instances) await instance.prints(/instances: \S+, \S+\n(?![\s\S]*instances)/);
+  };
+  await hasRecovered(10, 0);
+  await kv.put("config", "{");
+  for (const reader of readers) await reader.prints(/ignoring the update: SyntaxError/);
+
+  // The cluster expires the leases, and compacts the events that the examples have missed.
+  await run(partition!);
+  await eventually("the leases expire", async () => (await keys()) === "0,0");
+  assert.equal(leaders().length, 0);
+  await kv.putJson("config", { maxUsers: 400 });
+  const compacted = await kv.put("other", "");
+  await kv.compact(compacted);
+  await run(restore!);
+  await hasRecovered(500, compacted);
+
+  // The cluster is down, and comes back with the leases that the examples have given up.
+  const revision = await kv.putJson("config", { maxUsers: 600 });
+  for (const name of ["m1", "m2", "m3"]) await run(`npx etclite dev kill ${name}`);
+  await delay(longOutageMs);
+  await instances[0]!.prints(/keeps retrying/);
+  assert.equal(leaders().length, 0);
+  await run("npx etclite dev restore");
+  await hasRecovered(600, revision);
+}
+
 /** Vite is installed as a dependency of Vitest. */
 async function checkLivePage(cwd: string): Promise<void> {
-  const vite = spawn(join(cwd, "node_modules", ".bin", "vite"), ["examples/live-page"], {
-    cwd,
-    env: { ...process.env, NO_COLOR: "1" },
-    stdio: ["ignore", "pipe", "inherit"],
-  });
-  killOnExit(vite);
-  const url = await new Promise<string>((resolve) => {
-    vite.stdout.on("data", (chunk) => {
-      const found = /http:\/\/\S+/.exec(String(chunk));
-      if (found !== null) resolve(found[0]);
-    });
-  });
+  using vite = new Service(join(cwd, "node_modules", ".bin", "vite"), ["examples/live-page"], cwd);
+  const url = await vite.prints(/(http:\/\/\S+)\s/);
   const etcd = await Etcd.start({ memory: true });
   const browser = await launchChromium();
   try {
@@ -79,6 +153,5 @@ async function checkLivePage(cwd: string): Promise<void> {
   } finally {
     await browser.close();
     await etcd.close();
-    vite.kill();
   }
 }

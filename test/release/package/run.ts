@@ -6,22 +6,40 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
+import { parseArgs } from "node:util";
 import { exec, killOnExit, mustExec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { Report } from "../../support/report.ts";
 import { deno, fetchBinary, node } from "../../support/runtimes.ts";
 import { scratchDir } from "../../support/scratch.ts";
 import { checkExamples } from "./examples.ts";
+import { checkGuides } from "./guides.ts";
 import { librarySample, typedSample } from "./library.ts";
+import { lintPackage } from "./lint.ts";
+import { checkLoaders } from "./loaders.ts";
+
+const { values: options } = parseArgs({
+  options: { lint: { type: "boolean" }, only: { type: "string" }, help: { type: "boolean", short: "h" } },
+});
+if (options.help) {
+  console.log(`usage: npm run suite -- package [options]
+  --lint          run only the static checks, on the existing build of \`npm run prepack\`
+  --only REGEX    run the checks whose names match; later checks need "installs" and "Vitest"`);
+  process.exit(0);
+}
 
 const dir = scratchDir("package");
 const modules = join(dir, "node_modules");
-const report = new Report();
+const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 
-const packed = await mustExec("npm", ["pack", "--pack-destination", dir], {
-  cwd: repository,
-  timeoutMs: 300_000,
-});
+const packed = await mustExec(
+  "npm",
+  ["pack", "--pack-destination", dir, `--ignore-scripts=${options.lint ?? false}`],
+  {
+    cwd: repository,
+    timeoutMs: 300_000,
+  },
+);
 const archive = packed.stdout.trim().split("\n").at(-1) ?? "";
 writeFileSync(join(dir, "package.json"), '{ "type": "module", "private": true }\n');
 writeFileSync(join(dir, "use.js"), librarySample);
@@ -35,13 +53,16 @@ await report.check("installs offline as a single package without install scripts
     ["etclite"],
   );
   const { scripts } = JSON.parse(readFileSync(join(modules, "etclite", "package.json"), "utf8"));
-  for (const name of ["preinstall", "install", "postinstall"]) assert.equal(scripts[name], undefined);
+  // npm warns about each of these.
+  for (const name of ["preinstall", "install", "postinstall", "prepare"])
+    assert.equal(scripts[name], undefined);
 });
 
-await report.check("contains the pages that its README links to", async () => {
-  const read = (path: string) => readFileSync(join(modules, "etclite", path), "utf8");
-  for (const [page] of read("README.md").matchAll(/(?<=\]\()docs\/[^)#]+\.md/g)) assert.ok(read(page));
-});
+await lintPackage(join(dir, archive), join(modules, "etclite"), report);
+if (options.lint) {
+  report.finish();
+  process.exit();
+}
 
 await report.check(
   "contains the licences of what it bundles, and not the build directory's path",
@@ -139,15 +160,21 @@ await report.check(
     assert.equal(stdout, "");
     const message = "etclite needs Node 22.18 or newer, and this is Node 20.19.5.";
     assert.equal(stderr, `${message}\n`);
-    const library = await exec(old, ["use.js"], { cwd: dir });
-    assert.ok(
-      library.stderr.includes(`\nError: ${message}\n`) && library.stderr.length < 2_000,
-      library.stderr,
-    );
+    for (const args of [
+      ["use.js"],
+      ["-e", 'require("etclite").Etcd.start()'],
+      ["-e", 'require("etclite/client").connect()'],
+      ["-e", 'import("etclite/client").then(({ connect }) => connect())'],
+    ]) {
+      const { stderr } = await exec(old, args, { cwd: dir });
+      assert.ok(stderr.includes(`\nError: ${message}\n`) && stderr.length < 2_000, stderr);
+    }
   },
 );
 
 await checkExamples(dir, report);
+await checkGuides(dir, report);
+await checkLoaders(dir, report);
 
 await report.check("the type declarations compile", async () => {
   // A TypeScript project provides @types/node itself.

@@ -1,0 +1,36 @@
+/** Static checks of the packed package. They are fast enough for every CI run. */
+import assert from "node:assert/strict";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { exec } from "../../support/exec.ts";
+import type { Report } from "../../support/report.ts";
+import { fetchBinary } from "../../support/runtimes.ts";
+
+const publint = { name: "publint", version: "0.3.25" };
+const attw = { name: "@arethetypeswrong/cli", version: "0.18.5", command: "attw" };
+const timeoutMs = 240_000;
+
+/** `installed` is the directory into which npm has unpacked `archive`. */
+export async function lintPackage(archive: string, installed: string, report: Report): Promise<void> {
+  for (const [tool, ...args] of [
+    [publint, "run", archive, "--strict"],
+    [attw, archive, "--entrypoints", ".", "client", "methods"],
+  ] as const) {
+    const check = async (): Promise<void> => {
+      const { status, stdout, stderr } = await exec(await fetchBinary(tool), args, { timeoutMs });
+      assert.equal(status, 0, stdout + stderr);
+    };
+    await report.check(`lint: ${tool.name} finds no problem`, check, timeoutMs);
+  }
+  await report.check("lint: the links in the documents resolve", () => {
+    const pages = readdirSync(installed, { recursive: true, encoding: "utf8" }).filter((name) =>
+      name.endsWith(".md"),
+    );
+    const broken = pages.flatMap((page) =>
+      [...readFileSync(join(installed, page), "utf8").matchAll(/(?<=\]\(|src=")(?!\w+:)[^)"#\s]+/g)]
+        .filter(([target]) => !existsSync(join(installed, dirname(page), target)))
+        .map(([target]) => `${page}: ${target}`),
+    );
+    assert.deepEqual(broken, [], 'add the targets to "files" in package.json, or name them without a link');
+  });
+}
