@@ -13,7 +13,7 @@ import { Service } from "./examples.ts";
 /** The first has only declarations, and test/tidy checks the sample of the second. */
 const otherPages = ["docs/api.md", "docs/browsers.md"];
 
-/** What a block that is not a complete program may use without declaring it. */
+/** What a block that is not a complete module may use without declaring it. */
 const context = `import * as api from "etclite/client";
 declare global {
   var client: api.EtcdClient, kv: api.KeyValues, op: typeof api.op, compare: typeof api.compare;
