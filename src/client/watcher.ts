@@ -4,7 +4,7 @@
  * repeated. A watch that the server cancels is not resumed. The stream is open only while it has watches.
  */
 
-import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
+import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
 import { parseReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
 import type {
@@ -256,10 +256,8 @@ export class Watcher {
         if (signal.aborted) break;
         const isToken = error instanceof ClientError && this.#client.needsNewToken(error.reason);
         if (isToken && (++retries.tokens <= tokenRetriesMax || failsOver)) this.#client.discardToken();
-        else if (!this.#client.isTransient(error, failsOver)) {
-          // etclite ends a stream when all of its watches are denied, which says nothing about the others.
-          this.#fail(this.#byId.size > 0 ? this.#byId.values() : this.#watches, error as Error);
-        }
+        else if (!this.#client.isTransient(error, failsOver))
+          this.#fail(this.#causesOf(error), error as Error);
         if (!signal.aborted) this.#client.reportRetry(error);
       }
       if (signal.aborted) break;
@@ -377,6 +375,15 @@ export class Watcher {
     const message = `the cluster was rolled back to revision ${revision}, but the watch had reached ${known}`;
     if (revision < known) watch.push(canceledEvent(message, new CompactedError(undefined, message)));
     return revision;
+  }
+
+  /** The watches that a permanent error of the stream ends. The others get a new stream. */
+  #causesOf(error: unknown): Iterable<Watch> {
+    // etclite ends a stream when all the watches that it has are denied. Otherwise, a new request is the likely cause.
+    const suspects = [...this.#watches].filter(({ id, createdRevision }) =>
+      hasReason(error, "permissionDenied") ? id !== undefined : createdRevision === undefined,
+    );
+    return suspects.length > 0 ? suspects : this.#watches;
   }
 
   #fail(watches: Iterable<Watch>, error: Error): void {

@@ -151,6 +151,15 @@ describe("watches on one stream", { timeout }, () => {
     assert.deepEqual(requests, ["from 5", "from 1", "cancel 2", "from 5"]);
   });
 
+  it("survive a request that breaks the stream", async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    await using client = await connectTo(etcd.endpoint, { maxRequestBytes: 1_000 });
+    const event = first(await client.watch("k"));
+    await assert.rejects(client.watch("a", { end: "z".repeat(1_000) }), /larger than max/);
+    await client.kv.put("k", "v");
+    assert.equal((await event).kv.value, "v");
+  });
+
   it("take a watch that is not read off the stream", async () => {
     const requests: string[] = [];
     await using server = await scripted({
