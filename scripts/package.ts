@@ -38,7 +38,7 @@ function removeCreateRequire(dir: string): void {
  * Writes the declarations and CommonJS files next to the ES modules. Node's `require` loads the ES modules, so that a
  * process has one copy of each class. The CommonJS client is for loaders that cannot, such as Jest's.
  */
-function writeEntryPoints(dir: string): void {
+async function writeEntryPoints(dir: string): Promise<void> {
   // Both kinds of module can import CommonJS declarations.
   writeFileSync(join(types, "package.json"), '{ "type": "commonjs" }\n');
   for (const name of ["index", "client", "methods"]) {
@@ -48,9 +48,17 @@ function writeEntryPoints(dir: string): void {
   const sources = ["src/library/client.ts", "src/library/methods.ts", "src/runtime/node-version.ts"];
   const flags = ["--target=node", "--format=cjs", "--minify-syntax", "--entry-naming=[name].cjs"];
   run(process.execPath, "build", ...flags, `--outdir=${dir}`, ...sources);
-  const index =
-    'require("./node-version.cjs").checkNodeVersion();\nmodule.exports = require("./index.js");\n';
-  writeFileSync(join(dir, "index.cjs"), index);
+  // Node versions without the module-sync condition cannot link the server, so these check the version before loading it.
+  const names = Object.keys(await import(join(dir, "index.js"))).join(", ");
+  const check = "version.checkNodeVersion();";
+  writeFileSync(
+    join(dir, "index.cjs"),
+    `const version = require("./node-version.cjs");\n${check}\nmodule.exports = require("./index.js");\n`,
+  );
+  writeFileSync(
+    join(dir, "index.mjs"),
+    `import version from "./node-version.cjs";\n${check}\nexport const { ${names} } = await import("./index.js");\n`,
+  );
 }
 
 rmSync(out, { recursive: true, force: true });
@@ -83,7 +91,7 @@ run(
   "src/runtime/password-worker.ts",
 );
 removeCreateRequire(join(out, "chunks"));
-writeEntryPoints(join(out, "library"));
+await writeEntryPoints(join(out, "library"));
 const browserClient = join(out, "library", "client-browser.js");
 run(process.execPath, "scripts/browser-client.ts", browserClient);
 // Browsers get single files, which a page can load without a bundler.

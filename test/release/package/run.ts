@@ -169,6 +169,10 @@ await report.check(
       const { stderr } = await exec(old, args, { cwd: dir });
       assert.ok(stderr.includes(`\nError: ${message}\n`) && stderr.length < 2_000, stderr);
     }
+    const older = await exec(await fetchBinary({ name: "node", version: "18.20.8" }), ["use.js"], {
+      cwd: dir,
+    });
+    assert.match(older.stderr, /^Error: etclite needs Node 22\.18 or newer/m);
   },
 );
 
