@@ -2,13 +2,11 @@
 import type { Message } from "../../codec/raftpb/message.ts";
 import type { MemberId } from "../../lib/ids.ts";
 
-/** The first byte of a heartbeat's context. A response repeats it. */
+/** The first byte of a heartbeat's context. A response repeats it, which a leader of an earlier version needs for a transfer. */
 export const HeartbeatKind = {
   /** Announces a new record. It gets no response. */
   appended: 0,
   periodic: 1,
-  /** Announces a leadership transfer. The follower holds its proposals for the next leader. */
-  drain: 2,
 } as const;
 export type HeartbeatKind = (typeof HeartbeatKind)[keyof typeof HeartbeatKind];
 
@@ -20,8 +18,6 @@ interface Follower {
   silentTicks: number;
   /** The last entry that it has read; undefined unless it follows this leader and can reach the store. */
   index: number | undefined;
-  /** Whether it has responded to the announcement of the current transfer. Its proposals have then arrived. */
-  isDrained: boolean;
 }
 
 export class Followers {
@@ -30,7 +26,7 @@ export class Followers {
   /** Sets the members, and keeps what is known about them. */
   set(ids: readonly MemberId[]): void {
     const follower = (id: MemberId): Follower =>
-      this.#followers.get(id) ?? { silentTicks: 0, index: undefined, isDrained: false };
+      this.#followers.get(id) ?? { silentTicks: 0, index: undefined };
     this.#followers = new Map(ids.map((id) => [id, follower(id)]));
   }
 
@@ -67,12 +63,11 @@ export class Followers {
     for (const follower of this.#followers.values()) follower.silentTicks++;
   }
 
-  responded({ from, index, reject, context }: Message): void {
+  responded({ from, index, reject }: Message): void {
     const follower = this.#followers.get(from);
     if (follower === undefined) return;
     follower.silentTicks = 0;
     follower.index = reject ? undefined : index;
-    follower.isDrained ||= context[0] === HeartbeatKind.drain;
   }
 
   /** Returns the members for which `matches` accepts the number of ticks since their last response. */
@@ -80,21 +75,10 @@ export class Followers {
     return [...this.#followers].filter(([, { silentTicks }]) => matches(silentTicks)).map(([id]) => id);
   }
 
-  startDraining(): void {
-    for (const follower of this.#followers.values()) follower.isDrained = false;
-  }
-
-  /** Whether all responsive members have stopped forwarding proposals. */
-  get areDrained(): boolean {
-    return [...this.#followers.values()].every(
-      ({ isDrained, silentTicks }) => isDrained || silentTicks > responsiveTicks,
-    );
-  }
-
-  /** Whether a member has responded during the current transfer, and can reach the store. */
+  /** Whether a member is responsive, follows this leader and can reach the store. */
   canLead(id: MemberId): boolean {
     const follower = this.#followers.get(id);
-    return follower?.isDrained === true && follower.index !== undefined;
+    return follower?.index !== undefined && follower.silentTicks <= responsiveTicks;
   }
 
   /** The responsive member that has read the most. */

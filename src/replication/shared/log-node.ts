@@ -165,8 +165,7 @@ export class LogNode {
   }
 
   get acceptsProposals(): boolean {
-    if (this.#isLeader) return this.#transfer === undefined;
-    return this.leader !== noMember && this.#heartbeat!.message.context[0] !== HeartbeatKind.drain;
+    return this.leader !== noMember;
   }
 
   /** On a leader: the members that have been silent for at least `ticks`, once per election timeout. */
@@ -219,12 +218,10 @@ export class LogNode {
     return this.#wantedRound;
   }
 
-  /** On a leader: appends the proposals in transit, and then asks `to` to claim the log. Gives up after an election timeout. */
+  /** On a leader: stops appending, and asks `to` to claim the log. Gives up unless `to` can within an election timeout. */
   transferLeadership(to: MemberId): void {
     if (!this.#isLeader || this.#transfer !== undefined || !this.#others.includes(to)) return;
     this.#transfer = { to, ticks: 0 };
-    this.#followers.startDraining();
-    this.#broadcast(HeartbeatKind.drain);
   }
 
   // Time and messages.
@@ -459,7 +456,7 @@ export class LogNode {
   }
 
   #leaderCall(): StoreCall | undefined {
-    const mayAppend = !this.#isPaused && this.#appliedIndex >= this.#appendAfterIndex;
+    const mayAppend = !this.#isPaused && this.#appliedIndex >= this.#appendAfterIndex && !this.#isYielding;
     if (this.#queue.length === 0 || !mayAppend) return this.#isReadDue ? this.#read() : undefined;
     const queue = this.#queue;
     let count = 0;
@@ -515,12 +512,10 @@ export class LogNode {
   }
 
   #completeTransfer(): void {
-    if (this.#transfer === undefined || this.#call !== undefined) return;
+    if (!this.#isYielding || this.#call !== undefined) return;
     // An entry that is not applied yet may remove the successor. A leader whose state machine is stalled cannot wait for it.
     if (this.#appliedIndex < this.#last.index && !this.#isPaused) return;
-    const { to, ticks } = this.#transfer;
-    const isDrained = this.#queue.length === 0 && this.#followers.areDrained;
-    if (!this.#followers.canLead(to) || (!isDrained && ticks < this.config.electionTicks / 2)) return;
+    const { to } = this.#transfer!;
     this.#stepDown();
     this.#ownTerms = [];
     this.#send({ type: MessageType.timeoutNow, to });
@@ -548,9 +543,9 @@ export class LogNode {
     }
   }
 
-  /** Every heartbeat during a transfer announces it, because followers act on the latest one. `commit` counts calls. */
+  /** `commit` counts calls. */
   #broadcast(kind: HeartbeatKind): void {
-    const context = this.#followers.context(this.#transfer ? HeartbeatKind.drain : kind);
+    const context = this.#followers.context(kind);
     const commit = this.#confirmedRound as RaftIndex;
     for (const to of this.#others) this.#send({ type: MessageType.heartbeat, to, context, commit });
   }
@@ -574,6 +569,10 @@ export class LogNode {
 
   get #isRemoved(): boolean {
     return this.#hasJoined && !this.#members.includes(this.config.id);
+  }
+
+  get #isYielding(): boolean {
+    return this.#transfer !== undefined && this.#followers.canLead(this.#transfer.to);
   }
 
   get #isOverdue(): boolean {

@@ -217,14 +217,11 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   }
 
   async leave(): Promise<void> {
-    const { cluster } = this.#machine;
     if (!this.#admission.isComplete || !this.#node.isConnected) return;
     this.#admission.isLeaving = true;
     // A read settles a recent promotion, which a successor without data would have to take for a restore.
     await linearize(this).catch(() => {});
-    // The proposal is lost if the leader changes, as it does when several members stop at once.
-    while (!this.#isStopped && this.#node.isConnected && !cluster.isRemoved(cluster.localId))
-      await this.reconfiguration.remove(cluster.localId, departureContext).catch(() => {});
+    await this.reconfiguration.remove(this.#machine.cluster.localId, departureContext).catch(() => {});
     await this.transferLeadership();
   }
 
