@@ -8,10 +8,10 @@ import type { Backend } from "../backend/backend.ts";
 import { encodeLogMetadata } from "../codec/log-metadata.ts";
 import type { Config } from "../config/config.ts";
 import { replaceFile } from "../lib/disk.ts";
-import { type ClusterId, noMember, type RaftIndex } from "../lib/ids.ts";
+import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../lib/ids.ts";
 import { storedConfState } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
-import { planJoin, storedMembers } from "../replication/shared/members.ts";
+import { planJoin, sharesUrl, storedMembers } from "../replication/shared/members.ts";
 import type { LostState } from "../replication/shared/restart-error.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
@@ -23,6 +23,8 @@ import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
 
 export interface SharedLogMarker {
   readonly clusterId: ClusterId;
+  /** The ID that the member chose at its last start, if any. */
+  readonly memberId?: MemberId;
   /** Set from the discovery that the log has lost entries until the cluster has moved past them. */
   readonly lost?: LostState | undefined;
 }
@@ -37,9 +39,10 @@ const pathIn = (memberDir: string): string => join(memberDir, fileName);
 export async function readMarker(memberDir: string): Promise<SharedLogMarker | undefined> {
   const path = pathIn(memberDir);
   try {
-    const { clusterId, lost } = JSON.parse(await readFile(path, "utf8"));
+    const { clusterId, memberId, lost } = JSON.parse(await readFile(path, "utf8"));
     return {
       clusterId: BigInt(`0x${clusterId}`) as ClusterId,
+      memberId: BigInt(`0x${memberId}`) as MemberId,
       lost,
     };
   } catch (error) {
@@ -52,9 +55,11 @@ export async function readMarker(memberDir: string): Promise<SharedLogMarker | u
 }
 
 /** Replaces the marker atomically. The result is durable when this resolves. */
-export async function writeMarker(memberDir: string, { clusterId, lost }: SharedLogMarker): Promise<void> {
-  // Earlier versions require `memberId`.
-  const stored = { clusterId: formatId(clusterId), memberId: "0", lost };
+export async function writeMarker(
+  memberDir: string,
+  { clusterId, memberId = noMember, lost }: SharedLogMarker,
+): Promise<void> {
+  const stored = { clusterId: formatId(clusterId), memberId: formatId(memberId), lost };
   await replaceFile(nodeDisk, memberDir, fileName, `${JSON.stringify(stored)}\n`);
 }
 
@@ -99,7 +104,9 @@ export async function convertToRaft(
   if (confState === undefined) throw new Error(`${memberDir} has not cached any data of its shared log yet`);
   // A member leaves the list when it stops.
   const peerUrls = initialAdvertisePeerUrls.map(({ href }) => href);
-  const plan = planJoin(storedMembers(backend).members(), { name, peerUrls }, randomU64);
+  const listed = storedMembers(backend).members();
+  const previousId = listed.find((member) => sharesUrl(member, peerUrls))?.id;
+  const plan = planJoin(listed, { name, peerUrls }, previousId, randomU64);
   await backend.sync();
   if (!(await walExists(walDir))) {
     await createWal(walDir, {

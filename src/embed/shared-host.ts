@@ -115,13 +115,14 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
       stores: data.stores,
       settings: settingsOf(config),
       peerUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
+      previousId: found.marker?.memberId,
       createFile: (index) => files.create(index),
       random64: randomU64,
       clock: systemClock,
       logger,
       signal,
     });
-    const marker = { clusterId: found.clusterId };
+    const marker = { clusterId: found.clusterId, memberId: prepared.plan.id };
     const mark = async (changed: SharedLogMarker) => data.memberDir && writeMarker(data.memberDir, changed);
     await mark({ ...marker, lost });
     // If the marker stays, the next start repeats a request that has no further effect.

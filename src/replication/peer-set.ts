@@ -13,6 +13,8 @@ export interface PeerSetOptions {
    * Additional peer URLs by member name. An address may have changed while there was no leader to record it.
    */
   readonly urlsByName?: ReadonlyMap<string, readonly string[]> | undefined;
+  /** A member at one of these peer URLs is not dialed, because this process would reach itself. */
+  readonly ownUrls?: readonly string[];
   /**
    * How long a removed member stays connected, so that a removed leader can finish replicating and transfer
    * leadership.
@@ -42,8 +44,8 @@ export class PeerSet {
   }
 
   #add(member: Member): void {
-    const { cluster, peers, urlsByName } = this.#options;
-    if (member.id === cluster.localId) return;
+    const { cluster, peers, urlsByName, ownUrls } = this.#options;
+    if (member.id === cluster.localId || member.peerUrls.some((url) => ownUrls?.includes(url))) return;
     const peerUrls = [...new Set([...member.peerUrls, ...(urlsByName?.get(member.name) ?? [])])];
     const urls = peerUrls.join(",");
     if (this.#known.get(member.id) === urls) return;

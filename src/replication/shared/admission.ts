@@ -101,6 +101,6 @@ function takenOver({ nodeId, context }: ConfChange): Error {
   const { name, peerUrls } = memberFromJson(nodeId, fromUtf8(context));
   return new Error(
     `another process, named "${name}" at ${peerUrls.join(",")}, has replaced member ${formatId(nodeId)}: ` +
-      "members that run at the same time each need their own --name and --initial-advertise-peer-urls",
+      "it runs on a copy of this data directory; give it its own --initial-advertise-peer-urls",
   );
 }

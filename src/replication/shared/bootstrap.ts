@@ -1,6 +1,6 @@
 /** Starts a member of a shared log: finds or creates the log, brings the store within its reach, and chooses a member ID. */
 
-import type { ClusterId, RaftIndex, Term } from "../../lib/ids.ts";
+import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
 import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
@@ -63,6 +63,8 @@ export interface PrepareOptions extends CatchUpOptions {
   readonly settings: Timing & { readonly name: string };
   /** `--initial-advertise-peer-urls`. */
   readonly peerUrls: readonly string[];
+  /** The member ID with which the data directory was last used. */
+  readonly previousId: MemberId | undefined;
   readonly random64: () => bigint;
 }
 
@@ -79,12 +81,16 @@ export interface PreparedMember {
  * @throws LogStoreError, permanent; an error of the disk; the signal's abort reason.
  */
 export async function prepareMember(options: PrepareOptions): Promise<PreparedMember> {
-  const { stores, settings, peerUrls, random64 } = options;
+  const { stores, settings, peerUrls, previousId, random64 } = options;
   const isNew = stores.current.position.appliedIndex === 0;
   await retrying(options, () => settleAtStart(options, isNew));
   const loader = new SnapshotLoader(options);
   const { members, endIndex } = await retrying(options, () => catchUp(options, loader));
-  return { plan: planJoin(members, { name: settings.name, peerUrls }, random64), endIndex, isNew };
+  return {
+    plan: planJoin(members, { name: settings.name, peerUrls }, previousId, random64),
+    endIndex,
+    isNew,
+  };
 }
 
 /**

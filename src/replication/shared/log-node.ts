@@ -177,6 +177,12 @@ export class LogNode {
       : [];
   }
 
+  /** On a leader: whether `id` is this member, or a listed one that has responded within an election timeout. */
+  isAlive(id: MemberId): boolean {
+    const responsive = this.#followers.where((silentTicks) => silentTicks < this.config.electionTicks);
+    return this.#isLeader && (id === this.config.id || responsive.includes(id));
+  }
+
   /** On a leader: the best member to transfer leadership to, if any. */
   get successor(): MemberId | undefined {
     return this.#isLeader ? this.#followers.mostAdvanced : undefined;
@@ -484,7 +490,7 @@ export class LogNode {
     return { kind: "read", after: this.#last.index };
   }
 
-  /** A claim includes the join, so that a process whose ID is taken over sees that before it can claim the log again. */
+  /** A claim includes the join, so that a process that it replaces sees that before it can claim the log again. */
   #claim(): StoreCall {
     const { join, lostTerm } = this.config;
     const term = this.termAfter(Math.max(this.#last.term, lostTerm) as Term);

@@ -14,14 +14,7 @@ import {
   everyMember,
   membershipBuckets,
 } from "../../membership/cluster.ts";
-import {
-  compareIds,
-  fromUtf8,
-  type Member,
-  memberFromJson,
-  memberToJson,
-  utf8,
-} from "../../membership/member.ts";
+import { compareIds, fromUtf8, type Member, memberToJson, utf8 } from "../../membership/member.ts";
 import type { Proposals } from "../../state/apply/proposal.ts";
 import type { Reconfiguration } from "../log.ts";
 import { emptyEntry } from "./record.ts";
@@ -29,6 +22,7 @@ import { emptyEntry } from "./record.ts";
 /** How a process enters the member list. */
 export interface JoinPlan {
   readonly id: MemberId;
+  readonly peerUrls: readonly string[];
   /** The ID of the change that lists this process. It distinguishes the process from others with the same member ID. */
   readonly changeId: bigint;
   readonly entries: readonly Entry[];
@@ -48,23 +42,35 @@ export const departure = (id: MemberId): Entry => removal(id, departureContext);
 
 export const isDeparture = ({ context }: ConfChange): boolean => fromUtf8(context) === departureContext;
 
-/** Takes over the ID of the listed member with one of `peerUrls` or, failing that, with `name`. Otherwise draws an ID. */
+export const sharesUrl = (member: Pick<Member, "peerUrls">, peerUrls: readonly string[]): boolean =>
+  member.peerUrls.some((url) => peerUrls.includes(url));
+
+/**
+ * Keeps `previousId`, with which this data directory was last used, if it is still listed at one of `peerUrls`. Otherwise draws
+ * an ID. Other members at those URLs are removed. They may be running on other hosts, so the join waits until they are silent.
+ */
 export function planJoin(
   listed: readonly Member[],
   { name, peerUrls }: Pick<Member, "name" | "peerUrls">,
+  previousId: MemberId | undefined,
   random64: () => bigint,
 ): JoinPlan {
-  const [sameUrl, ...conflicts] = listed.filter((member) =>
-    member.peerUrls.some((url) => peerUrls.includes(url)),
-  );
-  const previous = sameUrl ?? listed.find((member) => member.name === name);
+  const sameUrl = listed.filter((member) => sharesUrl(member, peerUrls));
+  const previous = sameUrl.find(({ id }) => id === previousId);
   const id = previous?.id ?? ((random64() || 1n) as MemberId);
   const changeId = random64() || 1n;
   const type = previous ? ConfChangeType.updateNode : ConfChangeType.addNode;
   const context = utf8(memberToJson({ id, name, peerUrls, isLearner: false, clientUrls: [] }));
   const join = entryOf({ id: changeId, type, nodeId: id, context });
-  return { id, changeId, entries: [...conflicts.map((member) => removal(member.id, "")), join] };
+  const removals = sameUrl.flatMap((member) => (member === previous ? [] : departure(member.id)));
+  return { id, peerUrls, changeId, entries: [...removals, join] };
 }
+
+/** Returns the members that valid `entries` remove. */
+export const removedBy = (entries: readonly Entry[]): MemberId[] =>
+  entries
+    .flatMap(({ type, data }) => (type === EntryType.confChange ? decodeConfChange(data) : []))
+    .flatMap(({ type, nodeId }) => (type === ConfChangeType.removeNode ? nodeId : []));
 
 /** Returns the member list that `backend` holds. */
 export function storedMembers(backend: Backend): Cluster {
@@ -87,9 +93,6 @@ export function foldMembers(cluster: Cluster, entry: Entry): void {
     throw error;
   }
   cluster.apply(change);
-  // A process that takes over an ID publishes its name in a later entry.
-  if (type === ConfChangeType.updateNode)
-    cluster.applyAttributes(nodeId, memberFromJson(nodeId, change.context).name, []);
 }
 
 /** Returns the members' IDs after a validated change, sorted. */

@@ -31,7 +31,7 @@ import { problemOf } from "./forwarded-entries.ts";
 import type { LogNode, Mismatch, StoreCall } from "./log-node.ts";
 import { SharedLogReader } from "./log-reader.ts";
 import { CorruptLogError, type LogRead, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
-import { departure, idsAfter, notOnSharedLog, SharedMembers } from "./members.ts";
+import { departure, idsAfter, notOnSharedLog, removedBy, SharedMembers, sharesUrl } from "./members.ts";
 import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
 import { settleMove } from "./restore.ts";
@@ -130,7 +130,8 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     const metrics = options.sharedMetrics ?? createSharedLogMetrics(new Metrics(), store.displayName);
     this.dependency = new StoreMonitor(store.displayName, metrics, clock);
     this.#snapshots = new SnapshotUploader({ store, machine, clock, logger, metrics, logBytesMin });
-    this.#peerSet = new PeerSet({ cluster, peers, clock, removalDelayMs: 2 * electionTimeoutMs(settings) });
+    const removalDelayMs = 2 * electionTimeoutMs(settings);
+    this.#peerSet = new PeerSet({ cluster, peers, clock, removalDelayMs, ownUrls: options.plan.peerUrls });
     this.reconfiguration = new SharedMembers({ proposals, clock, propose: (entry) => this.propose(entry) });
     machine.attach(this);
   }
@@ -283,7 +284,10 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   receive(message: Message): void {
     if (this.#isStopped || message.to !== this.#machine.cluster.localId) return;
-    this.#node.step(message.type === MessageType.prop ? this.#withValidEntries(message) : message);
+    const valid = message.type === MessageType.prop ? this.#withValidEntries(message) : message;
+    // A join must not displace a running member that has the same peer URL.
+    if (valid.vote !== noMember && removedBy(valid.entries).some((id) => this.#node.isAlive(id))) return;
+    this.#node.step(valid);
     this.#runSoon();
   }
 
@@ -531,19 +535,16 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   /** With a working store, a member would have claimed the log by now if it were not for a leader that it cannot reach. */
   #reportMissingLeader(): void {
-    const { settings, logger } = this.#options;
+    const { settings, logger, plan } = this.#options;
     const { cluster, appliedIndex } = this.#machine;
     const isMissing = this.leader === noMember && this.#node.isConnected && appliedIndex >= this.commitIndex;
     this.#leaderlessTicks = isMissing ? this.#leaderlessTicks + 1 : 0;
     if (this.#leaderlessTicks % (30 * settings.electionTicks) !== 3 * settings.electionTicks) return;
-    logger.warn(
-      "not ready: no leader responds on its peer port; check firewalls, peer TLS and --initial-advertise-peer-urls",
-      {
-        "remote-peer-urls": cluster
-          .members()
-          .flatMap(({ id, peerUrls }) => (id === cluster.localId ? [] : peerUrls)),
-      },
-    );
+    const others = cluster.members().filter(({ id }) => id !== cluster.localId);
+    const problem = others.some((member) => sharesUrl(member, plan.peerUrls))
+      ? "waiting for the member with the same peer URL to stop; to run both, give each its own --initial-advertise-peer-urls"
+      : "no leader responds on its peer port; check firewalls, peer TLS and --initial-advertise-peer-urls";
+    logger.warn(`not ready: ${problem}`, { "remote-peer-urls": others.flatMap(({ peerUrls }) => peerUrls) });
   }
 
   #tick(): void {

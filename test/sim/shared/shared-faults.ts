@@ -163,7 +163,13 @@ export class SharedFaults {
     const { world, random } = this.#options;
     if (!old.isRunning) return false;
     this.#pause(old);
-    world.replace(old, random.chance(0.5));
+    if (random.chance(0.5)) world.replace(old);
+    else {
+      // The new host waits for as long as the old one runs.
+      old.staysDown = true;
+      world.add({ peerUrl: old.peerUrl });
+      this.#later(6_000, () => old.crash("kill"));
+    }
     return true;
   }
 

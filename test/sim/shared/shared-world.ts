@@ -98,10 +98,13 @@ export class SharedWorld {
     return member;
   }
 
-  /** Starts a new host with the name of `old`, whose process is left alone but is never restarted. */
-  replace(old: SimMember, keepsUrl = false): SimMember {
+  /** Starts a new host with the name, the peer URL and the member ID of `old`, whose process is left alone but is never restarted. */
+  replace(old: SimMember): SimMember {
     old.staysDown = true;
-    return this.add({ name: this.#hosts.get(old)!.name, ...(keepsUrl && { peerUrl: old.peerUrl }) });
+    const host = this.#hosts.get(old)!;
+    const member = this.add({ name: host.name, peerUrl: old.peerUrl });
+    this.#hosts.get(member)!.copyMarker(host);
+    return member;
   }
 
   /** Kills a member and deletes its data directory. */

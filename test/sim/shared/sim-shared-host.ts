@@ -2,7 +2,7 @@
 import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
 import type { TemporaryDatabase } from "../../../src/bbolt/receive-database.ts";
 import { createSharedServer, type SharedServer } from "../../../src/embed/shared-server.ts";
-import type { ClusterId, Term } from "../../../src/lib/ids.ts";
+import type { ClusterId, MemberId, Term } from "../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
 import type { LogNode, LogNodeConfig } from "../../../src/replication/shared/log-node.ts";
@@ -32,6 +32,7 @@ export interface SimSharedHostOptions {
 
 interface Marker {
   readonly clusterId: ClusterId;
+  readonly memberId: MemberId;
   readonly lost: LostState | undefined;
 }
 
@@ -60,6 +61,11 @@ export class SimSharedHost {
     this.#cause = undefined;
   }
 
+  /** Takes the marker from a copy of another host's data directory. */
+  copyMarker(other: SimSharedHost): void {
+    this.#marker = other.#marker && { ...other.#marker, lost: undefined };
+  }
+
   /** Deletes the data directory. The member must be down. */
   wipe(): void {
     this.#options.member.loseDisk();
@@ -72,9 +78,9 @@ export class SimSharedHost {
     const [store, bulkStore] = [database.connect(member), database.connect(member)];
     const clock = member.clock!;
     const sync = () => new Promise<void>((resolve) => clock.after(syncMs, resolve));
-    const mark = async ({ clusterId, lost }: Marker) => {
+    const mark = async ({ lost, ...ids }: Marker) => {
       await sync();
-      this.#marker = { clusterId, lost: this.#options.omitted === "marker" ? undefined : lost };
+      this.#marker = { ...ids, lost: this.#options.omitted === "marker" ? undefined : lost };
     };
     const lost = this.#withOmissions(cause?.lost ?? this.#marker?.lost);
     if (cause instanceof DivergedError) await mark({ ...this.#marker!, lost });
@@ -91,16 +97,18 @@ export class SimSharedHost {
       ...options,
       clusterId,
       peerUrls: [member.peerUrl],
+      previousId: this.#marker?.memberId,
       createFile,
       tailBytes: 1_000,
     });
-    await mark({ clusterId, lost });
+    const ids = { clusterId, memberId: prepared.plan.id };
+    await mark({ ...ids, lost });
     return createSharedServer({
       ...options,
       clusterId,
       prepared,
       lost,
-      onRecovered: () => void mark({ clusterId, lost: undefined }),
+      onRecovered: () => void mark({ ...ids, lost: undefined }),
       historyBytesMax,
       randomBelow: options.raft.randomBelow,
       createLogNode,

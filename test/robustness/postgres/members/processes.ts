@@ -3,11 +3,10 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { memberList, status } from "../../../support/cluster/calls.ts";
-import { ClusterMember } from "../../../support/cluster/process-cluster.ts";
-import { GrpcError } from "../../../support/grpc-client.ts";
+import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
 import { freePort } from "../../../support/ports.ts";
-import { withTimeout } from "../../../support/report.ts";
-import { get, outcomeOf, put, retried, sleep } from "./client.ts";
+import { eventually } from "../../../support/report.ts";
+import { get, put, retried, sleep } from "./client.ts";
 import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";
 
 const leaderKilled: Check = {
@@ -34,39 +33,30 @@ const leaderKilled: Check = {
   },
 };
 
-const loneMemberReplaced: Check = {
-  name: "a lone member that is paused, replaced and woken serves no stale read, and exits",
-  size: 1,
+const samePeerUrl: Check = {
+  name: "a member on another host with the same name and peer URL waits until the first one has stopped",
+  size: 0,
   async run(scene) {
-    const old = scene.cluster.members.pop()!;
-    await put(old, "key", "old");
-    const { memberId } = await status(old.url);
-    old.pause();
-    try {
-      const peerPort = await freePort();
-      const address = { name: old.name, clientPort: await freePort(), peerPort, advertisedPort: peerPort };
-      const replacement = new ClusterMember(old.binary, join(scene.dir, "replacement"), address);
-      scene.cluster.members.push(replacement);
-      await scene.start(replacement);
-      await put(replacement, "key", "new");
-      // These requests wait in the sockets, so the member finds them as soon as it wakes.
-      const reads = Array.from({ length: 10 }, () => outcomeOf(get(old, "key")));
-      const write = outcomeOf(put(old, "key", "from the old process"));
-      await sleep(200);
-      old.resume();
-      for (const read of await Promise.all(reads))
-        assert.ok(read === "new" || read instanceof GrpcError, `read ${read}`);
-      assert.ok((await write) instanceof GrpcError);
-      assert.equal((await withTimeout(old.server!.exited, 30_000, "the exit")).status, 1);
-      assert.match(old.server!.log(), /has replaced member/);
-      assert.deepEqual(
-        (await memberList(replacement.url)).map(({ id }) => id),
-        [memberId],
-      );
-      assert.deepEqual(await scene.agreedKeys(), { key: "new" });
-    } finally {
-      await old.kill();
-    }
+    const settings = {
+      name: "default",
+      "initial-advertise-peer-urls": `http://localhost:${await freePort()}`,
+    };
+    const first = await scene.start(undefined, settings);
+    const { memberId } = await status(first.url);
+    await first.kill();
+    await scene.start(first, settings);
+    assert.equal((await status(first.url)).memberId, memberId);
+    const second = await scene.cluster.newMember();
+    scene.cluster.members.push(second);
+    await scene.cluster.startMember(second, "new", settings);
+    const isWaiting = () =>
+      /not ready: waiting for the member with the same peer URL/.test(second.server!.log());
+    await eventually("the second member names the problem", isWaiting, { timeoutMs: 30_000 });
+    await put(first, "key", "1");
+    await first.kill();
+    await second.server!.ready(60_000, 10);
+    assert.equal((await memberList(second.url)).length, 1);
+    assert.deepEqual(await scene.agreedKeys(), { key: "1" });
   },
 };
 
@@ -150,7 +140,7 @@ async function corruptCache(scene: Scene, corrupt: (file: Buffer) => void): Prom
 
 export const processFailures = partOf([
   leaderKilled,
-  loneMemberReplaced,
+  samePeerUrl,
   loneMemberJoined,
   rollingRestart,
   {

@@ -5,7 +5,7 @@ import { type Scenario, smallLog } from "../stage.ts";
 
 export const members: readonly Scenario[] = [
   {
-    name: "stops a paused process whose name was taken over, before it serves a read",
+    name: "stops a paused process whose ID was taken over, before it serves a read",
     size: 1,
     detects: [[bugs.shortcut, /a stale read/]],
     async run(stage, old) {
@@ -20,19 +20,53 @@ export const members: readonly Scenario[] = [
       assert.deepEqual(await stage.listed(successor), ["m1"]);
     },
   },
-  ...[false, true].map(
-    (keepsUrl): Scenario => ({
-      name: `stops a running leader whose ${keepsUrl ? "address" : "name"} was taken over`,
-      async run(stage, old, follower) {
-        const successor = stage.replace(old, keepsUrl);
-        await stage.until("the old process stops", () => !old.isRunning);
-        await stage.until("a new leader", () => stage.cluster.leader !== undefined);
-        await stage.client.put(await stage.serving(successor), "k", "v");
-        assert.deepEqual(stage.takenOver, [old]);
-        assert.deepEqual(await stage.listed(follower), ["m1", "m2", "m3"]);
+  {
+    name: "stops a running leader whose data directory was copied to a host that has taken over its address",
+    async run(stage, old, follower) {
+      const successor = stage.replace(old);
+      await stage.until("the old process stops", () => !old.isRunning);
+      await stage.until("a new leader", () => stage.cluster.leader !== undefined);
+      await stage.client.put(await stage.serving(successor), "k", "v");
+      assert.deepEqual(stage.takenOver, [old]);
+      assert.deepEqual(await stage.listed(follower), ["m1", "m2", "m3"]);
+    },
+  },
+  {
+    name: "admits a second member with the same name",
+    size: 1,
+    async run(stage, first) {
+      await stage.serving(stage.add({ name: "m1" }));
+      assert.deepEqual(await stage.listed(first), ["m1", "m1"]);
+    },
+  },
+  ...["only member", "leader", "follower"].map(
+    (role): Scenario => ({
+      name: `admits a new member with the peer URL of the ${role} only once that has stopped`,
+      size: role === "only member" ? 1 : 2,
+      async run(stage, leader, follower) {
+        const holder = role === "follower" ? follower : leader;
+        const { incarnation } = holder;
+        const newcomer = stage.add({ name: "new", peerUrl: holder.peerUrl });
+        await stage.run(25_000);
+        assert.deepEqual([newcomer.isServing, holder.incarnation], [false, incarnation]);
+        await stage.client.put(holder, "k", "v");
+        holder.crash("kill");
+        assert.equal(await stage.client.get(await stage.serving(newcomer), "k"), "v");
+        assert.ok(!(await stage.listed(newcomer)).includes(holder.name));
       },
     }),
   ),
+  {
+    name: "resumes at once, with its ID, after the only member is killed",
+    size: 1,
+    async run(stage, member) {
+      const { id } = member;
+      member.crash("kill");
+      member.start();
+      await stage.until("the member serves", () => member.isServing, 500);
+      assert.equal(member.id, id);
+    },
+  },
   {
     name: "ignores the join of a member's earlier process, which a paused follower forwards late",
     async run(stage, leader, paused, restarted) {
@@ -138,8 +172,7 @@ export const members: readonly Scenario[] = [
     name: "loads a snapshot on a member that lost its data, and on one that the trimmed log has left behind",
     options: smallLog,
     async run(stage, leader, wiped, paused) {
-      const ids = [wiped.id, paused.id];
-      const { incarnation } = paused;
+      const { id, incarnation } = paused;
       paused.clock!.freeze();
       await stage.client.put(leader, "k", "v");
       await stage.snapshot(leader);
@@ -150,7 +183,7 @@ export const members: readonly Scenario[] = [
       await stage.until("a restart", () => paused.incarnation !== incarnation);
       for (const member of [wiped, paused])
         assert.equal(await stage.client.get(await stage.serving(member), "k"), "v");
-      assert.deepEqual([wiped.id, paused.id], ids);
+      assert.deepEqual([paused.id, await stage.listed(leader)], [id, ["m1", "m2", "m3"]]);
     },
   },
 ];
