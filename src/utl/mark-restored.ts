@@ -3,6 +3,7 @@ import type { CommandCall } from "../lib/command-line/command.ts";
 import { openLogStore } from "../replication/shared/open-store.ts";
 import { settleMove } from "../replication/shared/restore.ts";
 import { randomU64 } from "../runtime/random.ts";
+import { systemClock } from "../runtime/system-clock.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 
@@ -16,7 +17,7 @@ export async function markRestored({ flags, output }: CommandCall): Promise<numb
         throw new Error(
           `${store.displayName} has no log: check --shared-log, and restore the database first`,
         );
-      await settleMove({ store, logger, random64: randomU64 }, () => true);
+      await settleMove({ store, clock: systemClock, logger, random64: randomU64 }, () => true);
     } finally {
       await store.close();
     }

@@ -9,10 +9,10 @@ import { electionTimeoutMs, type LogFactory, requestTimeoutMs, type Timing } fro
 import { windowBytesMax } from "../proposal-window.ts";
 import { applyBacklog, type CatchUpOptions, SnapshotLoader } from "./catch-up.ts";
 import { LogNode, type LogNodeConfig } from "./log-node.ts";
-import { CorruptLogError, type LogStore, LogStoreError, readAfter } from "./log-store.ts";
+import { CorruptLogError, type LogStore, LogStoreError, type Move, readAfter } from "./log-store.ts";
 import { foldMembers, type JoinPlan, planJoin, storedMembers } from "./members.ts";
 import { decodeRecord, firstRecord } from "./record.ts";
-import { settleMove } from "./restore.ts";
+import { settleMove, showsRestore } from "./restore.ts";
 import { type RetryOptions, retrying } from "./retry.ts";
 import { checkCluster, SharedLog, type SharedLogOptions, type SharedPeers } from "./shared-log.ts";
 import { progressReporter } from "./snapshots.ts";
@@ -64,7 +64,7 @@ export interface PrepareOptions extends CatchUpOptions {
   /** `--initial-advertise-peer-urls`. */
   readonly peerUrls: readonly string[];
   /** The member ID with which the data directory was last used. */
-  readonly previousId: MemberId | undefined;
+  readonly previousId?: MemberId | undefined;
   readonly random64: () => bigint;
 }
 
@@ -83,7 +83,7 @@ export interface PreparedMember {
 export async function prepareMember(options: PrepareOptions): Promise<PreparedMember> {
   const { stores, settings, peerUrls, previousId, random64 } = options;
   const isNew = stores.current.position.appliedIndex === 0;
-  await retrying(options, () => settleAtStart(options, isNew));
+  await retrying(options, () => settleAtStart(options));
   const loader = new SnapshotLoader(options);
   const { members, endIndex } = await retrying(options, () => catchUp(options, loader));
   return {
@@ -94,17 +94,22 @@ export async function prepareMember(options: PrepareOptions): Promise<PreparedMe
 }
 
 /**
- * Only a member with data can check whether a promotion has lost entries. One without data gives its peers time to do so, and
+ * Only a member with data can check whether a promotion or a rewrite has lost entries. One without data gives its peers time to do so, and
  * otherwise assumes a restore.
  */
-async function settleAtStart(options: PrepareOptions, isNew: boolean): Promise<void> {
+async function settleAtStart(options: PrepareOptions): Promise<void> {
   const { store, settings, clock, logger, signal } = options;
+  const { appliedIndex } = options.stores.current.position;
+  const needsWitness = (move: Move | undefined) =>
+    appliedIndex === 0 && (move === "promotion" || move === "rewrite");
   const readEnd = () => readAfter(store, Number.MAX_SAFE_INTEGER as RaftIndex, 0);
   const first = await readEnd();
   checkCluster(store, first.clusterId, options.clusterId);
   if (first.move === undefined) return;
-  if (isNew && first.move === "promotion") {
-    logger.info("the database server has changed; waiting for a member that can confirm the end of the log");
+  if (needsWitness(first.move)) {
+    logger.info(
+      "the log has moved in the database; waiting for a member that can confirm the end of the log",
+    );
     for (const endMs = clock.monotonicMs() + witnessMs; clock.monotonicMs() < endMs; ) {
       await new Promise<void>((resolve) => clock.after(electionTimeoutMs(settings), resolve));
       signal?.throwIfAborted();
@@ -113,7 +118,7 @@ async function settleAtStart(options: PrepareOptions, isNew: boolean): Promise<v
       if (move === undefined || end.index > first.end.index) return;
     }
   }
-  await settleMove(options, (move) => move === "restore" || (isNew && move === "promotion"));
+  await settleMove(options, (tail) => showsRestore(tail, appliedIndex) || needsWitness(tail.move));
 }
 
 export interface SharedMemberOptions

@@ -14,9 +14,10 @@ export interface LogRecord {
 
 /**
  * What has happened to the log since it was last settled. A "restore" has put back an earlier copy. After a "promotion",
- * another server holds the log, with or without its latest entries. "unrecorded": the log has never been settled.
+ * another server holds the log, with or without its latest entries. A "rewrite" has stored the rows again, either for
+ * maintenance or from an earlier copy. "unrecorded": the log has never been settled.
  */
-export type Move = "restore" | "promotion" | "unrecorded";
+export type Move = "restore" | "promotion" | "rewrite" | "unrecorded";
 
 export interface LogTail {
   readonly end: LogPosition;
@@ -105,7 +106,7 @@ export interface LogStore {
    */
   read(index: RaftIndex, bytesMax: number, omitsKnown?: boolean, isLeader?: boolean): Promise<LogRead>;
 
-  /** Atomically clears the log's move and appends the record that `decide` returns, if any. Other writers wait meanwhile. */
+  /** Atomically clears the log's move and appends the record that the last call of `decide` returns, if any. */
   settle(decide: (tail: LogTail) => LogRecord | undefined): Promise<void>;
 
   /**

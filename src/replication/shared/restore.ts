@@ -1,34 +1,46 @@
 /** Keeps a log that was restored from a backup of its store from issuing revisions a second time. See DESIGN.md. */
 
 import { encodeRaftRequest } from "../../codec/raft-internal.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { everyMember } from "../../membership/cluster.ts";
 import { restoreJump } from "../../requests/kv/revision-jump.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import { termStepMax } from "./log-node.ts";
-import type { LogRecord, LogStore, LogTail, Move } from "./log-store.ts";
+import type { LogRecord, LogStore, LogTail } from "./log-store.ts";
 import { departure } from "./members.ts";
 import { emptyEntry, encodeRecord } from "./record.ts";
 
+/** A mark counts 100 revisions per millisecond from this time. Lua's JSON encoder rounds numbers of more than 14 digits. */
+const epochMs = Date.UTC(2020, 0);
+const isPlausible = (timeMs: number): boolean => timeMs > Date.UTC(2025, 0) && timeMs < Date.UTC(2100, 0);
+
+/** Whether the log is known to be restored, for a member that has its entries up to `lastIndex`. */
+export const showsRestore = ({ move, end }: LogTail, lastIndex: RaftIndex): boolean =>
+  move === "restore" || (move === "rewrite" && end.index < lastIndex);
+
 export interface SettleOptions {
+  readonly clock: Pick<Clock, "wallMs">;
   readonly store: LogStore;
   readonly logger: Logger;
   readonly random64: () => bigint;
 }
 
 /**
- * Accepts the log at its current location, and first appends a restore mark if `isRestore` holds for its move. Of several
+ * Accepts the log at its current location, and first appends a restore mark if `isRestore` holds. Of several
  * processes that react to the same move, only the first sees it.
  * @throws LogStoreError
  */
 export async function settleMove(
-  { store, logger, random64 }: SettleOptions,
-  isRestore: (move: Move | undefined) => boolean,
+  { store, clock, logger, random64 }: SettleOptions,
+  isRestore: (tail: LogTail) => boolean,
 ): Promise<void> {
   let mark: LogRecord | undefined;
   await store.settle((tail) => {
-    mark = isRestore(tail.move) ? restoreMark(tail, Number(random64() % BigInt(termStepMax))) : undefined;
+    const nowMs = [tail.nowMs, clock.wallMs()].find(isPlausible) ?? epochMs;
+    const termStep = Number(random64() % BigInt(termStepMax));
+    mark = isRestore(tail) ? restoreMark({ ...tail, nowMs }, termStep) : undefined;
     return mark;
   });
   if (mark === undefined) return;
@@ -44,9 +56,8 @@ export async function settleMove(
  * does only for some seconds after each election.
  */
 function restoreMark({ end, nowMs }: LogTail, termStep: number): LogRecord {
-  const nowUs = Math.floor(nowMs * 1000);
-  const term = (Math.max(end.term, nowUs) + 1 + termStep) as Term;
-  const { bytes } = proposalOf(restoreJump, { revision: BigInt(nowUs) });
+  const term = (Math.max(end.term, Math.floor(nowMs * 1000)) + 1 + termStep) as Term;
+  const { bytes } = proposalOf(restoreJump, { revision: BigInt(Math.floor((nowMs - epochMs) * 100)) });
   const data = encodeRaftRequest({ id: 0n, username: "", authRevision: 0 }, restoreJump.field, bytes);
   const entries = [emptyEntry(), { ...emptyEntry(), data }, departure(everyMember)];
   return encodeRecord(

@@ -34,7 +34,7 @@ import { CorruptLogError, type LogRead, type LogStore, LogStoreError, readAfter 
 import { departure, idsAfter, notOnSharedLog, removedBy, SharedMembers, sharesUrl } from "./members.ts";
 import { createSharedLogMetrics, type SharedLogMetrics } from "./metrics.ts";
 import { DivergedError, RestartError } from "./restart-error.ts";
-import { settleMove } from "./restore.ts";
+import { settleMove, showsRestore } from "./restore.ts";
 import { SnapshotUploader } from "./snapshots.ts";
 import { StoreMonitor } from "./store-monitor.ts";
 
@@ -460,7 +460,9 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     const { kind, record, previousTerm } = call;
     this.#snapshots.appended(record.data.length);
     if (kind === "repair" && record.lastIndex === node.last.index) {
-      const fields = { "last-index": record.lastIndex };
+      const advice =
+        "to restore the database instead, stop all members, restore it, and run `etclite utl mark-restored`";
+      const fields = { "last-index": record.lastIndex, advice };
       this.#options.logger.warn("appending again the entries that the shared log has lost", fields);
     }
     this.dependency
@@ -475,7 +477,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     checkCluster(store, read.clusterId, this.#machine.cluster.id);
     if (read.move === undefined) return read;
     // After a promotion, the node compares the log with what this member has applied.
-    await settleMove(this.#options, (move) => move === "restore");
+    await settleMove(this.#options, (tail) => showsRestore(tail, after));
     return this.#read(after);
   }
 

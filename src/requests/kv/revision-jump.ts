@@ -55,9 +55,9 @@ export const revisionJump = jumpKind(10_000, "revisionJump", (store, lost) =>
     : Math.max(lost, store.revision) + jumpRevisions,
 );
 
-/** Part of a restore mark. The request's `revision` is the time in microseconds, and the new revision if that is an increase. */
-export const restoreJump = jumpKind(10_001, "restoreJump", (store, nowUs) =>
-  nowUs > store.revision ? nowUs : store.revision + jumpRevisions,
+/** Part of a restore mark. The request's `revision` is derived from the time, and is the new revision if that is an increase. */
+export const restoreJump = jumpKind(10_001, "restoreJump", (store, target) =>
+  target > store.revision ? target : store.revision + jumpRevisions,
 );
 
 export const jumpKinds = [revisionJump, restoreJump];

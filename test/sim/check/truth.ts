@@ -228,8 +228,8 @@ export class Truth {
         break;
       }
       case restoreJump.field: {
-        const nowUs = Number(restoreJump.decode(bytes).revision);
-        this.#jump(nowUs > this.revision ? nowUs : this.revision + jumpRevisions);
+        const target = Number(restoreJump.decode(bytes).revision);
+        this.#jump(target > this.revision ? target : this.revision + jumpRevisions);
         this.markRevision = this.revision;
         break;
       }

@@ -63,7 +63,7 @@ export class SharedCheck {
   onRollback({ records }: Tables, isRestore: boolean): void {
     this.#issued = Math.max(this.#issued, this.truth.revision);
     // A jump for lost entries shortly after a mark outruns the clock, which a later mark cannot know.
-    const isBelowClock = this.#issued < (epochMs + this.#nowMs()) * 1000;
+    const isBelowClock = this.#issued < (epochMs + this.#nowMs() - Date.UTC(2020, 0)) * 100;
     this.#restored =
       isRestore && isBelowClock
         ? { revision: this.#issued, earlier: new Set(this.#nodes.values()) }

@@ -9,6 +9,7 @@ import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
 import { DivergedError, RestartError } from "../../../src/replication/shared/restart-error.ts";
 import { settleMove } from "../../../src/replication/shared/restore.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../../src/server/raft-server.ts";
+import { epochMs } from "../../support/memory-log-store.ts";
 import { Violation } from "../check/violation.ts";
 import { Runner } from "../runner.ts";
 import { SimCluster } from "../world/sim-cluster.ts";
@@ -120,12 +121,15 @@ export class SharedWorld {
     this.check.onRollback(this.database.tables, how === "restore");
   }
 
-  /** Runs `utl mark-restored`. */
-  markRestored(): Promise<void> {
+  /** Runs `utl mark-restored`. `storeMs` overrides the time on the store's clock. */
+  markRestored(storeMs?: number): Promise<void> {
     const random64 = () => BigInt(this.#random.below(2 ** 24));
-    return this.database.operate((store) =>
-      settleMove({ store, logger: silentLogger, random64 }, () => true),
-    );
+    const clock = { wallMs: () => epochMs + this.cluster.events.nowMs };
+    return this.database.operate((store) => {
+      const settle = store.settle.bind(store);
+      store.settle = (decide) => settle((tail) => decide({ ...tail, nowMs: storeMs ?? tail.nowMs }));
+      return settleMove({ store, clock, logger: silentLogger, random64 }, () => true);
+    });
   }
 
   async #start(member: SimMember, open: () => Promise<RaftServerOptions>): Promise<SharedServer> {

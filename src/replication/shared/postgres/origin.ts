@@ -15,12 +15,19 @@ export interface OriginRow {
   readonly now_ms: string;
 }
 
+/** `rows` is the table's OID and the row's `xmin`. */
+const tableOf = (rows: string): string | undefined => rows.split("/")[0];
+
 export function moveOf({ recorded, current: [rows, server, recoveryTarget] }: OriginRow): Move | undefined {
   if (recorded === null) return "unrecorded";
-  if (rows !== recorded[0]) return "restore";
+  const isRewritten = rows !== recorded[0];
   const isKnown = server !== "" && recorded[1] !== "";
-  if (isKnown && server === recorded[1]) return undefined;
+  const isOtherServer = isKnown && server !== recorded[1];
+  // pg_repack keeps the table and the server. A restore into a new server may give the table its old OID.
+  if (tableOf(rows) !== tableOf(recorded[0]) || (isRewritten && isOtherServer)) return "restore";
   // A standby may inherit the target with which its primary was once recovered.
-  if (recoveryTarget !== "" && recoveryTarget !== recorded[2]) return "restore";
-  return isKnown ? "promotion" : undefined;
+  const hasNewTarget = recoveryTarget !== "" && recoveryTarget !== recorded[2];
+  if (hasNewTarget && (isOtherServer || !isKnown)) return "restore";
+  if (isRewritten) return "rewrite";
+  return isOtherServer ? "promotion" : undefined;
 }

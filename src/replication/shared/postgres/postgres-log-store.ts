@@ -132,11 +132,15 @@ export class PostgresLogStore implements LogStore {
   }
 
   settle(decide: (tail: LogTail) => LogRecord | undefined): Promise<void> {
-    return this.#connection.transaction(this.#origin.lock, async (query) => {
+    return this.#connection.transaction(schemaStatements(this.#schema).begin, async (query) => {
       const row = await this.#describeOrigin(query);
-      const end = positionOf(row.end_index, row.end_term);
-      const record = decide({ end, move: moveOf(row), nowMs: Number(row.now_ms) });
-      if (record !== undefined) await query(this.#log.append, [...columnsOf(record), end.term]);
+      // The lock waits for a vacuum of the log, and stops all members meanwhile. Only an append needs it.
+      if (decide(tailOf(row)) !== undefined) {
+        await query(this.#origin.lockLog);
+        const tail = tailOf(await this.#describeOrigin(query));
+        const record = decide(tail);
+        if (record !== undefined) await query(this.#log.append, [...columnsOf(record), tail.end.term]);
+      }
       if (!row.has_column) {
         const { addColumn } = this.#origin;
         await query(addColumn).catch((error) => {
@@ -282,6 +286,12 @@ const columnsOf = ({ firstIndex, lastIndex, term, data }: LogRecord) => [firstIn
 const positionOf = (index: string | number, term: string | number): LogPosition => ({
   index: Number(index) as RaftIndex,
   term: Number(term) as Term,
+});
+
+const tailOf = (row: OriginRow): LogTail => ({
+  end: positionOf(row.end_index, row.end_term),
+  move: moveOf(row),
+  nowMs: Number(row.now_ms),
 });
 
 const viewOf = ({ buffer, byteOffset, length }: Uint8Array): DataView =>

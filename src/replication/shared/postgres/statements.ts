@@ -188,7 +188,7 @@ export function originStatements(schema: string) {
     ARRAY[tableoid || '/' || ${transactionId}, coalesce(current_setting('etclite.server', true), ''),
       (SELECT coalesce(string_agg(setting, ''), '') FROM pg_settings WHERE name ~ '^recovery_target(_lsn|_name|_time|_xid)?$')]`;
   return {
-    lock: `BEGIN ISOLATION LEVEL READ COMMITTED; SELECT ${durably}; LOCK "${schema}".log IN EXCLUSIVE MODE`,
+    lockLog: `LOCK "${schema}".log IN EXCLUSIVE MODE`,
     describe: `${identifyServer};
       SELECT to_jsonb(c) -> 'origin' AS recorded, to_jsonb(c) ? 'origin' AS has_column, ${origin("xmin")} AS current,
         end_index, end_term, extract(epoch FROM clock_timestamp()) * 1000 AS now_ms
@@ -203,7 +203,7 @@ export function originStatements(schema: string) {
 export function schemaStatements(schema: string) {
   const name = `"${schema}"`;
   return {
-    /** The lock serializes creators. At this isolation level, the next statement sees what the previous creator did. */
+    /** The lock serializes `create` and `settle`. At this isolation level, the next statement sees what the previous one did. */
     begin: `BEGIN ISOLATION LEVEL READ COMMITTED;
       SELECT ${durably}, pg_advisory_xact_lock(hashtext('etclite'), hashtext('${schema}'))`,
     createSchema: `CREATE SCHEMA ${name}`,

@@ -17,11 +17,22 @@ const step = ({ database, cluster, dir }: Scene, name: Parameters<typeof runRest
     dir,
   });
 
+const forEachTable = (statement: (table: string) => string) =>
+  ["cluster", "log", "snapshot", "part"].map(statement).join(";");
+const copyRows = forEachTable((table) => `CREATE TABLE public.${table} AS TABLE etclite.${table}`);
+const reloadRows = forEachTable(
+  (table) => `TRUNCATE etclite.${table}; INSERT INTO etclite.${table} TABLE public.${table}`,
+);
+
 /** Each way takes a backup, and resolves to the function that restores it. */
 const ways = {
   async pg_restore(scene: Scene) {
     await step(scene, "pg_dump");
     return () => step(scene, "pg_restore");
+  },
+  async "a reload into the same tables"({ database: { primary } }: Scene) {
+    await primary.sql(copyRows);
+    return () => primary.sql(reloadRows);
   },
   async "point-in-time recovery"(scene: Scene) {
     const recover = await scene.database.primary.backUp();
@@ -79,7 +90,9 @@ const withoutCaches = Object.entries(ways).map(
   }),
 );
 
-const underRunningMembers = (["pg_restore", "point-in-time recovery"] as const).map(
+const underRunningMembers = (
+  ["pg_restore", "a reload into the same tables", "point-in-time recovery"] as const
+).map(
   (way): Check => ({
     name: `${way} under running members, which do not undo it`,
     size: 2,
@@ -145,6 +158,10 @@ const harmless: Record<string, (scene: Scene, member: ClusterMember) => Promise<
   async "a restart of the database and VACUUM FULL"({ database: { primary } }) {
     await primary.restart();
     await primary.sql("VACUUM (FULL, FREEZE)");
+  },
+  async "a rewrite of all rows, as by pg_repack, while a vacuum runs"(scene) {
+    await scene.database.primary.sql(`LOCK etclite.log; ${copyRows}; ${reloadRows}`);
+    await scene.hold("BEGIN; LOCK etclite.log IN SHARE UPDATE EXCLUSIVE MODE");
   },
   "an upgrade from a version that recorded no origin": ({ database }) =>
     database.primary.sql("ALTER TABLE etclite.cluster DROP origin"),

@@ -30,6 +30,7 @@ async function assertRestored(stage: Stage, member: SimMember, lost: { revision:
     header!.revision > lost.revision && header!.raftTerm > lost.raftTerm,
     "a revision was issued twice",
   );
+  assert.ok(header!.revision < 10n ** 14n, "Lua's JSON encoder would round the revision");
   const resumed = stage.watch(member, lost.revision + 1n);
   await stage.run(20);
   assert.ok(resumed.compactRevision! > lost.revision);
@@ -53,9 +54,9 @@ export const restores: readonly Scenario[] = [
       }
     },
   },
-  ...(["restore", "promotion", "hidden"] as const).map(
-    (how): Scenario => ({
-      name: `issues no revision twice if one backup is restored twice (${how}) and all caches are gone`,
+  ...([["restore"], ["promotion"], ["hidden"], ["hidden", 1970], ["hidden", 2200]] as const).map(
+    ([how, year]): Scenario => ({
+      name: `issues no revision twice if one backup is restored twice (${how}${year ? `, store's clock in ${year}` : ""}) and all caches are gone`,
       size: 2,
       detects: how === "restore" ? [[bugs.noDetection, /restore: m3 serves revision/]] : [],
       async run(stage, member) {
@@ -65,7 +66,7 @@ export const restores: readonly Scenario[] = [
           await stage.run(40_000 * round);
           for (const old of stage.cluster.running) stage.wipe(old);
           stage.rollBack(version, how);
-          if (how === "hidden") await stage.markRestored();
+          if (how === "hidden") await stage.markRestored(year && Date.UTC(year, 0));
           member = await stage.serving(stage.add());
           await assertRestored(stage, member, lost);
           assert.deepEqual(await stage.listed(member), [member.name]);
