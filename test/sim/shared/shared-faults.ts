@@ -165,10 +165,9 @@ export class SharedFaults {
     this.#pause(old);
     if (random.chance(0.5)) world.replace(old);
     else {
-      // The new host waits for as long as the old one runs.
       old.staysDown = true;
       world.add({ peerUrl: old.peerUrl });
-      this.#later(6_000, () => old.crash("kill"));
+      if (random.chance(0.5)) this.#later(6_000, () => old.crash("kill"));
     }
     return true;
   }

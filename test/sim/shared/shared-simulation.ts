@@ -183,7 +183,10 @@ export class SharedSimulation {
     const world = this.#world;
     const { leader, running } = world.cluster;
     if (world.active.length === 0) world.add();
-    if (!leader?.staysDown) return;
+    // A new host with an ID of its own waits for as long as the old one runs at its peer URL.
+    for (const old of running.filter(({ staysDown }) => staysDown))
+      if (running.some(({ peerUrl, id }) => peerUrl === old.peerUrl && id !== old.id)) old.crash("kill");
+    if (!leader?.staysDown || !leader.isUp) return;
     // The successor of a live leader joins through a follower. Without one, it would wait until the dead ones are removed.
     const listed = leader.server!.cluster.members().filter(({ id }) => id !== leader.id);
     const isCutOff =
