@@ -86,7 +86,8 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
 /** The empty key marks the end of a revision jump. A watcher that starts within the jump has seen writes that were lost. */
 function cancelLost({ cursor, compacted }: SliceDelivery, { versions }: ChangeSlice): void {
   for (const { key, modRevision: end } of versions) {
-    if (key !== "") continue;
+    // An import from kine ends with the same marker if kine has skipped its last revisions.
+    if (key !== "" || end <= jumpRevisions) continue;
     for (const watcher of cursor.index.all()) {
       const lastSeen = watcher.startRevision - 1;
       if (lastSeen > end - jumpRevisions && lastSeen < end - 1) compacted(watcher, end);
