@@ -193,12 +193,16 @@ async function checkLosses(world: World, stopAll: () => Promise<unknown>): Promi
     await postgres.restart();
     await untilReady(member);
   });
-  await report.check("a leader that cannot manage snapshots counts the failures", async () => {
-    await postgres.sql("REVOKE INSERT ON etclite.part FROM etclite");
-    // A new leader inspects the snapshots.
-    await postgres.stop();
-    await get(member, "/readyz");
-    await postgres.restart();
-    await untilPositive(member, "snapshot_failures_total");
-  });
+  await report.check(
+    "a leader that cannot manage snapshots counts the failures, and keeps serving",
+    async () => {
+      await postgres.sql("REVOKE INSERT ON etclite.part FROM etclite");
+      // A new leader inspects the snapshots.
+      await postgres.stop();
+      await get(member, "/readyz");
+      await postgres.restart();
+      await untilPositive(member, "snapshot_failures_total");
+      await untilReady(member);
+    },
+  );
 }

@@ -25,12 +25,14 @@ export type SchemaState = "missing" | "empty" | "log";
 /**
  * Returns the state of a schema that the store can use. Other tables are tolerated only next to an existing log.
  * @param nameError Adds the store's name to an error.
+ * @param isInUse Skips the privileges on tables: a member can serve without those that only snapshots need.
  * @throws LogStoreError: transient if a restore may still be loading the schema, and permanent for any other schema.
  */
 export async function checkSchema(
   query: Query,
   schema: string,
   nameError: (cause: unknown) => Error,
+  isInUse: boolean,
 ): Promise<SchemaState> {
   const found = (await query<Description>(describeSchema, [schema])).rows[0]!;
   const unusable = (problem: string) => nameError(permanent(problem));
@@ -53,7 +55,7 @@ export async function checkSchema(
   }
   if (!found.may_use) throw needs(`USAGE ON SCHEMA "${schema}"`);
   // A row lock needs UPDATE.
-  if (found.denied.some((table) => Object.hasOwn(primaryKeys, table))) {
+  if (!isInUse && found.denied.some((table) => Object.hasOwn(primaryKeys, table))) {
     throw needs(`SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "${schema}"`);
   }
   const { rows } = await query<{ format: number }>(schemaStatements(schema).readFormat);

@@ -186,8 +186,8 @@ export class PostgresLogStore implements LogStore {
     return this.#connection.close();
   }
 
-  #checkSchema(query: Query): Promise<SchemaState> {
-    return checkSchema(query, this.#schema, (cause) => this.#connection.error(cause));
+  #checkSchema(query: Query, isInUse = false): Promise<SchemaState> {
+    return checkSchema(query, this.#schema, (cause) => this.#connection.error(cause), isInUse);
   }
 
   /** Checks the schema and the origin on each new connection or stamp, and then reads again: a restore may have been under way. */
@@ -204,7 +204,7 @@ export class PostgresLogStore implements LogStore {
   }
 
   async #describeOrigin(query: Query): Promise<OriginRow> {
-    await this.#checkSchema(query);
+    await this.#checkSchema(query, true);
     const [row] = (await query<OriginRow>(this.#origin.describe)).rows;
     if (row === undefined) throw this.#connection.error(permanent("the log is empty; restore the database"));
     return row;
