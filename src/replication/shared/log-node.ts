@@ -224,7 +224,7 @@ export class LogNode {
     return this.#wantedRound;
   }
 
-  /** On a leader: stops appending, and asks `to` to claim the log. Gives up unless `to` can within an election timeout. */
+  /** On a leader: stops appending, and requests `to` to claim the log. Gives up unless `to` can within an election timeout. */
   transferLeadership(to: MemberId): void {
     if (!this.#isLeader || this.#transfer !== undefined || !this.#others.includes(to)) return;
     this.#transfer = { to, ticks: 0 };
