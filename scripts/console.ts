@@ -41,6 +41,7 @@ const bunArgs = [
   "--target=browser",
   "--minify",
   "--splitting",
+  "--tsconfig-override=src/console/tsconfig.bundle.json",
   "--chunk-naming=[name]-[hash].[ext]",
 ];
 const denoArgs = [
@@ -54,9 +55,9 @@ function inputsHash(source: string, args: readonly string[]): string {
     .filter((name) => /(?<!\.test)\.(ts|json|css|html|svg)$/.test(name))
     .sort()
     .map((name) => join(source, name));
-  const paths = new Set(own);
+  const paths = new Set([...own, join(root, "src", "client", "web", "encoded-messages.ts")]);
   for (const path of paths) {
-    for (const [, imported] of readFileSync(path, "utf8").matchAll(/ from "(\.[^"]+)"/g))
+    for (const [, imported] of readFileSync(path, "utf8").matchAll(/(?:from |import[ (])"(\.[^"]+)"/g))
       paths.add(join(dirname(path), imported!));
   }
   const hash = createHash("sha256").update(args.join(" "));

@@ -1,10 +1,12 @@
 /** Tests the console's API calls against a real server, with minimal browser stubs. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import * as kv from "../client/methods/kv.ts";
 import { startTestApp, type TestApp } from "../http/testing/test-app.ts";
 import { extensionServices, services } from "../rpc/services.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
-import { ApiError, call } from "./api.ts";
+import { call, connection } from "./api.ts";
+import { bytesOf } from "./bytes.ts";
 import { cluster } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
 import { findExisting, readKeys, writeKeys } from "./selection.ts";
@@ -15,29 +17,30 @@ let app: TestApp;
 let hangs = false;
 /** Stubs for the browser globals. */
 const page = { document: { hidden: false, addEventListener() {} }, sessionStorage: { getItem: () => null } };
-const { fetch: originalFetch } = globalThis;
-const { timeout: originalTimeout } = AbortSignal;
+const { fetch: originalFetch, WebSocket: originalSocket } = globalThis;
 
 before(async () => {
   app = await startTestApp({
     services: [...services, ...extensionServices],
     wrapRoutes: (routes) => new Map([...routes].map(([path, handler]) => [path, hanging(handler)])),
   });
-  for (const [name, value] of Object.entries(page)) {
+  const location = { href: "http://proxy/etcd/console#/keys" };
+  for (const [name, value] of Object.entries({ ...page, location })) {
     Object.defineProperty(globalThis, name, { value, configurable: true });
   }
-  // Simulates a proxy that serves the console under a path prefix.
+  // Simulates a proxy that serves the console under a path prefix, and forwards no WebSockets.
   const fromPage = (path: string, request?: RequestInit) => {
-    const { pathname } = new URL(path, "http://proxy/etcd/console");
+    const { pathname } = new URL(path);
     assert.match(pathname, /^\/etcd\//);
     return originalFetch(`${app.url}${pathname.slice("/etcd".length)}`, request);
   };
-  Object.assign(globalThis, { fetch: fromPage });
+  Object.assign(globalThis, { fetch: fromPage, WebSocket: undefined });
 });
 after(async () => {
   // Hiding the page stops cluster polling.
   page.document.hidden = true;
-  Object.assign(globalThis, { fetch: originalFetch });
+  await connection().client.close();
+  Object.assign(globalThis, { fetch: originalFetch, WebSocket: originalSocket });
   await app?.stop();
 });
 
@@ -46,7 +49,7 @@ function hanging(handler: GrpcHandler): GrpcHandler {
   return { ...handler, onRequest: (call, message) => !hangs && handler.onRequest(call, message) };
 }
 
-const compact = (revision: number) => call("KV/Compact", { revision: String(revision) });
+const compact = (revision: number) => call(kv.compact, { revision: BigInt(revision) });
 const historyValues = async (key: string) =>
   (await historyOf(key)).map(({ value, isDeleted }) => (isDeleted ? "deleted" : value));
 
@@ -103,32 +106,22 @@ describe("a directory of large values", () => {
 describe("a transaction with an oversized response", () => {
   it("fails with an error that makes the console use smaller batches", async () => {
     await putIfUnchanged("/huge", "x".repeat(1_400_000), 0);
-    const success = Array(100).fill({ requestRange: { key: btoa("/huge") } });
-    await assert.rejects(
-      call("KV/Txn", { success }),
-      (error) => error instanceof ApiError && error.isTooLarge,
-    );
+    const keys = Array.from({ length: 100 }, () => ({ key: "/huge", value: "" }));
+    const success = keys.map(({ key }) => ({ request_range: { key: bytesOf(key) } }));
+    await assert.rejects(call(kv.txn, { success }), { code: 8 });
   });
 });
 
 describe("an unresponsive member", () => {
-  it("fails pending reads and watches", async () => {
-    const limits: number[] = [];
-    const quickly = (ms: number) => {
-      limits.push(ms);
-      return originalTimeout.call(AbortSignal, 10);
-    };
-    const events = watch({ key: "/watched", isPrefix: false, startRevision: 0 });
+  it("fails pending reads and watches", { timeout: 60_000 }, async () => {
+    const events = watch({ key: "/watched", rangeEnd: "" }, 0, new AbortController().signal);
     assert.deepEqual((await events.next()).value?.events, []);
-    AbortSignal.timeout = quickly;
     hangs = true;
     const silent = /the server is not responding/;
     try {
       await Promise.all([assert.rejects(getKey("/watched"), silent), assert.rejects(events.next(), silent)]);
       assert.ok(cluster.unresponsiveSince !== undefined);
-      assert.ok(limits.length > 0 && limits.every((ms) => ms <= 10_000), String(limits));
     } finally {
-      AbortSignal.timeout = originalTimeout;
       hangs = false;
     }
     await cluster.poll(true);

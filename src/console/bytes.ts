@@ -56,6 +56,9 @@ export function parseKey(typed: string): string {
     .join("");
 }
 
+/** Keys cannot be empty, so "\0" denotes the start of the key space. */
+export const rangeStart = (key: string): Uint8Array => bytesOf(key === "" ? "\0" : key);
+
 /** Returns the range end for all keys with `prefix`. "\0" means unbounded. */
 export function prefixEnd(prefix: string): string {
   for (let at = prefix.length - 1; at >= 0; at--) {

@@ -3,49 +3,27 @@
  * browser behind a tunnel or proxy can reach only one member.
  */
 
-import { ApiError, abortPendingCalls, call, type Header } from "./api.ts";
+import type { Method } from "../client/methods/method.ts";
+import type { PlainInit } from "../codec/message-table.ts";
+import { hasReason } from "../errors/etcd-error.ts";
+import type { Member } from "../gen/tables/etcdserverpb/rpc.ts";
+import type * as wire from "../gen/tables/etclitepb/explore.ts";
+import { abortPendingCalls, call, requiresLogin } from "./api.ts";
+import { explore } from "./explore.ts";
 import { samplesIn } from "./metrics-text.ts";
 
-export interface Member {
-  readonly ID: string;
-  readonly name?: string;
-  readonly peerURLs?: string[];
-  readonly clientURLs?: string[];
-  readonly isLearner?: boolean;
-}
-export interface Status {
-  readonly header?: Header;
-  readonly version?: string;
-  readonly dbSize?: string;
-  readonly dbSizeInUse?: string;
-  readonly dbSizeQuota?: string;
-  readonly leader?: string;
-  readonly raftIndex?: string;
-  readonly raftTerm?: string;
-  readonly raftAppliedIndex?: string;
-  readonly errors?: string[];
-}
-export interface MemberState {
-  readonly member: Member;
-  readonly status?: Status;
-  readonly problem?: string;
-  readonly metrics?: string;
-  /** Missing for an etcd member. */
-  readonly etcliteVersion?: string;
-}
-export interface Alarm {
-  readonly memberID?: string;
-  readonly alarm?: string;
-}
-export interface ClusterState {
-  readonly header?: Header;
-  readonly authEnabled?: boolean;
-  readonly leader?: string;
-  readonly leaderMs?: string;
-  readonly members?: MemberState[];
-  readonly alarms?: Alarm[];
-  readonly user?: string;
-}
+/** The server always sets `member`. */
+export type MemberState = wire.MemberState & { readonly member: Member };
+export type ClusterState = Omit<wire.ClusterStateResponse, "members"> & {
+  readonly members: MemberState[];
+};
+
+export const readState = (alone: boolean, timeoutMs?: number) =>
+  call(
+    explore.clusterState,
+    { alone },
+    { isLocal: true, ...(timeoutMs && { timeoutMs }) },
+  ) as Promise<ClusterState>;
 
 const pollIntervalMs = 5_000;
 /** Poll interval while the cluster is unhealthy. */
@@ -71,19 +49,19 @@ export class ClusterPoller {
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   get hasLeader(): boolean {
-    return this.state === undefined || (this.state.leader ?? "0") !== "0";
+    return this.state?.leader !== 0n;
   }
 
   /** The name of the member that serves the page. */
   get ownName(): string {
     const { header, members = [] } = this.state ?? {};
-    return members.find(({ member }) => member.ID === header?.memberId)?.member.name || "this member";
+    return members.find(({ member }) => member.ID === header?.member_id)?.member.name || "this member";
   }
 
   /** The shared log as the member that serves the page sees it; undefined in a Raft cluster. */
   get sharedLog(): SharedLogState | undefined {
     const { header, members = [] } = this.state ?? {};
-    const own = members.find(({ member }) => member.ID === header?.memberId);
+    const own = members.find(({ member }) => member.ID === header?.member_id);
     return own && sharedLogOf(own);
   }
 
@@ -98,15 +76,14 @@ export class ClusterPoller {
     clearTimeout(this.#timer);
     const startedAt = Date.now();
     try {
-      const limits = { isLocal: true, timeoutMs: alone ? localPollTimeoutMs : fullPollTimeoutMs };
-      const state = await call<ClusterState>("etclitepb.Explore/ClusterState", { alone }, limits);
+      const state = await readState(alone, alone ? localPollTimeoutMs : fullPollTimeoutMs);
       this.state = alone ? this.#withPreviousReports(state) : state;
       this.unresponsiveSince = undefined;
-      const leaderSince = Date.now() - Number(state.leaderMs ?? 0);
+      const leaderSince = Date.now() - Number(state.leader_ms);
       // Ignore jitter caused by response latency.
       if (Math.abs(leaderSince - this.leaderSince) > leaderJitterMs) this.leaderSince = leaderSince;
     } catch (error) {
-      if (error instanceof ApiError && error.requiresLogin) throw error;
+      if (requiresLogin(error)) throw error;
       this.unresponsiveSince ??= startedAt;
       abortPendingCalls();
     }
@@ -121,9 +98,9 @@ export class ClusterPoller {
 
   /** Keeps the peers' last reports until they are polled again. */
   #withPreviousReports(state: ClusterState): ClusterState {
-    const previous = new Map(this.state?.members?.map((known) => [known.member.ID, known]));
-    const members = (state.members ?? []).map((now) =>
-      now.status || now.problem ? now : { ...previous.get(now.member.ID), member: now.member },
+    const previous = new Map(this.state?.members.map((known) => [known.member.ID, known]));
+    const members = state.members.map((now) =>
+      now.status || now.problem ? now : { ...now, ...previous.get(now.member.ID), member: now.member },
     );
     return { ...state, members };
   }
@@ -141,8 +118,11 @@ export const cluster = new ClusterPoller();
  * Calls a method that reads keys. Without a leader, falls back to a serializable read from the local member;
  * the state bar then warns that the data may be stale.
  */
-export async function read<Result>(method: string, request: object): Promise<Result> {
-  const readLocally = () => call<Result>(method, { ...request, serializable: true }, { isLocal: true });
+export async function read<Request, Response>(
+  method: Method<"unary", Request, Response>,
+  request: PlainInit<Request> & object,
+): Promise<Response> {
+  const readLocally = () => call(method, { ...request, serializable: true }, { isLocal: true });
   if (!cluster.hasLeader) return readLocally();
   const leaderLost = new AbortController();
   let isChecking = false;
@@ -155,9 +135,9 @@ export async function read<Result>(method: string, request: object): Promise<Res
   };
   const timer = setInterval(checkLeader, slowReadMs);
   try {
-    return await call<Result>(method, request, { signal: leaderLost.signal });
+    return await call(method, request, { signal: leaderLost.signal });
   } catch (error) {
-    if (!leaderLost.signal.aborted && !(error instanceof ApiError && error.isLeaderless)) throw error;
+    if (!leaderLost.signal.aborted && !hasReason(error, "noLeader")) throw error;
     void checkLeader();
     return await readLocally();
   } finally {
@@ -170,11 +150,11 @@ export async function read<Result>(method: string, request: object): Promise<Res
  * included.
  */
 export function problemsOf(state: MemberState): string[] {
-  const { member, status, problem = "" } = state;
+  const { member, status, problem } = state;
   const reported = (status?.errors ?? []).map((text) => {
     const [, id, alarm] = /^(?:memberID:(\d+) )?alarm:(\w+)$/.exec(text) ?? [];
     if (alarm === undefined) return text;
-    if (id !== member.ID) return "";
+    if (id !== String(member.ID)) return "";
     return isDiskFull(state) ? "disk is full" : `raised the ${alarm} alarm`;
   });
   return [problem, ...reported].filter((text) => text !== "");
@@ -184,7 +164,7 @@ export function problemsOf(state: MemberState): string[] {
  * Whether the member's disk is full. Such a member raises NOSPACE itself and clears it when space is
  * available.
  */
-export const isDiskFull = ({ metrics = "" }: MemberState): boolean =>
+export const isDiskFull = ({ metrics }: MemberState): boolean =>
   [...samplesIn(metrics)].some(({ name, value }) => name === "etclite_disk_full" && value > 0);
 
 export interface SharedLogState {
@@ -193,7 +173,7 @@ export interface SharedLogState {
   readonly isAvailable: boolean;
 }
 
-export function sharedLogOf({ metrics = "" }: MemberState): SharedLogState | undefined {
+export function sharedLogOf({ metrics }: MemberState): SharedLogState | undefined {
   const sample = [...samplesIn(metrics)].find(({ name }) => name === "etclite_shared_log_available");
   return sample && { store: sample.labels["store"] ?? "", isAvailable: sample.value > 0 };
 }

@@ -15,7 +15,6 @@ import { guessFormat, hexDump, indentJson } from "./decode-value.ts";
 import { lineDiff } from "./line-diff.ts";
 import { parseMetrics, quantile, rate } from "./metrics-text.ts";
 import { fieldTree, readFields } from "./protobuf.ts";
-import { type Version, WatchPosition } from "./store.ts";
 
 describe("keys as binary strings", () => {
   const keys = [
@@ -127,24 +126,6 @@ describe("a diff", () => {
     // Two distant changes in a long text.
     const kinds = lineDiff(all, `first\n${all}\nlast`).map(({ kind }) => kind);
     assert.equal(kinds.join(), "added,same,same,same,folded,same,same,same,added");
-  });
-});
-
-describe("a watch position", () => {
-  it("drops the events of a fragmented revision that a new connection repeats", () => {
-    const position = new WatchPosition(0);
-    const accept = (isFragment: boolean, ...names: string[]) => {
-      const events = names.map((name) => ({ key: name[0], modRevision: Number(name[1]) }) as Version);
-      const fresh = position.accept({ events, header: { revision: "4" }, isFragment });
-      return [fresh.map(({ key, modRevision }) => key + modRevision).join(), position.revision];
-    };
-    assert.deepEqual(accept(false), ["", 5]);
-    assert.deepEqual(accept(true, "c5", "a6", "b6"), ["c5,a6,b6", 6]);
-    // The connection is lost twice, and the fragments have other boundaries each time.
-    assert.deepEqual(accept(false), ["", 6]);
-    assert.deepEqual(accept(true, "a6"), ["", 6]);
-    assert.deepEqual(accept(false, "a6", "b6", "c6", "a7"), ["c6,a7", 8]);
-    assert.deepEqual(accept(false, "b8"), ["b8", 9]);
   });
 });
 

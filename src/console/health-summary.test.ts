@@ -5,12 +5,12 @@ import { healthFacts } from "./health-summary.ts";
 
 describe("health summary", () => {
   const now = Date.UTC(2026, 0, 1);
-  const member = (name: string, metrics: string): MemberState => ({ member: { ID: "1", name }, metrics });
+  const member = (name: string, metrics: string) => ({ member: { ID: 1n, name }, metrics }) as MemberState;
   const summarize = (...members: MemberState[]) =>
     healthFacts(members, now).map(({ name, text, isBad }) => `${name}: ${text}${isBad ? "!" : ""}`);
 
   it("is empty without metrics", () => {
-    assert.deepEqual(summarize(member("a", ""), { member: { ID: "2" } }), []);
+    assert.deepEqual(summarize(member("a", ""), member("", "")), []);
   });
 
   it("reports the earliest certificate expiry and clock skew", () => {

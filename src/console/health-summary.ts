@@ -18,12 +18,11 @@ interface MemberSample extends Sample {
 const backupSecondsMax = 3_600;
 
 export function healthFacts(members: readonly MemberState[], now = Date.now()): Fact[] {
-  const samples = members.flatMap(({ member, metrics = "" }) =>
+  const samples = members.flatMap(({ member, metrics }) =>
     [...samplesIn(metrics)].map((sample) => ({ ...sample, member: member.name || "(unnamed)" })),
   );
   const of = (name: string) => samples.filter((sample) => sample.name === name);
-  const nameOf = (id = "") =>
-    members.find(({ member }) => BigInt(member.ID).toString(16) === id)?.member.name ?? id;
+  const nameOf = (id = "") => members.find(({ member }) => member.ID.toString(16) === id)?.member.name ?? id;
   return [
     certificateFact(of("etclite_certificate_days_left")),
     clockFact(of("etclite_peer_clock_difference_seconds"), nameOf),

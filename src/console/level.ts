@@ -2,8 +2,10 @@
  * Lists one level of the `/`-separated key hierarchy. The server does the listing, at a cost proportional to
  * the number of entries returned rather than the keys below them.
  */
-import { fromBase64, toBase64 } from "./bytes.ts";
+
+import { binaryOf, bytesOf, rangeStart } from "./bytes.ts";
 import { read } from "./cluster.ts";
+import { explore } from "./explore.ts";
 
 export interface Entry {
   /** The key or, for a directory, its prefix including the trailing `/`. */
@@ -28,36 +30,26 @@ export interface Level {
   readonly next: string | undefined;
 }
 
-interface ListLevelResponse {
-  readonly entries?: readonly {
-    readonly key?: string;
-    readonly isBranch?: boolean;
-    readonly count?: string;
-  }[];
-  readonly next?: string;
-}
-
 /**
  * Reads one page of a level. `count` also counts the keys in each directory, in time proportional to their
  * number.
  */
 export async function readLevel({ prefix, from, end, limit }: LevelRange, count = false): Promise<Level> {
-  const { entries = [], next } = await read<ListLevelResponse>("etclitepb.Explore/ListLevel", {
-    prefixLength: prefix.length,
-    // Keys cannot be empty, so "\0" denotes the start of the key space.
-    key: toBase64(from === "" ? "\0" : from),
-    rangeEnd: toBase64(end),
-    separator: toBase64("/"),
-    limit,
+  const { entries, next } = await read(explore.listLevel, {
+    prefix_length: BigInt(prefix.length),
+    key: rangeStart(from),
+    range_end: bytesOf(end),
+    separator: bytesOf("/"),
+    limit: BigInt(limit),
     count,
   });
   return {
     entries: entries.map((entry) => ({
-      key: fromBase64(entry.key),
-      isDirectory: entry.isBranch ?? false,
-      count: Number(entry.count ?? 0),
+      key: binaryOf(entry.key),
+      isDirectory: entry.is_branch,
+      count: Number(entry.count),
     })),
-    next: next === undefined ? undefined : fromBase64(next),
+    next: binaryOf(next) || undefined,
   };
 }
 

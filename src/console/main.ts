@@ -1,5 +1,6 @@
 /** The application shell: navigation, login, theme and the current view. */
-import { ApiError, call, fetchRelative, loginRequired, session } from "./api.ts";
+import { authenticate } from "../client/methods/auth.ts";
+import { call, loginRequired, requiresLogin, session } from "./api.ts";
 import { cluster } from "./cluster.ts";
 import { h, hasDialog, messageOf, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
 import { stateBar } from "./state-bar.ts";
@@ -143,8 +144,7 @@ async function logIn(isRequired = true): Promise<void> {
     // Cancelling returns to the dialog underneath, whose text the user may have to copy.
     mandatory: isRequired && !hasDialog(),
     submit: async ({ name = "", password = "" }) => {
-      const { token = "" } = await call<{ token?: string }>("Auth/Authenticate", { name, password });
-      session.start(token);
+      session.start((await call(authenticate, { name, password }, { timeoutMs: 15_000 })).token);
     },
   });
   isPrompting = false;
@@ -153,7 +153,7 @@ async function logIn(isRequired = true): Promise<void> {
 
 /** Checks for a leader through /health, which needs no authentication. */
 async function isLeaderless(): Promise<boolean> {
-  const response = await fetchRelative("health", {}, 1_000).catch(() => undefined);
+  const response = await fetch("health", { signal: AbortSignal.timeout(1_000) }).catch(() => undefined);
   return /NO LEADER|SHARED LOG/.test((await response?.text()) ?? "");
 }
 
@@ -175,11 +175,11 @@ async function start(): Promise<void> {
   permissions = undefined;
   try {
     await cluster.poll(true);
-    if (cluster.state && !cluster.state.authEnabled) session.end();
+    if (cluster.state && !cluster.state.auth_enabled) session.end();
     permissions = await ownPermissions();
   } catch (error) {
     // The login dialog is already open.
-    if (isPrompting || (error instanceof ApiError && error.requiresLogin)) return;
+    if (isPrompting || requiresLogin(error)) return;
     notify(messageOf(error), "bad");
   }
   showAccount();

@@ -1,13 +1,23 @@
 /** The maintenance operations of the cluster view. The server authorizes each call. */
-import { ApiError, call, type RangeResponse, stream } from "./api.ts";
-import { bytesOf, fromBase64, humanBytes, toBase64 } from "./bytes.ts";
-import type { ClusterState, Member } from "./cluster.ts";
-import { messageOf, type Running } from "./dom.ts";
 
-export const hexId = (id: string): string => BigInt(id).toString(16);
+import * as kv from "../client/methods/kv.ts";
+import { alarm, snapshot } from "../client/methods/maintenance.ts";
+import { hasReason } from "../errors/etcd-error.ts";
+import {
+  type AlarmMember,
+  AlarmRequest_AlarmAction,
+  AlarmType,
+  type Member,
+  type SnapshotResponse,
+} from "../gen/tables/etcdserverpb/rpc.ts";
+import { call, connection, explained, pending, requiresLogin } from "./api.ts";
+import { bytesOf, humanBytes } from "./bytes.ts";
+import { type ClusterState, readState } from "./cluster.ts";
+import { messageOf, type Running } from "./dom.ts";
+import { explore } from "./explore.ts";
 
 /** A member has no name until it has started once. */
-export const memberName = ({ name, ID }: Member): string => name || hexId(ID);
+export const memberName = ({ name, ID }: Member): string => name || ID.toString(16);
 
 /** Chunks are merged into blobs of this size, which the browser can move out of memory. */
 const blobBytes = 8 * 1024 * 1024;
@@ -16,26 +26,33 @@ const blobBytes = 8 * 1024 * 1024;
  * Reads a snapshot of the member that serves the page: the database file and its SHA-256, as `etcdctl snapshot save`
  * writes them. Rejects if the stream is incomplete.
  */
-export async function readSnapshot({ signal, report }: Running): Promise<Blob> {
+export async function readSnapshot(running: Running): Promise<Blob> {
+  const signal = pending(running.signal);
+  try {
+    return await toBlob(await connection().client.raw.serverStream(snapshot, {}, { signal }), running);
+  } catch (error) {
+    throw explained(error, signal);
+  }
+}
+
+async function toBlob(responses: AsyncIterable<SnapshotResponse>, { report }: Running): Promise<Blob> {
   const blobs: Blob[] = [];
   let chunks: BlobPart[] = [];
   let received = 0;
-  type Response = { blob?: string; remainingBytes?: string };
-  for await (const { blob, remainingBytes = "0" } of stream<Response>("Maintenance/Snapshot", [{}], signal)) {
-    const chunk = bytesOf(fromBase64(blob));
-    chunks.push(chunk);
-    received += chunk.length;
+  for await (const { blob, remaining_bytes } of responses) {
+    chunks.push(blob as Uint8Array<ArrayBuffer>);
+    received += blob.length;
     if (received < (blobs.length + 1) * blobBytes) continue;
     blobs.push(new Blob(chunks));
     chunks = [];
-    report(`Received ${humanBytes(received)} of ${humanBytes(received + Number(remainingBytes))}…`);
+    report(`Received ${humanBytes(received)} of ${humanBytes(received + Number(remaining_bytes))}…`);
   }
   return new Blob([...blobs, ...chunks]);
 }
 
 /** Discards the history before `revision`, and resolves when the member that serves the page has freed its pages. */
-export async function compact(revision: string): Promise<void> {
-  await call("KV/Compact", { revision, physical: true });
+export async function compact(revision: bigint): Promise<void> {
+  await call(kv.compact, { revision, physical: true });
 }
 
 /**
@@ -48,10 +65,9 @@ export async function defragment(members: readonly Member[], { signal, report }:
     signal.throwIfAborted();
     report(`Defragmenting ${memberName(member)} (${at + 1} of ${members.length})…`);
     try {
-      await call("etclitepb.Explore/DefragmentMember", { memberID: member.ID }, { isLocal: true });
+      await call(explore.defragmentMember, { memberID: member.ID }, { isLocal: true });
     } catch (error) {
-      if (error instanceof ApiError && (error.code === "permission_denied" || error.requiresLogin))
-        throw error;
+      if (hasReason(error, "permissionDenied") || requiresLogin(error)) throw error;
       failures.push(`${memberName(member)} was not defragmented: ${messageOf(error)}`);
     }
   }
@@ -59,13 +75,14 @@ export async function defragment(members: readonly Member[], { signal, report }:
 }
 
 /** The members that have a database: all except those that were added and have never started. */
-export const startedMembers = ({ members = [] }: ClusterState): Member[] =>
-  members
+export const startedMembers = (state: ClusterState | undefined): Member[] =>
+  (state?.members ?? [])
     .map(({ member }) => member)
     .filter(({ name }) => name)
-    .sort((a, b) => a.name!.localeCompare(b.name!, "en", { numeric: true }));
+    .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
 
-const readState = () => call<ClusterState>("etclitepb.Explore/ClusterState", {}, { isLocal: true });
+export const disarm = (raised: AlarmMember) =>
+  call(alarm, { action: AlarmRequest_AlarmAction.DEACTIVATE, ...raised });
 
 /**
  * The remedy for NOSPACE: compacts at the current revision, defragments every member and disarms the alarms.
@@ -73,12 +90,12 @@ const readState = () => call<ClusterState>("etclitepb.Explore/ClusterState", {},
  */
 export async function reclaimSpace(running: Running): Promise<void> {
   running.report("Compacting…");
-  const { header } = await call<RangeResponse>("KV/Range", { key: toBase64("\0"), countOnly: true });
-  await compact(header?.revision ?? "0").catch((error: unknown) => {
-    if (!(error instanceof ApiError && error.isCompacted)) throw error;
+  const { header } = await call(kv.range, { key: bytesOf("\0"), count_only: true });
+  await compact(header!.revision).catch((error: unknown) => {
+    if (!hasReason(error, "compacted")) throw error;
   });
-  await defragment(startedMembers(await readState()), running);
-  const { members = [], alarms = [] } = await readState();
+  await defragment(startedMembers(await readState(false)), running);
+  const { members, alarms } = await readState(false);
   for (const { member, status } of members) {
     const [size, quota] = [Number(status?.dbSize ?? 0), Number(status?.dbSizeQuota ?? 0)];
     if (quota <= 0 || size < quota) continue;
@@ -89,7 +106,5 @@ export async function reclaimSpace(running: Running): Promise<void> {
   }
   running.signal.throwIfAborted();
   running.report("Disarming…");
-  for (const alarm of alarms) {
-    if (alarm.alarm === "NOSPACE") await call("Maintenance/Alarm", { action: "DEACTIVATE", ...alarm });
-  }
+  for (const raised of alarms) if (raised.alarm === AlarmType.NOSPACE) await disarm(raised);
 }

@@ -1,9 +1,13 @@
 /** Bulk operations on selected keys and directories. */
 
-import { ApiError, call, type RangeResponse } from "./api.ts";
-import { fromBase64, prefixEnd, toBase64 } from "./bytes.ts";
+import { ClientError } from "../client/client-error.ts";
+import { range, txn } from "../client/methods/kv.ts";
+import { GrpcCode } from "../errors/etcd-error.ts";
+import { call } from "./api.ts";
+import { binaryOf, bytesOf, prefixEnd } from "./bytes.ts";
 import { read } from "./cluster.ts";
 import type { KeyAndValue } from "./key-file.ts";
+import { unchanged } from "./store.ts";
 
 /** A single key, or a directory (all keys with a prefix). */
 export interface Selected {
@@ -13,7 +17,7 @@ export interface Selected {
 
 /** The current state of a key that is about to be written. */
 export interface Existing {
-  readonly modRevision: string;
+  readonly modRevision: number;
   readonly isSame: boolean;
 }
 
@@ -41,7 +45,8 @@ class AdaptiveBatchSize {
         this.#count = Math.min(this.#max, Math.ceil(this.#count * 1.25));
         return result;
       } catch (error) {
-        if (!(error instanceof ApiError && error.isTooLarge) || this.#count === 1) throw error;
+        const isTooLarge = error instanceof ClientError && error.code === GrpcCode.resourceExhausted;
+        if (!isTooLarge || this.#count === 1) throw error;
         this.#count = Math.ceil(this.#count / 3);
       }
     }
@@ -49,85 +54,71 @@ class AdaptiveBatchSize {
 }
 
 const rangeOf = ({ key, isDirectory: isDir }: Selected) => ({
-  key: toBase64(key),
-  ...(isDir && { rangeEnd: toBase64(prefixEnd(key)) }),
+  key: bytesOf(key),
+  ...(isDir && { range_end: bytesOf(prefixEnd(key)) }),
 });
 
 export async function countKeys(selected: readonly Selected[]): Promise<number> {
   let count = 0;
   for (const one of selected) {
     if (!one.isDirectory) count++;
-    else
-      count += Number(
-        (await read<RangeResponse>("KV/Range", { ...rangeOf(one), countOnly: true })).count ?? 0,
-      );
+    else count += Number((await read(range, { ...rangeOf(one), count_only: true })).count);
   }
   return count;
 }
 
 /** Reads all selected keys at a single revision. */
 export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<KeyAndValue[]> {
-  let revision = "0";
+  let revision = 0n;
   const batchSize = new AdaptiveBatchSize(keysPerRead);
   for (const one of selected) {
-    let range: object | undefined = rangeOf(one);
-    while (range !== undefined) {
-      const request: object = { ...range, revision };
-      const {
-        header,
-        kvs = [],
-        more,
-      }: RangeResponse = await batchSize.read((limit) =>
-        read<RangeResponse>("KV/Range", { ...request, limit }),
+    for (let keys = rangeOf(one); ; ) {
+      const { header, kvs, more } = await batchSize.read((limit) =>
+        read(range, { ...keys, revision, limit: BigInt(limit) }),
       );
-      if (revision === "0") revision = header?.revision ?? "0";
-      const found = kvs.map(({ key, value }) => ({ key: fromBase64(key), value: fromBase64(value) }));
+      revision ||= header!.revision;
+      const found = kvs.map(({ key, value }) => ({ key: binaryOf(key), value: binaryOf(value) }));
       yield found;
-      range = more ? { ...range, key: toBase64(`${found.at(-1)!.key}\0`) } : undefined;
+      if (!more) break;
+      keys = { ...keys, key: bytesOf(`${found.at(-1)!.key}\0`) };
     }
   }
 }
 
 /** Deletes the selected keys and returns how many were deleted. */
 export async function deleteKeys(selected: readonly Selected[]): Promise<number> {
-  interface Response {
-    readonly responses?: readonly { readonly responseDeleteRange?: { readonly deleted?: string } }[];
-  }
   let deleted = 0;
   for (let at = 0; at < selected.length; at += keysPerTxn) {
     const some = selected.slice(at, at + keysPerTxn);
-    const { responses = [] } = await call<Response>("KV/Txn", {
-      success: some.map((one) => ({ requestDeleteRange: rangeOf(one) })),
+    const { responses } = await call(txn, {
+      success: some.map((one) => ({ request_delete_range: rangeOf(one) })),
     });
-    for (const { responseDeleteRange } of responses) deleted += Number(responseDeleteRange?.deleted ?? 0);
+    for (const { response_delete_range } of responses) deleted += Number(response_delete_range!.deleted);
   }
   return deleted;
 }
 
 /** Looks up which of `keys` already exist. */
 export async function findExisting(keys: readonly KeyAndValue[]): Promise<ReadonlyMap<string, Existing>> {
-  interface Response {
-    readonly responses?: readonly { readonly responseRange?: RangeResponse }[];
-  }
   const existing = new Map<string, Existing>();
   const batchSize = new AdaptiveBatchSize(keysPerTxn);
   for (let at = 0; at < keys.length; ) {
-    const { responses = [] } = await batchSize.read((count) =>
-      call<Response>("KV/Txn", {
-        success: keys.slice(at, at + count).map(({ key }) => ({ requestRange: { key: toBase64(key) } })),
+    const { responses } = await batchSize.read((count) =>
+      call(txn, {
+        success: keys.slice(at, at + count).map(({ key }) => ({ request_range: { key: bytesOf(key) } })),
       }),
     );
-    for (const { responseRange } of responses) {
-      const kv = responseRange?.kvs?.[0];
+    for (const { response_range } of responses) {
+      const kv = response_range!.kvs[0];
       const { key, value } = keys[at++]!;
       if (kv)
-        existing.set(key, { modRevision: kv.modRevision ?? "0", isSame: fromBase64(kv.value) === value });
+        existing.set(key, { modRevision: Number(kv.mod_revision), isSame: binaryOf(kv.value) === value });
     }
   }
   return existing;
 }
 
-/** Stays safely below the server's 1.5 MiB request limit after base64 encoding. */
+/** Stays safely below the server's 1.5 MiB request limit. */
 const bytesPerTxn = 500_000;
 
 /**
@@ -149,14 +140,9 @@ export async function writeKeys(
       if (some.length > 0 && bytes > bytesPerTxn) break;
       some.push(next);
     }
-    const { succeeded } = await call<{ succeeded?: boolean }>("KV/Txn", {
-      compare: some.map(({ key }) => ({
-        key: toBase64(key),
-        target: "MOD",
-        result: "EQUAL",
-        modRevision: existing.get(key)?.modRevision ?? "0",
-      })),
-      success: some.map(({ key, value }) => ({ requestPut: { key: toBase64(key), value: toBase64(value) } })),
+    const { succeeded } = await call(txn, {
+      compare: some.map(({ key }) => unchanged(key, existing.get(key)?.modRevision ?? 0)),
+      success: some.map(({ key, value }) => ({ request_put: { key: bytesOf(key), value: bytesOf(value) } })),
     });
     if (!succeeded) throw new Error("these keys were modified concurrently");
     at += some.length;

@@ -1,5 +1,6 @@
 /** The banner below the header, which warns about cluster problems and is hidden otherwise. */
 
+import { AlarmType } from "../gen/tables/etcdserverpb/rpc.ts";
 import { cluster, isDiskFull } from "./cluster.ts";
 import { h, replace } from "./dom.ts";
 import { clockTime } from "./times.ts";
@@ -81,14 +82,14 @@ function currentProblem(): ClusterProblem | undefined {
   const { alarms: raised = [], members = [] } = state ?? {};
   const alarms = raised.map(({ alarm }) => alarm);
   const recoveryMessage = "The alarm has been cleared.";
-  if (alarms.includes("CORRUPT")) {
+  if (alarms.includes(AlarmType.CORRUPT)) {
     return {
       title: "Members have inconsistent data.",
       text: "Writes are rejected until the corruption is repaired.",
       recoveryMessage,
     };
   }
-  if (!alarms.includes("NOSPACE")) return undefined;
+  if (!alarms.includes(AlarmType.NOSPACE)) return undefined;
   const full = members.find((member) => isDiskFull(member));
   if (full && raised.every(({ memberID }) => memberID === full.member.ID)) {
     const title = `The disk of ${full.member.name || "this member"} is full.`;

@@ -1,18 +1,20 @@
 /** Key-value operations used by the views. */
-import {
-  ApiError,
-  call,
-  failure,
-  type Header,
-  type KeyValue,
-  type RangeResponse,
-  session,
-  stream,
-  type WatchEvent,
-  type WatchResponse,
-} from "./api.ts";
-import { fromBase64, prefixEnd, toBase64 } from "./bytes.ts";
+
+import { CompactedError } from "../client/client-error.ts";
+import { roleGet, userGet } from "../client/methods/auth.ts";
+import { range, txn } from "../client/methods/kv.ts";
+import { watch as watchMethod } from "../client/methods/watch.ts";
+import { grpcWebResponses } from "../client/web/grpc-web.ts";
+import { decode, encode } from "../codec/messages.ts";
+import { hasReason } from "../errors/etcd-error.ts";
+import { Permission_Type } from "../gen/tables/authpb/auth.ts";
+import { Compare_CompareTarget } from "../gen/tables/etcdserverpb/rpc.ts";
+import type { RevisionTime } from "../gen/tables/etclitepb/explore.ts";
+import type { KeyValue } from "../gen/tables/mvccpb/kv.ts";
+import { call, connection, explained, pending, serverUrl, session } from "./api.ts";
+import { binaryOf, bytesOf, rangeStart } from "./bytes.ts";
 import { cluster, read } from "./cluster.ts";
+import { explore } from "./explore.ts";
 
 /** A version of a key. */
 export interface Version {
@@ -21,51 +23,47 @@ export interface Version {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  readonly lease: string;
+  /** 0 for none. */
+  readonly lease: bigint;
   readonly isDeleted: boolean;
 }
 
-export function versionOf(kv: KeyValue, isDeleted = false): Version {
-  return {
-    key: fromBase64(kv.key),
-    value: fromBase64(kv.value),
-    createRevision: Number(kv.createRevision ?? 0),
-    modRevision: Number(kv.modRevision ?? 0),
-    version: Number(kv.version ?? 0),
-    lease: kv.lease ?? "0",
-    isDeleted,
-  };
-}
-
-/** Keys cannot be empty, so "\0" denotes the start of the key space. */
-const rangeFrom = (key: string): string => toBase64(key === "" ? "\0" : key);
+/** The version of a deletion is 0. */
+const versionOf = (kv: KeyValue): Version => ({
+  key: binaryOf(kv.key),
+  value: binaryOf(kv.value),
+  createRevision: Number(kv.create_revision),
+  modRevision: Number(kv.mod_revision),
+  version: Number(kv.version),
+  lease: kv.lease,
+  isDeleted: kv.version === 0n,
+});
 
 /** Reads a key at `revision` (0 for the current one). Returns undefined if the key does not exist. */
 export async function getKey(key: string, revision = 0): Promise<Version | undefined> {
-  const { kvs } = await read<RangeResponse>("KV/Range", { key: toBase64(key), revision: String(revision) });
-  return kvs?.[0] && versionOf(kvs[0]);
+  const { kvs } = await read(range, { key: bytesOf(key), revision: BigInt(revision) });
+  return kvs[0] && versionOf(kvs[0]);
 }
 
-interface TxnResponse {
-  readonly succeeded?: boolean;
-}
+/** The comparison that a key still has `modRevision`, which is 0 for a key that does not exist. */
+export const unchanged = (key: string, modRevision: number) => ({
+  key: bytesOf(key),
+  target: Compare_CompareTarget.MOD,
+  mod_revision: BigInt(modRevision),
+});
 
 /**
  * Writes the key only if its mod revision is still `modRevision`. Pass 0 to require that the key does not exist.
- * @param lease A lease ID, or "0" for none.
  * @returns undefined on success, and otherwise the key's current version, if it has one.
  */
 export async function putIfUnchanged(
   key: string,
   value: string,
   modRevision: number,
-  lease = "0",
+  lease = 0n,
 ): Promise<{ readonly current: Version | undefined } | undefined> {
-  const encoded = toBase64(key);
-  const { succeeded } = await call<TxnResponse>("KV/Txn", {
-    compare: [{ key: encoded, target: "MOD", result: "EQUAL", modRevision: String(modRevision) }],
-    success: [{ requestPut: { key: encoded, value: toBase64(value), lease } }],
-  });
+  const success = [{ request_put: { key: bytesOf(key), value: bytesOf(value), lease } }];
+  const { succeeded } = await call(txn, { compare: [unchanged(key, modRevision)], success });
   return succeeded ? undefined : { current: await getKey(key) };
 }
 
@@ -74,99 +72,95 @@ export async function putIfUnchanged(
  * @throws Error if the comparison fails.
  */
 export async function deleteIfUnchanged(key: string, modRevision: number): Promise<void> {
-  const encoded = toBase64(key);
-  const { succeeded } = await call<TxnResponse>("KV/Txn", {
-    compare: [{ key: encoded, target: "MOD", result: "EQUAL", modRevision: String(modRevision) }],
-    success: [{ requestDeleteRange: { key: encoded } }],
-  });
+  const success = [{ request_delete_range: { key: bytesOf(key) } }];
+  const { succeeded } = await call(txn, { compare: [unchanged(key, modRevision)], success });
   if (!succeeded) throw new Error("the key was modified concurrently");
 }
 
-export interface WatchOptions {
+export interface KeyRange {
   readonly key: string;
-  readonly isPrefix: boolean;
-  /** 0 starts after the current revision. */
-  readonly startRevision: number;
-  /** Stop after all past events have been delivered. */
-  readonly isPast?: boolean;
-  readonly signal?: AbortSignal;
+  /** Empty for a single key; "\0" means unbounded. */
+  readonly rangeEnd: string;
 }
 
 export interface WatchBatch {
   readonly events: Version[];
-  readonly header: Header;
-  /** More events of the last revision follow. */
-  readonly isFragment: boolean;
+  /** The member's revision. */
+  readonly revision: number;
+  /** The start revision of a watch that continues after this batch. */
+  readonly next: number;
 }
 
-/** Yields watch events. If the start revision has been compacted, restarts at the compaction revision. */
-export async function* watch(options: WatchOptions): AsyncGenerator<WatchBatch> {
-  const { key, isPrefix, isPast = false, signal } = options;
-  let startRevision = options.startRevision;
-  const rangeEnd = isPrefix ? { rangeEnd: toBase64(prefixEnd(key)) } : {};
-  for (;;) {
-    // Request fragments, because one transaction's events may exceed the server's limit for JSON responses.
-    const createRequest = {
-      key: rangeFrom(key),
-      ...rangeEnd,
-      startRevision: String(startRevision),
-      fragment: true,
-    };
-    // The server sends the progress notification after all earlier events.
-    const requests = [{ createRequest }, ...(isPast ? [{ progressRequest: {} }] : [])];
-    let compacted = 0;
-    for await (const result of stream<WatchResponse>("Watch/Watch", requests, signal)) {
-      if (result.canceled) {
-        compacted = Number(result.compactRevision ?? 0);
-        if (compacted === 0)
-          throw failure({ message: result.cancelReason ?? "the server canceled the watch" });
-        break;
-      }
-      if (result.watchId === "-1") return;
-      const events = (result.events ?? []).map((event: WatchEvent) =>
-        versionOf(event.kv ?? {}, event.type === "DELETE"),
+/**
+ * Yields a batch without events once the watch exists, and then the changes. The client resumes it after a disconnect.
+ * @param startRevision 0 starts after the current revision.
+ * @throws CompactedError if changes were lost. Also throws if `until` aborts or the member stops responding.
+ */
+export async function* watch(
+  { key, rangeEnd }: KeyRange,
+  startRevision: number,
+  until: AbortSignal,
+): AsyncGenerator<WatchBatch> {
+  const signal = pending(until);
+  const keys = { key: rangeStart(key), rangeEnd: bytesOf(rangeEnd) };
+  const changes = connection().watcher.watch({
+    ...keys,
+    startRevision: BigInt(startRevision),
+    knownRevision: 0n,
+    signal,
+  });
+  try {
+    await changes.created;
+    let revision = Number(changes.createdRevision);
+    let next = startRevision || revision + 1;
+    if (changes.createdRevision !== undefined) yield { events: [], revision, next };
+    for await (const { header, events, failure } of changes) {
+      if (failure) throw failure instanceof CompactedError ? failure : explained(failure);
+      revision = Number(header?.revision);
+      next = Math.max(next, Number(events.at(-1)?.kv?.mod_revision ?? 0) + 1);
+      yield { events: events.map(({ kv }) => versionOf(kv!)), revision, next };
+    }
+    signal.throwIfAborted();
+  } finally {
+    changes.cancel();
+  }
+}
+
+/**
+ * Yields the retained events of a key. A progress request marks their end, and the client cannot send one after its watch has
+ * started where WebSockets are unavailable, so this call carries both requests.
+ */
+async function* pastEvents(key: string, start_revision = 1n): AsyncGenerator<Version[]> {
+  const done = new AbortController();
+  const signal = pending(done.signal);
+  const headers = session.token === null ? [] : [["token", session.token] as const];
+  const responses = grpcWebResponses(
+    { url: serverUrl(), path: watchMethod.path, headers, timeoutMs: undefined, signal },
+    encode(watchMethod.request, { create_request: { key: bytesOf(key), start_revision } }),
+    encode(watchMethod.request, { progress_request: {} }),
+  );
+  try {
+    for await (const message of responses) {
+      const { events, watch_id, canceled, cancel_reason, compact_revision } = decode(
+        watchMethod.response,
+        message,
       );
-      yield { events, header: result.header ?? {}, isFragment: result.fragment ?? false };
+      if (compact_revision !== 0n) return yield* pastEvents(key, compact_revision);
+      if (canceled) throw new Error(cancel_reason || "the server canceled the watch");
+      if (watch_id === -1n) return;
+      yield events.map(({ kv }) => versionOf(kv!));
     }
-    if (compacted === 0) return;
-    startRevision = compacted;
-  }
-}
-
-/** Tracks how far a watch has got, so that a new connection neither skips nor repeats events. */
-export class WatchPosition {
-  /** The start revision for the next connection. 0 until the first response. */
-  revision: number;
-  /** The keys already delivered from `revision`, if its events were split into fragments. */
-  readonly #delivered = new Set<string>();
-
-  constructor(startRevision: number) {
-    this.revision = startRevision;
-  }
-
-  /** Advances past `batch`, and returns its events that were not delivered before. */
-  accept({ events, header, isFragment }: WatchBatch): Version[] {
-    const fresh = events.filter(
-      ({ key, modRevision }) => modRevision !== this.revision || !this.#delivered.has(key),
-    );
-    // The header's revision may be ahead of events that have not arrived yet.
-    const last = events.at(-1)?.modRevision;
-    if (last === undefined) {
-      this.revision ||= Number(header.revision ?? 0) + 1;
-      return fresh;
-    }
-    const next = isFragment ? last : last + 1;
-    if (next !== this.revision) this.#delivered.clear();
-    this.revision = next;
-    for (const { key, modRevision } of fresh) if (modRevision === next) this.#delivered.add(key);
-    return fresh;
+  } catch (error) {
+    throw explained(error, signal);
+  } finally {
+    done.abort();
   }
 }
 
 /** Returns the retained versions of a key, latest first. `onRead` receives the number read so far. */
 export async function historyOf(key: string, onRead = (_count: number) => {}): Promise<Version[]> {
   const versions: Version[] = [];
-  for await (const { events } of watch({ key, isPrefix: false, startRevision: 1, isPast: true })) {
+  for await (const events of pastEvents(key)) {
     versions.push(...events);
     onRead(versions.length);
   }
@@ -174,7 +168,7 @@ export async function historyOf(key: string, onRead = (_count: number) => {}): P
   // Compaction keeps the version that was current at the compaction revision, but not its event.
   if (oldest?.version !== 1) {
     const kept = await getKey(key, oldest && oldest.modRevision - 1).catch((error: unknown) => {
-      if (oldest && error instanceof ApiError && error.isCompacted) return undefined;
+      if (oldest && hasReason(error, "compacted")) return undefined;
       throw error;
     });
     if (kept) versions.unshift(kept);
@@ -182,18 +176,9 @@ export async function historyOf(key: string, onRead = (_count: number) => {}): P
   return versions.reverse();
 }
 
-/** A revision's timestamp as recorded by a member. */
-export interface RevisionTime {
-  readonly revision?: string;
-  readonly timeMs?: string;
-  readonly isUncertain?: boolean;
-}
-
 /** Returns the timestamps of those revisions for which the member has one. */
 export async function timesOf(revisions: readonly number[]): Promise<ReadonlyMap<number, RevisionTime>> {
-  const { times = [] } = await read<{ times?: RevisionTime[] }>("etclitepb.Explore/TimesOf", {
-    revisions: revisions.map(String),
-  });
+  const { times } = await read(explore.timesOf, { revisions: revisions.map(BigInt) });
   return new Map(times.map((time) => [Number(time.revision), time]));
 }
 
@@ -218,11 +203,7 @@ export interface Author {
  * logs.
  */
 export async function authorsOf(revisions: readonly number[]): Promise<ReadonlyMap<number, Author>> {
-  const { lines = [] } = await call<{ lines?: string[] }>(
-    "etclitepb.Explore/AuditLines",
-    { revisions: revisions.map(String) },
-    { isLocal: true },
-  );
+  const { lines } = await call(explore.auditLines, { revisions: revisions.map(BigInt) }, { isLocal: true });
   return new Map(
     lines.map((text) => {
       const { time, revision = 0, user, certificate, address = "", cause } = JSON.parse(text) as AuditLine;
@@ -233,20 +214,9 @@ export async function authorsOf(revisions: readonly number[]): Promise<ReadonlyM
 }
 
 /** A key range that the logged-in user may access. */
-export interface Permission {
-  readonly key: string;
-  /** Empty for a single key. */
-  readonly rangeEnd: string;
+export interface Permission extends KeyRange {
   readonly mayRead: boolean;
   readonly mayWrite: boolean;
-}
-
-interface RoleResponse {
-  readonly perm?: readonly {
-    readonly permType?: "READ" | "WRITE" | "READWRITE";
-    readonly key?: string;
-    readonly rangeEnd?: string;
-  }[];
 }
 
 /** Returns the current user's permissions, or undefined if access is unrestricted. */
@@ -258,21 +228,21 @@ export async function ownPermissions(): Promise<readonly Permission[] | undefine
     session.permissions = JSON.stringify(permissions ?? null);
     return permissions;
   } catch (error) {
-    if (!(error instanceof ApiError && error.isLeaderless) || session.permissions === null) throw error;
+    if (!hasReason(error, "noLeader") || session.permissions === null) throw error;
     return (JSON.parse(session.permissions) as Permission[] | null) ?? undefined;
   }
 }
 
 async function readPermissions(user: string): Promise<Permission[] | undefined> {
-  const { roles = [] } = await call<{ roles?: string[] }>("Auth/UserGet", { name: user });
+  const { roles } = await call(userGet, { name: user });
   if (roles.includes("root")) return undefined;
-  const granted = await Promise.all(roles.map((role) => call<RoleResponse>("Auth/RoleGet", { role })));
-  return granted.flatMap(({ perm = [] }) =>
-    perm.map(({ permType = "READ", key, rangeEnd }) => ({
-      key: fromBase64(key),
-      rangeEnd: fromBase64(rangeEnd),
-      mayRead: permType !== "WRITE",
-      mayWrite: permType !== "READ",
+  const granted = await Promise.all(roles.map((role) => call(roleGet, { role })));
+  return granted.flatMap(({ perm }) =>
+    perm.map(({ permType, key, range_end }) => ({
+      key: binaryOf(key),
+      rangeEnd: binaryOf(range_end),
+      mayRead: permType !== Permission_Type.WRITE,
+      mayWrite: permType !== Permission_Type.READ,
     })),
   );
 }

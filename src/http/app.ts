@@ -164,7 +164,7 @@ export function createMetricsHandler(
   return (request, peer) => checkHost(request.headers, peer) ?? route(request, peer);
 }
 
-/** The error is in Connect's format, so that a console that is still open can display it. */
+/** The error is in Connect's format, so that its clients can display it. */
 function gatewayDisabled(): Response {
   const message = "Connect and gRPC-web are disabled by --enable-grpc-gateway=false";
   return textResponse(JSON.stringify({ code: "unimplemented", message }), 404, {

@@ -12,6 +12,7 @@ function unsupported(): never {
 const noDescriptor = (): undefined => undefined;
 
 export {
+  noDescriptor as EmptySchema,
   noDescriptor as fileDesc,
   noDescriptor as file_google_protobuf_any,
   noDescriptor as MethodOptions_IdempotencyLevel,

@@ -1,8 +1,11 @@
 /** The buttons of the cluster view. Each opens a confirmation that states the consequences. */
+import { memberAdd, memberPromote, memberRemove } from "../../client/methods/cluster.ts";
+import type { Member } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
-import { type ClusterState, cluster, type Member, type MemberState } from "../cluster.ts";
+import { type ClusterState, cluster, type MemberState } from "../cluster.ts";
 import { action, type DialogOptions, h, notify, type Running, showCard, showDialog } from "../dom.ts";
+import { explore } from "../explore.ts";
 import { commandBlock, download } from "../files.ts";
 import {
   compact,
@@ -14,7 +17,6 @@ import {
 } from "../maintenance.ts";
 import { showRecoveryPoints } from "./recovery-points.ts";
 
-const currentState = (): ClusterState => cluster.state ?? {};
 const refresh = () => cluster.poll().catch(() => {});
 
 interface Confirmation extends Omit<DialogOptions, "submit"> {
@@ -37,7 +39,7 @@ export function clusterActions(results: HTMLElement): HTMLElement {
     { class: "row wrap", role: "group", "aria-label": "Maintenance" },
     button("Take snapshot", takeSnapshot),
     button("Compact", compactHistory),
-    button("Defragment all", () => defragmentMembers(startedMembers(currentState()))),
+    button("Defragment all", () => defragmentMembers(startedMembers(cluster.state))),
     button("Add member", async () => (cluster.sharedLog ? explainJoining(results) : addMember(results))),
     button("Recovery points", () => showRecoveryPoints(results)),
   );
@@ -46,7 +48,7 @@ export function clusterActions(results: HTMLElement): HTMLElement {
 /** A member that does not respond can only be removed. */
 export function memberActions(
   { member, status }: MemberState,
-  { leader = "0", members = [] }: ClusterState,
+  { leader, members }: ClusterState,
 ): HTMLElement {
   const button = (text: string, run: (member: Member) => Promise<void>, kind = "") =>
     h(
@@ -63,7 +65,7 @@ export function memberActions(
     "footer",
     { class: "row wrap" },
     isUp && member.isLearner && button("Promote", promote),
-    isUp && !member.isLearner && leader !== "0" && member.ID !== leader && button("Make leader", moveLeader),
+    isUp && !member.isLearner && leader !== 0n && member.ID !== leader && button("Make leader", moveLeader),
     isUp && button("Defragment", (one) => defragmentMembers([one])),
     members.length > 1 && button("Remove", remove, "danger"),
   );
@@ -89,7 +91,7 @@ function takeSnapshot(): Promise<void> {
 
 async function compactHistory(): Promise<void> {
   await cluster.poll(true);
-  const current = currentState().header?.revision ?? "1";
+  const current = String(cluster.state?.header?.revision ?? 1);
   return confirm({
     title: "Compact the history?",
     text: [
@@ -110,14 +112,14 @@ async function compactHistory(): Promise<void> {
     async run({ revision = "" }, { report }) {
       if (!/^[1-9]\d{0,17}$/.test(revision)) throw new Error(`expected a revision from 1 to ${current}`);
       report("Compacting…");
-      await compact(revision);
+      await compact(BigInt(revision));
       return `Compacted at revision ${revision}.`;
     },
   });
 }
 
 function defragmentMembers(members: readonly Member[]): Promise<void> {
-  const freeBytes = (currentState().members ?? [])
+  const freeBytes = (cluster.state?.members ?? [])
     .filter(({ member }) => members.some(({ ID }) => ID === member.ID))
     .reduce((sum, { status }) => sum + Number(status?.dbSize ?? 0) - Number(status?.dbSizeInUse ?? 0), 0);
   const names = members.map(memberName).join(", ");
@@ -131,7 +133,7 @@ function defragmentMembers(members: readonly Member[]): Promise<void> {
 }
 
 export function remedyNoSpace(): Promise<void> {
-  const names = startedMembers(currentState()).map(memberName).join(", ");
+  const names = startedMembers(cluster.state).map(memberName).join(", ");
   const steps = [
     "Compact at the current revision. All earlier versions of all keys are discarded permanently; current values are kept.",
     `Defragment ${names}, to shrink the database files.`,
@@ -157,16 +159,13 @@ function moveLeader(member: Member): Promise<void> {
     title: `Make ${name} the leader?`,
     text: `The current leader transfers leadership once ${name} has caught up with its log. Writes pause during the transfer, usually for less than a second.`,
     button: "Make leader",
-    run: () =>
-      call("etclitepb.Explore/TransferLeadership", { targetID: member.ID }).then(
-        () => `${name} is the leader.`,
-      ),
+    run: () => call(explore.transferLeadership, { targetID: member.ID }).then(() => `${name} is the leader.`),
   });
 }
 
 /** Describes the cluster after its number of voters has changed by `change`. */
 function quorumAfter(change: number): string {
-  const voters = (currentState().members ?? []).filter(({ member }) => !member.isLearner).length + change;
+  const voters = (cluster.state?.members ?? []).filter(({ member }) => !member.isLearner).length + change;
   const quorum = Math.floor(voters / 2) + 1;
   const tolerated = voters - quorum;
   const failures = tolerated === 0 ? "no failure" : tolerated === 1 ? "1 failure" : `${tolerated} failures`;
@@ -203,7 +202,7 @@ function addMember(results: HTMLElement): Promise<void> {
     async run({ name = "", urls = "", role }) {
       if (!/^[\w.-]+$/.test(name))
         throw new Error("expected a name of letters, digits, dots, hyphens and underscores");
-      if (startedMembers(currentState()).some((member) => member.name === name)) {
+      if (startedMembers(cluster.state).some((member) => member.name === name)) {
         throw new Error(`expected a new name, but a member is already called ${name}`);
       }
       const peerURLs = urls.split(",").map((url) => url.trim());
@@ -211,11 +210,8 @@ function addMember(results: HTMLElement): Promise<void> {
       if (invalid !== undefined)
         throw new Error(`expected a peer URL with a scheme, host and port, but got "${invalid}"`);
       const request = { peerURLs, isLearner: role === "learner" };
-      const { member, members } = await call<{ member: Member; members: Member[] }>(
-        "Cluster/MemberAdd",
-        request,
-      );
-      showStartCommand(results, { ...member, name }, members);
+      const { member, members } = await call(memberAdd, request);
+      showStartCommand(results, { ...member!, name }, members);
       return `Added ${name} as a ${role}.`;
     },
   });
@@ -224,10 +220,10 @@ function addMember(results: HTMLElement): Promise<void> {
 function showStartCommand(results: HTMLElement, added: Member, members: readonly Member[]): void {
   const initialCluster = members
     .map((member) => (member.ID === added.ID ? added : member))
-    .flatMap((member) => (member.peerURLs ?? []).map((url) => `${memberName(member)}=${url}`));
+    .flatMap((member) => member.peerURLs.map((url) => `${memberName(member)}=${url}`));
   const command = [
     `etclite --name=${added.name}`,
-    `--initial-advertise-peer-urls=${added.peerURLs?.join(",")}`,
+    `--initial-advertise-peer-urls=${added.peerURLs.join(",")}`,
     `--initial-cluster=${initialCluster.join(",")}`,
     "--initial-cluster-state=existing",
   ].join(" \\\n  ");
@@ -241,13 +237,13 @@ function promote(member: Member): Promise<void> {
     title: `Promote ${name}?`,
     text: `${name} becomes a voter, provided that it has caught up with the leader. ${quorumAfter(1)}`,
     button: "Promote",
-    run: () => call("Cluster/MemberPromote", { ID: member.ID }).then(() => `${name} is a voter.`),
+    run: () => call(memberPromote, { ID: member.ID }).then(() => `${name} is a voter.`),
   });
 }
 
 function remove(member: Member): Promise<void> {
   const name = memberName(member);
-  const { leader, header } = currentState();
+  const { leader, header } = cluster.state!;
   return confirm({
     title: `Remove ${name}?`,
     text: [
@@ -258,12 +254,12 @@ function remove(member: Member): Promise<void> {
             member.isLearner ? "It is a learner, so the quorum does not change." : quorumAfter(-1),
           ]),
       ...(member.ID === leader ? ["It is the leader, so writes pause until another member is elected."] : []),
-      ...(member.ID === header?.memberId
+      ...(member.ID === header?.member_id
         ? ["It serves this console. Afterwards, open the console of another member."]
         : []),
     ],
     button: "Remove",
     danger: true,
-    run: () => call("Cluster/MemberRemove", { ID: member.ID }).then(() => `Removed ${name}.`),
+    run: () => call(memberRemove, { ID: member.ID }).then(() => `Removed ${name}.`),
   });
 }

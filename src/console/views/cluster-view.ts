@@ -1,8 +1,8 @@
 /** The cluster overview, which is the console's start page. */
-import { call, parseReason } from "../api.ts";
+import { parseReason } from "../../errors/reasons.ts";
+import { type AlarmMember as Alarm, AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { humanBytes } from "../bytes.ts";
 import {
-  type Alarm,
   type ClusterState,
   cluster,
   isDiskFull,
@@ -14,6 +14,7 @@ import {
 import { action, h, notify, replace, showDialog } from "../dom.ts";
 import { type Fact, factList } from "../facts.ts";
 import { healthFacts } from "../health-summary.ts";
+import { disarm } from "../maintenance.ts";
 import { humanSeconds } from "../times.ts";
 import type { ViewFactory } from "../view.ts";
 import { clusterActions, memberActions, remedyNoSpace } from "./cluster-actions.ts";
@@ -33,7 +34,7 @@ export const clusterView: ViewFactory = () => {
       return;
     }
     const focused = list.querySelector(":focus")?.ariaLabel;
-    const members = (state.members ?? []).toSorted((a, b) =>
+    const members = state.members.toSorted((a, b) =>
       nameOf(a).localeCompare(nameOf(b), "en", { numeric: true }),
     );
     replace(
@@ -41,7 +42,7 @@ export const clusterView: ViewFactory = () => {
       ...headline({ ...state, members }),
       factList([...clusterFacts(state), ...healthFacts(members)]),
     );
-    replace(alarms, alarmNotices(state.alarms ?? [], members));
+    replace(alarms, alarmNotices(state.alarms, members));
     replace(
       list,
       members.map((member) => cardOf(member, state)),
@@ -66,16 +67,16 @@ export const clusterView: ViewFactory = () => {
   };
 };
 
-const nameOf = ({ member }: MemberState): string => member.name ?? "";
+const nameOf = ({ member }: MemberState): string => member.name;
 
-function headline({ members = [], leader = "0", alarms = [] }: ClusterState): HTMLElement[] {
+function headline({ members, leader, alarms }: ClusterState): HTMLElement[] {
   const known = members.map(isHealthy);
   const all = members.length;
   const head = (kind: string, text: string) => h("h1", { class: `headline ${kind}` }, text);
   if (cluster.unresponsiveSince !== undefined)
     return [head("degraded", `No response from ${cluster.ownName}`)];
   if (known.includes(undefined)) return [head("pending", `Querying ${all} members…`)];
-  if (leader === "0") return withoutLeader(members);
+  if (leader === 0n) return withoutLeader(members);
   const healthy = known.filter((health) => health === true).length;
   const text = `${healthy} of ${all} members healthy`;
   if (alarms.length > 0) return [head("bad", text)];
@@ -123,21 +124,21 @@ function sharedLogAdvice(members: readonly MemberState[]): string {
 }
 
 /** Returns the product and its version, or undefined if the member has not reported one. */
-function versionOf({ status, etcliteVersion }: MemberState): string | undefined {
-  if (etcliteVersion !== undefined) return `etclite ${etcliteVersion}`;
+function versionOf({ status, etclite_version }: MemberState): string | undefined {
+  if (etclite_version) return `etclite ${etclite_version}`;
   // Earlier versions of etclite report a complete status without their own version. etcd reports only a version.
   return status && (status.header ? "etclite (earlier version)" : `etcd ${status.version}`);
 }
 
-function clusterFacts({ members = [], leader = "0", alarms = [] }: ClusterState): Fact[] {
+function clusterFacts({ members, leader, alarms }: ClusterState): Fact[] {
   const statuses = members.flatMap(({ status }) => (status ? [status] : []));
   const leading = members.find(({ member }) => member.ID === leader);
   const seconds = (Date.now() - cluster.leaderSince) / 1_000;
   const versions = [...new Set(members.flatMap((member) => versionOf(member) ?? []))].sort();
   // An etcd member reports only its version.
   const fullest = statuses
-    .filter(({ dbSize }) => dbSize !== undefined)
-    .map(({ dbSize = "0", dbSizeQuota = "0" }) => [Number(dbSize), Number(dbSizeQuota)] as const)
+    .filter(({ header }) => header !== undefined)
+    .map(({ dbSize, dbSizeQuota }) => [Number(dbSize), Number(dbSizeQuota)] as const)
     .sort(([size, quota], [otherSize, otherQuota]) => otherSize / otherQuota - size / quota)[0];
   return [
     leading
@@ -148,7 +149,7 @@ function clusterFacts({ members = [], leader = "0", alarms = [] }: ClusterState)
     ...(fullest ? [quotaFact(...fullest)] : []),
     {
       name: "Alarms",
-      text: [...new Set(alarms.map(({ alarm = "" }) => alarm))].join(", ") || "none",
+      text: [...new Set(alarms.map(alarmName))].join(", ") || "none",
       isBad: alarms.length > 0,
     },
   ];
@@ -177,6 +178,8 @@ function quotaFact(size: number, quota: number): Fact {
   };
 }
 
+const alarmName = ({ alarm }: Alarm): string => Object.keys(AlarmType)[alarm] ?? String(alarm);
+
 const advice: Readonly<Record<string, string>> = {
   NOSPACE:
     "The quota has been reached: only reads and deletes are accepted. To recover, compact the history, defragment every member and disarm the alarm.",
@@ -188,12 +191,12 @@ function alarmNotices(alarms: readonly Alarm[], members: readonly MemberState[])
   const stateOf = ({ memberID }: Alarm) => members.find(({ member }) => member.ID === memberID);
   const groups = Map.groupBy(alarms, (alarm) => {
     const state = stateOf(alarm);
-    if (alarm.alarm !== "NOSPACE") return alarm;
+    if (alarm.alarm !== AlarmType.NOSPACE) return alarm;
     return state && isDiskFull(state) ? "disk" : "quota";
   });
   return [...groups].map(([cause, group]) => {
     const names = group
-      .map((alarm) => stateOf(alarm)?.member.name ?? alarm.memberID ?? "0")
+      .map((alarm) => stateOf(alarm)?.member.name || String(alarm.memberID))
       .sort()
       .join(", ");
     if (cause !== "disk") return alarmNotice(group, names);
@@ -209,8 +212,8 @@ function alarmNotices(alarms: readonly Alarm[], members: readonly MemberState[])
 
 /** `group` holds alarms of one type, and `name` lists the members that raised them. */
 function alarmNotice(group: readonly Alarm[], name: string): HTMLElement {
-  const { alarm = "" } = group[0]!;
-  const disarm = action(() =>
+  const alarm = alarmName(group[0]!);
+  const confirm = action(() =>
     showDialog({
       title: "Disarm the alarm?",
       text:
@@ -220,7 +223,7 @@ function alarmNotice(group: readonly Alarm[], name: string): HTMLElement {
       button: "Disarm",
       danger: true,
       submit: async () => {
-        for (const raised of group) await call("Maintenance/Alarm", { action: "DEACTIVATE", ...raised });
+        for (const raised of group) await disarm(raised);
         notify("Disarmed.");
         await cluster.poll();
       },
@@ -231,12 +234,12 @@ function alarmNotice(group: readonly Alarm[], name: string): HTMLElement {
     { class: "card alarm row wrap", role: "alert" },
     h("p", { class: "grow" }, h("strong", {}, `${alarm}, raised by ${name}. `), advice[alarm]),
     alarm === "NOSPACE" && h("button", { class: "primary", onclick: action(remedyNoSpace) }, "Reclaim space"),
-    h("button", { onclick: disarm }, "Disarm"),
+    h("button", { onclick: confirm }, "Disarm"),
   );
 }
 
 function cardOf(state: MemberState, all: ClusterState): HTMLElement {
-  const { header, leader, members = [] } = all;
+  const { header, leader, members } = all;
   const { member, status } = state;
   const health = isHealthy(state);
   const role = member.ID === leader ? "leader" : member.isLearner ? "learner" : "follower";
@@ -248,11 +251,11 @@ function cardOf(state: MemberState, all: ClusterState): HTMLElement {
     h(
       "p",
       { class: "mono dim clip" },
-      BigInt(member.ID).toString(16),
+      member.ID.toString(16),
       " ",
-      (member.clientURLs ?? member.peerURLs ?? []).join(" "),
+      (member.clientURLs.length > 0 ? member.clientURLs : member.peerURLs).join(" "),
     ),
-    member.ID === header?.memberId && h("p", { class: "dim" }, "This member serves the console."),
+    member.ID === header?.member_id && h("p", { class: "dim" }, "This member serves the console."),
     problems.map((text) => h("p", { class: "problem" }, text)),
     status && memberFacts(state, members),
     memberActions(state, all),
@@ -262,21 +265,21 @@ function cardOf(state: MemberState, all: ClusterState): HTMLElement {
 const isLeaderless = (problem: string): boolean => parseReason(problem) === "noLeader";
 
 /** Shows the member's role only if it responds and has a leader. */
-function tagOf({ status, problem = "" }: MemberState, role: string): HTMLElement {
+function tagOf({ status, problem }: MemberState, role: string): HTMLElement {
   if (status === undefined) {
     return problem === ""
       ? h("span", { class: "tag" }, "querying…")
       : h("span", { class: "tag delete" }, "no response");
   }
-  const lacksLeader = (status.errors ?? []).some(isLeaderless);
+  const lacksLeader = status.errors.some(isLeaderless);
   return h("span", { class: `tag ${lacksLeader ? "delete" : role}` }, lacksLeader ? "no leader" : role);
 }
 
 function memberFacts(state: MemberState, members: readonly MemberState[]): HTMLElement {
-  const { status = {} } = state;
+  const { status } = state;
   const version = { name: "Version", text: versionOf(state) ?? "" };
-  if (status.dbSize === undefined) return factList([version]);
-  const applied = Number(status.raftAppliedIndex ?? 0);
+  if (status?.header === undefined) return factList([version]);
+  const applied = Number(status.raftAppliedIndex);
   const latest = Math.max(...members.map((other) => Number(other.status?.raftIndex ?? 0)));
   const behind = Math.max(0, latest - applied);
   return factList([
@@ -284,9 +287,9 @@ function memberFacts(state: MemberState, members: readonly MemberState[]): HTMLE
     {
       name: "Data",
       text: humanBytes(Number(status.dbSize)),
-      more: `${humanBytes(Number(status.dbSizeInUse ?? 0))} in use`,
+      more: `${humanBytes(Number(status.dbSizeInUse))} in use`,
     },
-    { name: "Term", text: status.raftTerm ?? "0" },
+    { name: "Term", text: String(status.raftTerm) },
     { name: "Apply lag", text: behind === 1 ? "1 entry" : `${behind.toLocaleString("en")} entries` },
   ]);
 }

@@ -1,10 +1,11 @@
 /** A key's history: its versions with timestamps, a diff of any two, and a way to restore each. */
+import type { RevisionTime } from "../../gen/tables/etclitepb/explore.ts";
 import { textOf } from "../bytes.ts";
 import { guessFormat, objectTitle } from "../decode-value.ts";
 import { h, replace, tableHead } from "../dom.ts";
 import { hasManagedFields } from "../format-value.ts";
 import { decompress } from "../kubernetes/compression.ts";
-import { type Author, authorsOf, historyOf, type RevisionTime, timesOf, type Version } from "../store.ts";
+import { type Author, authorsOf, historyOf, timesOf, type Version } from "../store.ts";
 import { clockTime } from "../times.ts";
 import { drawDiff } from "./diff.ts";
 import { managedFieldsOption } from "./value-pane.ts";
@@ -91,9 +92,9 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
  * Formats a revision's timestamp. A member that was offline when the revision was made knows only an upper
  * bound.
  */
-export function timeText({ timeMs = "0", isUncertain }: RevisionTime = {}): string {
-  if (timeMs === "0") return "";
-  return `${isUncertain ? "before " : ""}${clockTime(Number(timeMs))}`;
+export function timeText(time: RevisionTime | undefined): string {
+  if (!time?.time_ms) return "";
+  return `${time.is_uncertain ? "before " : ""}${clockTime(Number(time.time_ms))}`;
 }
 
 export function preview(value: string): string {

@@ -46,7 +46,7 @@ function heading(key: string): HTMLElement {
 
 function factsOf(version: Version): HTMLElement {
   const { lease } = version;
-  const id = lease !== "0" && h("a", { href: "#/leases", class: "mono" }, BigInt(lease).toString(16));
+  const id = lease !== 0n && h("a", { href: "#/leases", class: "mono" }, lease.toString(16));
   return factList([
     { name: "Version", text: String(version.version) },
     { name: "Modified at", text: `revision ${version.modRevision}` },

@@ -1,6 +1,7 @@
 /** The Leases view, which shows each lease's remaining TTL. */
+import { leaseGrant, leaseLeases, leaseRevoke, leaseTimeToLive } from "../../client/methods/lease.ts";
 import { call } from "../api.ts";
-import { displayKey, fromBase64, toUrl } from "../bytes.ts";
+import { binaryOf, displayKey, toUrl } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
 import { action, h, messageOf, notify, replace, showDialog, tableHead } from "../dom.ts";
 import { humanSeconds } from "../times.ts";
@@ -13,36 +14,29 @@ const refreshMs = 15_000;
 const tickMs = 500;
 
 interface Lease {
-  readonly id: string;
+  readonly id: bigint;
   readonly grantedTtl: number;
   /** The expiry in `performance.now()` time, or undefined if the TTL was not fetched. */
   readonly endsAt: number | undefined;
   readonly keys: readonly string[];
 }
 
-interface TimeToLive {
-  readonly TTL?: string;
-  readonly grantedTTL?: string;
-  readonly keys?: string[];
+/** Parses a TTL that the user has typed. @throws Error unless it is a positive integer. */
+export function ttlOf(seconds: string): bigint {
+  if (!/^[1-9]\d{0,17}$/.test(seconds))
+    throw new Error("the TTL must be a positive integer number of seconds");
+  return BigInt(seconds);
 }
 
-async function readLease(id: string): Promise<Lease | undefined> {
-  const {
-    TTL = "0",
-    grantedTTL = "0",
-    keys = [],
-  } = await call<TimeToLive>("Lease/LeaseTimeToLive", { ID: id, keys: true });
+async function readLease(id: bigint): Promise<Lease | undefined> {
+  const { TTL, grantedTTL, keys } = await call(leaseTimeToLive, { ID: id, keys: true });
   if (Number(TTL) < 0) return undefined;
   const endsAt = performance.now() + Number(TTL) * 1_000;
-  return { id, grantedTtl: Number(grantedTTL), endsAt, keys: keys.map(fromBase64) };
+  return { id, grantedTtl: Number(grantedTTL), endsAt, keys: keys.map(binaryOf) };
 }
 
 async function readLeases(): Promise<Lease[]> {
-  const { leases = [] } = await call<{ leases?: { ID: string }[] }>(
-    "Lease/LeaseLeases",
-    {},
-    { isLocal: true },
-  );
+  const { leases } = await call(leaseLeases, {}, { isLocal: true });
   // Only the leader knows the remaining TTLs.
   const detailed = cluster.hasLeader ? detailedMax : 0;
   const ids = leases.map(({ ID }) => ID);
@@ -129,7 +123,7 @@ class LeasesView implements View {
     return h(
       "tr",
       {},
-      h("td", { class: "mono" }, BigInt(lease.id).toString(16)),
+      h("td", { class: "mono" }, lease.id.toString(16)),
       left,
       h("td", { class: "num" }, lease.grantedTtl === 0 ? "" : humanSeconds(lease.grantedTtl)),
       h("td", { class: "mono key" }, keyLinks(lease.keys)),
@@ -144,7 +138,7 @@ class LeasesView implements View {
       button: "Revoke",
       danger: true,
       submit: async () => {
-        await call("Lease/LeaseRevoke", { ID: lease.id });
+        await call(leaseRevoke, { ID: lease.id });
         notify("Revoked.");
         this.#loadQuietly();
       },
@@ -157,8 +151,8 @@ class LeasesView implements View {
       fields: [{ name: "ttl", label: "TTL in seconds", type: "number", value: "60", required: true }],
       button: "Grant",
       submit: async ({ ttl = "60" }) => {
-        const { ID } = await call<{ ID: string }>("Lease/LeaseGrant", { TTL: ttl });
-        notify(`Granted ${BigInt(ID).toString(16)}.`);
+        const { ID } = await call(leaseGrant, { TTL: ttlOf(ttl) });
+        notify(`Granted ${ID.toString(16)}.`);
         this.#loadQuietly();
       },
     });

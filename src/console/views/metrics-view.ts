@@ -135,7 +135,7 @@ class MetricsView implements View {
    */
   #showSource(): void {
     const { header, members = [] } = cluster.state ?? {};
-    const others = members.filter(({ member }) => member.ID !== header?.memberId);
+    const others = members.filter(({ member }) => member.ID !== header?.member_id);
     // The user signs in on the linked page, so a console with TLS links to none without.
     const schemes = location.protocol === "https:" ? /^https:/ : /^https?:/;
     const linkTo = (url: string | undefined, name: string) =>

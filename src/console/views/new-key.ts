@@ -1,9 +1,11 @@
 /** The dialog for creating a key, optionally with a lease. */
+import { leaseGrant, leaseLeases, leaseRevoke } from "../../client/methods/lease.ts";
 import { call } from "../api.ts";
 import { fromText, parseKey, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { showDialog } from "../dom.ts";
 import { valueField } from "../editor/value-field.ts";
+import { ttlOf } from "./leases-view.ts";
 import { saveValue } from "./save-value.ts";
 
 /** Maximum number of existing leases offered. */
@@ -42,22 +44,19 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
  * created anyway.
  */
 async function existingLeases(): Promise<string[]> {
-  const { leases = [] } = await call<{ leases?: { ID: string }[] }>("Lease/LeaseLeases").catch(() => ({
-    leases: [],
-  }));
-  return leases.slice(0, leasesMax).map(({ ID }) => BigInt(ID).toString(16));
+  const { leases } = await call(leaseLeases, {}).catch(() => ({ leases: [] }));
+  return leases.slice(0, leasesMax).map(({ ID }) => ID.toString(16));
 }
 
 /** Calls `put` with the chosen lease's ID. A newly granted lease is revoked if `put` fails. */
-async function withLease(lease: string, seconds: string, put: (id: string) => Promise<void>): Promise<void> {
-  if (lease === none) return put("0");
-  if (lease !== another) return put(String(BigInt(`0x${lease}`)));
-  if (!/^[1-9]\d*$/.test(seconds)) throw new Error("the TTL must be a positive integer number of seconds");
-  const { ID } = await call<{ ID: string }>("Lease/LeaseGrant", { TTL: seconds });
+async function withLease(lease: string, seconds: string, put: (id: bigint) => Promise<void>): Promise<void> {
+  if (lease === none) return put(0n);
+  if (lease !== another) return put(BigInt(`0x${lease}`));
+  const { ID } = await call(leaseGrant, { TTL: ttlOf(seconds) });
   try {
     await put(ID);
   } catch (error) {
-    await call("Lease/LeaseRevoke", { ID }).catch(() => {});
+    await call(leaseRevoke, { ID }).catch(() => {});
     throw error;
   }
 }

@@ -1,27 +1,14 @@
 /** Lists the recovery points in the backup target of the member that serves the page. */
+
+import type { ListRecoveryPointsResponse, RecoveryWindow } from "../../gen/tables/etclitepb/explore.ts";
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
 import { h, showCard, showDialog } from "../dom.ts";
+import { explore } from "../explore.ts";
 import { factList } from "../facts.ts";
 import { commandBlock } from "../files.ts";
 import { clockTime } from "../times.ts";
-
-interface RecoveryWindow {
-  readonly timeline?: string;
-  readonly fromMs?: string;
-  readonly toMs?: string;
-  readonly fromRevision?: string;
-  readonly toRevision?: string;
-  readonly snapshots?: string;
-  readonly sizeBytes?: string;
-}
-
-interface RecoveryPoints {
-  readonly target?: string;
-  readonly windows?: readonly RecoveryWindow[];
-  readonly problems?: readonly string[];
-}
 
 export function showRecoveryPoints(results: HTMLElement): Promise<void> {
   return showDialog({
@@ -30,32 +17,28 @@ export function showRecoveryPoints(results: HTMLElement): Promise<void> {
     button: "List",
     async submit(_values, { signal, report }) {
       report("Listing…");
-      const list = await call<RecoveryPoints>(
-        "etclitepb.Explore/ListRecoveryPoints",
-        {},
-        { isLocal: true, signal },
-      );
+      const list = await call(explore.listRecoveryPoints, {}, { isLocal: true, signal });
       showCard(results, "Recovery points", contentOf(list));
     },
   });
 }
 
-function contentOf({ target, windows = [], problems = [] }: RecoveryPoints): HTMLElement[] {
-  if (target === undefined) {
+function contentOf({ target, windows, problems }: ListRecoveryPointsResponse): HTMLElement[] {
+  if (target === "") {
     const text = `${cluster.ownName} has no backup target. Start the members with --backup-to to enable point-in-time recovery.`;
     return [h("p", {}, text)];
   }
   const warnings = problems.map((text) =>
     h("p", { class: "problem" }, `The list may be incomplete: ${text}`),
   );
-  const latestFirst = windows.toSorted((a, b) => Number(b.toMs ?? 0) - Number(a.toMs ?? 0));
+  const latestFirst = windows.toSorted((a, b) => Number(b.to_ms) - Number(a.to_ms));
   const [latest] = latestFirst;
   if (latest === undefined) return [h("p", {}, `${target} has no recovery points yet.`), ...warnings];
   const hasHistories = windows.some(({ timeline }) => timeline !== latest.timeline);
   const command = [
     `etclite utl restore --from '${target.replaceAll("'", "'\\''")}'`,
     ...(hasHistories ? [`--timeline ${latest.timeline}`] : []),
-    `--to-revision ${latest.toRevision ?? 0} --data-dir restored.etcd`,
+    `--to-revision ${latest.to_revision} --data-dir restored.etcd`,
   ];
   return [
     h("p", {}, "Every revision in these ranges can be restored."),
@@ -71,14 +54,14 @@ function contentOf({ target, windows = [], problems = [] }: RecoveryPoints): HTM
 }
 
 function windowFacts(window: RecoveryWindow, showsTimeline: boolean): HTMLElement {
-  const { fromMs, toMs, fromRevision = "0", toRevision = "0", snapshots, sizeBytes, timeline = "" } = window;
+  const { from_ms, to_ms, from_revision, to_revision, snapshots, size_bytes, timeline } = window;
   return factList([
-    { name: "From", text: clockTime(Number(fromMs ?? 0)), more: `revision ${fromRevision}` },
-    { name: "To", text: clockTime(Number(toMs ?? 0)), more: `revision ${toRevision}` },
+    { name: "From", text: clockTime(Number(from_ms)), more: `revision ${from_revision}` },
+    { name: "To", text: clockTime(Number(to_ms)), more: `revision ${to_revision}` },
     {
       name: "Size",
-      text: humanBytes(Number(sizeBytes ?? 0)),
-      more: snapshots === "1" ? "1 snapshot" : `${snapshots} snapshots`,
+      text: humanBytes(Number(size_bytes)),
+      more: snapshots === 1n ? "1 snapshot" : `${snapshots} snapshots`,
     },
     ...(showsTimeline ? [{ name: "Timeline", text: timeline }] : []),
   ]);

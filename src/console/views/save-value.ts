@@ -6,22 +6,17 @@ import { drawDiff } from "./diff.ts";
 /**
  * Writes `value` if the key is still at `base`, which is undefined for a new key. Otherwise shows how the stored value differs,
  * and offers to overwrite it.
- * @param lease A lease ID, or "0" for none. By default, the key keeps its lease.
+ * @param lease A lease ID, or 0 for none. By default, the key keeps its lease.
  * @throws DetailedError with the diff if the user declines.
  */
 export async function saveValue(
   key: string,
   value: string,
   base: Version | undefined,
-  lease?: string,
+  lease?: bigint,
 ): Promise<void> {
   for (let expected = base; ; ) {
-    const conflict = await putIfUnchanged(
-      key,
-      value,
-      expected?.modRevision ?? 0,
-      lease ?? expected?.lease ?? "0",
-    );
+    const conflict = await putIfUnchanged(key, value, expected?.modRevision ?? 0, lease ?? expected?.lease);
     if (conflict === undefined) return notify("Saved.");
     const { current } = conflict;
     const title = !current
@@ -41,7 +36,7 @@ export async function saveValue(
     if (current) void drawDiff(pre, current.value, value, true);
     const text = current
       ? "Saving replaces the stored value with yours."
-      : `Saving creates it again${lease ? "" : ", without a lease"}.`;
+      : `Saving creates it again${lease !== undefined ? "" : ", without a lease"}.`;
     if (
       !(await userConfirms({
         title,

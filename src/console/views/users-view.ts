@@ -1,17 +1,19 @@
 /** The Users view: users, roles and permissions. */
+import * as auth from "../../client/methods/auth.ts";
+import type { Method } from "../../client/methods/method.ts";
+import type { PlainInit } from "../../codec/message-table.ts";
+import { type Permission, Permission_Type } from "../../gen/tables/authpb/auth.ts";
 import { call } from "../api.ts";
-import { displayKey, fromBase64, parseKey, prefixEnd, toBase64 } from "../bytes.ts";
+import { binaryOf, bytesOf, displayKey, parseKey, prefixEnd, rangeStart } from "../bytes.ts";
 import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";
 import type { ViewFactory } from "../view.ts";
 
-interface PermissionMessage {
-  readonly permType?: "WRITE" | "READWRITE";
-  readonly key?: string;
-  readonly rangeEnd?: string;
-}
+/** In the order of their numbers. */
+const permissionTypes = Object.keys(Permission_Type);
+
 interface Role {
   readonly name: string;
-  readonly permissions: readonly PermissionMessage[];
+  readonly permissions: readonly Permission[];
 }
 interface User {
   readonly name: string;
@@ -19,19 +21,16 @@ interface User {
 }
 
 async function read(): Promise<{ isEnabled: boolean; users: User[]; roles: Role[] }> {
-  const { enabled = false } = await call<{ enabled?: boolean }>("Auth/AuthStatus");
-  const [{ users = [] }, { roles = [] }] = await Promise.all([
-    call<{ users?: string[] }>("Auth/UserList"),
-    call<{ roles?: string[] }>("Auth/RoleList"),
-  ]);
+  const { enabled } = await call(auth.authStatus, {});
+  const [{ users }, { roles }] = await Promise.all([call(auth.userList, {}), call(auth.roleList, {})]);
   const [details, permissions] = await Promise.all([
-    Promise.all(users.map((name) => call<{ roles?: string[] }>("Auth/UserGet", { name }))),
-    Promise.all(roles.map((role) => call<{ perm?: PermissionMessage[] }>("Auth/RoleGet", { role }))),
+    Promise.all(users.map((name) => call(auth.userGet, { name }))),
+    Promise.all(roles.map((role) => call(auth.roleGet, { role }))),
   ]);
   return {
     isEnabled: enabled,
-    users: users.map((name, i) => ({ name, roles: details[i]!.roles ?? [] })),
-    roles: roles.map((name, i) => ({ name, permissions: permissions[i]!.perm ?? [] })),
+    users: users.map((name, i) => ({ name, roles: details[i]!.roles })),
+    roles: roles.map((name, i) => ({ name, permissions: permissions[i]!.perm })),
   };
 }
 
@@ -56,7 +55,11 @@ export const usersView: ViewFactory = () => {
   return { element: h("div", { class: "page" }, body), show() {}, leave() {} };
 };
 
-type Change = (method: string, request: unknown, done: string) => Promise<void>;
+type Change = <Request>(
+  method: Method<"unary", Request, unknown>,
+  request: PlainInit<Request>,
+  done: string,
+) => Promise<void>;
 
 function switchCard(isEnabled: boolean, change: Change): HTMLElement {
   const turn = action(() =>
@@ -69,7 +72,7 @@ function switchCard(isEnabled: boolean, change: Change): HTMLElement {
       danger: isEnabled,
       submit: () =>
         change(
-          isEnabled ? "Auth/AuthDisable" : "Auth/AuthEnable",
+          isEnabled ? auth.authDisable : auth.authEnable,
           {},
           isEnabled ? "Authentication is off." : "Authentication is on.",
         ),
@@ -99,8 +102,8 @@ function usersCard(users: readonly User[], roles: readonly Role[], change: Chang
       button: "Add",
       submit: ({ name = "", password = "" }) =>
         change(
-          "Auth/UserAdd",
-          password === "" ? { name, options: { noPassword: true } } : { name, password },
+          auth.userAdd,
+          password === "" ? { name, options: { no_password: true } } : { name, password },
           "Added.",
         ),
     }),
@@ -126,7 +129,7 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
       title: `Grant a role to ${name}`,
       fields: [{ name: "role", label: "Role", choices: others }],
       button: "Grant",
-      submit: ({ role = "" }) => change("Auth/UserGrantRole", { user: name, role }, "Granted."),
+      submit: ({ role = "" }) => change(auth.userGrantRole, { user: name, role }, "Granted."),
     }),
   );
   const password = action(() =>
@@ -134,7 +137,7 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
       title: `Change the password of ${name}`,
       fields: [{ name: "password", label: "Password", type: "password", required: true }],
       button: "Change",
-      submit: ({ password = "" }) => change("Auth/UserChangePassword", { name, password }, "Changed."),
+      submit: ({ password = "" }) => change(auth.userChangePassword, { name, password }, "Changed."),
     }),
   );
   const remove = action(() =>
@@ -142,12 +145,12 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
       title: `Delete the user ${name}?`,
       button: "Delete",
       danger: true,
-      submit: () => change("Auth/UserDelete", { name }, "Deleted."),
+      submit: () => change(auth.userDelete, { name }, "Deleted."),
     }),
   );
   const tags = own.map((role) =>
     removableTag(role, `Revoke the role ${role} from ${name}`, () =>
-      change("Auth/UserRevokeRole", { name, role }, "Revoked."),
+      change(auth.userRevokeRole, { name, role }, "Revoked."),
     ),
   );
   return h(
@@ -176,7 +179,7 @@ function rolesCard(roles: readonly Role[], change: Change): HTMLElement {
       title: "New role",
       fields: [{ name: "name", label: "Name", required: true }],
       button: "Add",
-      submit: ({ name = "" }) => change("Auth/RoleAdd", { name }, "Added."),
+      submit: ({ name = "" }) => change(auth.roleAdd, { name }, "Added."),
     }),
   );
   const rows = roles.map((role) => roleRow(role, change));
@@ -198,7 +201,7 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
     showDialog({
       title: `Grant a permission to ${name}`,
       fields: [
-        { name: "permType", label: "Permission", choices: ["READ", "WRITE", "READWRITE"] },
+        { name: "permType", label: "Permission", choices: permissionTypes },
         { name: "key", label: "Key or prefix", hint: "An empty prefix matches all keys." },
         { name: "isPrefix", label: "treat as a prefix", type: "checkbox", value: "true" },
       ],
@@ -207,9 +210,13 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
         const bytes = parseKey(key);
         const range =
           isPrefix === "true"
-            ? { key: toBase64(bytes === "" ? "\0" : bytes), rangeEnd: toBase64(prefixEnd(bytes)) }
-            : { key: toBase64(bytes) };
-        return change("Auth/RoleGrantPermission", { name, perm: { permType, ...range } }, "Granted.");
+            ? { key: rangeStart(bytes), range_end: bytesOf(prefixEnd(bytes)) }
+            : { key: bytesOf(bytes) };
+        return change(
+          auth.roleGrantPermission,
+          { name, perm: { permType: permissionTypes.indexOf(permType), ...range } },
+          "Granted.",
+        );
       },
     }),
   );
@@ -218,14 +225,14 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
       title: `Delete the role ${name}?`,
       button: "Delete",
       danger: true,
-      submit: () => change("Auth/RoleDelete", { role: name }, "Deleted."),
+      submit: () => change(auth.roleDelete, { role: name }, "Deleted."),
     }),
   );
   const tags = permissions.map((permission) => {
-    const { key, rangeEnd, permType = "READ" } = permission;
-    const text = `${permType.toLowerCase()} ${rangeText(fromBase64(key), fromBase64(rangeEnd))}`;
+    const { key, range_end, permType } = permission;
+    const text = `${permissionTypes[permType]!.toLowerCase()} ${rangeText(binaryOf(key), binaryOf(range_end))}`;
     return removableTag(text, `Revoke ${text}`, () =>
-      change("Auth/RoleRevokePermission", { role: name, key, rangeEnd }, "Revoked."),
+      change(auth.roleRevokePermission, { role: name, key, range_end }, "Revoked."),
     );
   });
   const isRoot = name === "root";

@@ -1,15 +1,15 @@
 /** The Watch view, which shows events live. */
-import { displayKey, fromUrl, parseKey, toUrl } from "../bytes.ts";
+import { CompactedError } from "../../client/client-error.ts";
+import { displayKey, fromUrl, parseKey, prefixEnd, toUrl } from "../bytes.ts";
 import { h, messageOf, replace, tableHead } from "../dom.ts";
-import { timesOf, type Version, WatchPosition, watch } from "../store.ts";
+import { whileVisible } from "../live.ts";
+import { timesOf, type Version, watch } from "../store.ts";
 import { clockTime } from "../times.ts";
 import type { View, ViewFactory } from "../view.ts";
 import { preview, timeText } from "./history.ts";
 
 /** Maximum number of rows kept; the oldest are dropped. */
 const rowsMax = 500;
-/** Delay before reconnecting. */
-const retryMs = 1_000;
 
 export const watchView: ViewFactory = () => new WatchView();
 
@@ -85,34 +85,22 @@ class WatchView implements View {
     this.#undrawn = [];
     this.#seen = 0;
     this.#state.textContent = "Connecting…";
-    const position = new WatchPosition(Number(this.#from.value || 0));
-    const what = { key: parseKey(this.#prefix.value), isPrefix: !this.#exact.checked, signal };
-    // Over HTTP/1.1 a browser allows only six connections per server across all tabs, so only visible tabs
-    // keep a watch open.
-    let connection = new AbortController();
-    document.addEventListener("visibilitychange", () => connection.abort(), { signal });
-    while (!signal.aborted) {
-      if (document.hidden) {
-        await new Promise((seen) => document.addEventListener("visibilitychange", seen, { once: true }));
-        continue;
-      }
-      connection = new AbortController();
-      const end = AbortSignal.any([signal, connection.signal]);
+    const key = parseKey(this.#prefix.value);
+    const range = { key, rangeEnd: this.#exact.checked ? "" : prefixEnd(key) };
+    let from = Number(this.#from.value || 0);
+    const follow = async (visible: AbortSignal) => {
       let connectedAt: number | undefined;
-      try {
-        for await (const batch of watch({ ...what, startRevision: position.revision, signal: end })) {
-          const { header } = batch;
-          connectedAt ??= Number(header.revision ?? 0);
-          this.#add(position.accept(batch), connectedAt);
-          this.#state.textContent = `Watching: ${this.#eventsSeen}, revision ${header.revision ?? 0}.`;
-        }
-      } catch (error) {
-        if (signal.aborted) return;
-        if (end.aborted) continue;
-        this.#state.textContent = `${messageOf(error)}. Retrying…`;
+      for await (const { events, revision, next } of watch(range, from, visible)) {
+        from = next;
+        connectedAt ??= revision;
+        this.#add(events, connectedAt);
+        this.#state.textContent = `Watching: ${this.#eventsSeen}, revision ${revision}.`;
       }
-      await new Promise((resolve) => setTimeout(resolve, retryMs));
-    }
+    };
+    await whileVisible(signal, follow, (error) => {
+      if (error instanceof CompactedError) from = error.compactRevision ?? 0;
+      this.#state.textContent = `${messageOf(error)}. Retrying…`;
+    });
   }
 
   get #eventsSeen(): string {

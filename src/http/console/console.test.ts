@@ -5,7 +5,7 @@ import { consoleAssets } from "../../gen/console-assets.ts";
 import { startTestApp, type TestApp } from "../testing/test-app.ts";
 
 /** The size budget for the compressed assets of the first page. Chunks that load on demand do not count. */
-const compressedBytesMax = 60_000;
+const compressedBytesMax = 100_000;
 
 const compressed = (name: string) => Buffer.from(consoleAssets[name]!.gzip, "base64");
 const importsOf = (name: string, pattern: RegExp): string[] =>

@@ -21,7 +21,7 @@ export async function checkFailureHandling(
     const requested = Promise.withResolvers<void>();
     const released = Promise.withResolvers<void>();
     await page.route("**/etcdserverpb.KV/Range", async (route) => {
-      if (route.request().postDataJSON().key === base64("/late/first")) {
+      if (route.request().postDataBuffer()!.includes("/late/first")) {
         requested.resolve();
         await released.promise;
       }
