@@ -25,7 +25,8 @@ export const readState = (alone: boolean, timeoutMs?: number) =>
     { isLocal: true, ...(timeoutMs && { timeoutMs }) },
   ) as Promise<ClusterState>;
 
-const pollIntervalMs = 5_000;
+/** Below the 5 s of silence after which the client sends a probe of its own. */
+const pollIntervalMs = 4_000;
 /** Poll interval while the cluster is unhealthy. */
 const unhealthyPollIntervalMs = 2_000;
 /** Leader timestamps that differ by less than this are treated as equal. */

@@ -1,5 +1,6 @@
 /** Key-value operations used by the views. */
 
+import { leaseIdOf } from "../client/api/arguments.ts";
 import { CompactedError } from "../client/client-error.ts";
 import { roleGet, userGet } from "../client/methods/auth.ts";
 import { range, txn } from "../client/methods/kv.ts";
@@ -75,6 +76,35 @@ export async function deleteIfUnchanged(key: string, modRevision: number): Promi
   const success = [{ request_delete_range: { key: bytesOf(key) } }];
   const { succeeded } = await call(txn, { compare: [unchanged(key, modRevision)], success });
   if (!succeeded) throw new Error("the key was modified concurrently");
+}
+
+/**
+ * Yields the current version of a key, or undefined while it does not exist, now and after each change, until `signal` aborts.
+ * @throws Error if the key cannot be followed, or no longer is.
+ */
+export async function* followKey(key: string, signal: AbortSignal): AsyncGenerator<Version | undefined> {
+  // The client would retry several times a second.
+  if (!cluster.hasLeader) throw new Error("the cluster has no leader");
+  const view = await connection().client.view(bytesOf(key), { prefix: false, signal });
+  const close = () => view.close();
+  const unlisten = cluster.listen(() => view.isLive || close());
+  signal.addEventListener("abort", close);
+  try {
+    signal.throwIfAborted();
+    for await (const [kv] of view) {
+      yield kv && {
+        ...kv,
+        key,
+        value: binaryOf(kv.valueBytes),
+        lease: leaseIdOf(kv.lease ?? 0n),
+        isDeleted: false,
+      };
+    }
+    throw new Error("the watch was interrupted");
+  } finally {
+    close();
+    unlisten();
+  }
 }
 
 export interface KeyRange {

@@ -1,12 +1,12 @@
 /**
  * The key tree. A level is loaded when it is expanded, one page at a time; the next page loads when the end
  * scrolls into view. The browser lays out only the visible items (see style.css). Search results are shown as
- * a flat list. In selection mode, each key and directory has a checkbox.
+ * a flat list. Loaded pages are read again when their keys change. In selection mode, each key and directory has a checkbox.
  */
 import { displayKey, prefixEnd } from "./bytes.ts";
 import { h, messageOf, notify } from "./dom.ts";
 import { findKeys } from "./find.ts";
-import { type Entry, type Level, type LevelRange, nameOf, readLevel } from "./level.ts";
+import { type Entry, type LevelRange, nameOf, readLevel } from "./level.ts";
 import type { Selected } from "./selection.ts";
 import type { Permission } from "./store.ts";
 
@@ -24,10 +24,27 @@ interface TreeRange extends Omit<LevelRange, "limit"> {
   readonly isGap?: boolean;
 }
 
+/** A loaded part of a level. */
+interface Page {
+  readonly list: HTMLElement;
+  /** It ends where the next page starts. */
+  range: TreeRange;
+  /** The page's items are directly before this node. */
+  readonly anchor: Comment;
+  items: Map<string, HTMLElement>;
+  /** The latest read. The reads of one page never overlap. */
+  reading: Promise<unknown>;
+  isStale: boolean;
+}
+
 /** Search results listed before the user must request more. */
 const foundPerPage = 500;
 
 const dirOf = (key: string): string => key.slice(0, key.lastIndexOf("/") + 1);
+
+/** Returns the entry that leads to `key` in the level of `prefix`. */
+const entryOf = (key: string, prefix: string): string =>
+  key.slice(0, key.indexOf("/", prefix.length) + 1 || key.length);
 
 /** Whether a tree item is `key` or a directory above it. */
 function leadsTo(item: HTMLElement, key: string): boolean {
@@ -48,7 +65,7 @@ function scrollToItem(item: Element | null): void {
 
 interface TreeOptions {
   readonly onOpen: (key: string) => void;
-  /** Called when the selection changes. */
+  /** Called when the selection may have changed. */
   readonly onCheck: () => void;
 }
 
@@ -68,6 +85,8 @@ export class KeyTree {
   readonly #unloaded = new WeakMap<Element, TreeRange>();
   /** The page that is being loaded into each list. */
   readonly #loading = new WeakMap<Element, Promise<unknown>>();
+  readonly #pages = new Set<Page>();
+  readonly #empty = h("li", { class: "empty", role: "none" });
   /** The key in the detail pane. */
   #marked: string | undefined;
 
@@ -182,6 +201,7 @@ export class KeyTree {
     this.#search.abort();
     this.#search = new AbortController();
     this.element.replaceChildren();
+    this.#pages.clear();
     return this.#search.signal;
   }
 
@@ -217,11 +237,9 @@ export class KeyTree {
       }
     }
     if (shown.aborted) return;
-    if (this.element.childElementCount === 0) {
-      const mayRead = permissions?.some((permission) => permission.mayRead) ?? true;
-      const text = mayRead ? "There are no keys yet." : "None of your roles has read permission.";
-      this.element.append(h("li", { class: "empty", role: "none" }, text));
-    }
+    const mayRead = permissions?.some((permission) => permission.mayRead) ?? true;
+    this.#empty.textContent = mayRead ? "There are no keys yet." : "None of your roles has read permission.";
+    this.element.append(this.#empty);
     this.#makeFocusable();
     const items = this.element.querySelectorAll<HTMLElement>("[role=treeitem]");
     // Expand a sole top-level directory, such as a "/" that prefixes all keys.
@@ -271,7 +289,7 @@ export class KeyTree {
   /** Loads the page that starts with the entry for `key`. The entries before it load when the user requests them. */
   #skipTo(key: string, more: HTMLElement, list: HTMLElement): void {
     const range = this.#unloaded.get(more)!;
-    const entry = key.slice(0, key.indexOf("/", range.prefix.length) + 1 || key.length);
+    const entry = entryOf(key, range.prefix);
     if (entry > range.from) {
       more.before(this.#moreItem(list, { ...range, end: entry, isGap: true }));
       this.#unloaded.set(more, { ...range, from: entry });
@@ -281,26 +299,73 @@ export class KeyTree {
 
   /** Loads one page and inserts it in place of `placeholder`, or else at the end of `list`. */
   async #fill(list: HTMLElement, range: TreeRange, placeholder?: Element): Promise<void> {
-    const insert = (...nodes: Node[]) =>
-      placeholder ? placeholder.replaceWith(...nodes) : list.append(...nodes);
-    const { prefix, depth } = range;
-    const request: LevelRange = { ...range, limit: pageEntries };
-    const { signal } = this.#search;
-    let level: Level;
+    const anchor = list.insertBefore(document.createComment(""), placeholder ?? null);
+    const page: Page = { list, range, anchor, items: new Map(), reading: Promise.resolve(), isStale: false };
+    this.#pages.add(page);
     try {
-      level = await readLevel(request);
-      // Another listing has replaced this one.
-      if (signal.aborted) return;
+      await this.#read(page, false);
     } catch (error) {
-      if (signal.aborted) return;
-      insert(h("li", { class: "problem", role: "none" }, messageOf(error)));
-      return;
+      const problem = h("li", { class: "problem", role: "none" }, messageOf(error));
+      page.items.set("", problem);
+      anchor.before(problem);
     }
-    const shownPrefix = range.isRoot ? "" : prefix;
-    const items = level.entries.map((entry) => this.#item(entry, shownPrefix, depth));
-    const { next } = level;
-    insert(...items, ...(next === undefined ? [] : [this.#moreItem(list, { ...range, from: next })]));
-    if (level.entries.some(({ isDirectory: isDir }) => isDir)) this.#countLater(request, items);
+    placeholder?.remove();
+    // Counting the keys of directories takes longer, so it runs in the background, one page at a time.
+    if (![...page.items.values()].some((item) => item.hasAttribute("aria-expanded"))) return;
+    this.#counting = this.#counting.then(() => this.#read(page, true)).catch(() => {});
+  }
+
+  #counting: Promise<unknown> = Promise.resolve();
+
+  /** Reads a page and updates its items. Those that remain keep their focus, selection and expanded content. */
+  #read(page: Page, isUpdate: boolean): Promise<void> {
+    const read = page.reading.then(async () => {
+      const { list, range, anchor } = page;
+      if (!this.element.contains(anchor)) return;
+      page.isStale = false;
+      const { entries, next } = await readLevel(
+        { ...range, limit: (isUpdate ? 2 : 1) * pageEntries },
+        isUpdate,
+      );
+      const before = page.items;
+      page.items = new Map();
+      let successor: ChildNode = anchor;
+      for (const entry of entries.toReversed()) {
+        const item =
+          before.get(entry.key) ?? this.#item(entry, range.isRoot ? "" : range.prefix, range.depth);
+        if (!before.delete(entry.key)) successor.before(item);
+        if (isUpdate && entry.isDirectory)
+          item.querySelector(".count")!.textContent = entry.count.toLocaleString("en");
+        page.items.set(entry.key, item);
+        successor = item;
+      }
+      for (const gone of before.values()) gone.remove();
+      if (next === undefined) return;
+      // A directory must belong to one page, whichever keys it gets.
+      const end = entryOf(next, range.prefix);
+      page.range = { ...range, end };
+      anchor.after(this.#moreItem(list, { ...range, from: end }));
+    });
+    page.reading = read.catch(() => {
+      page.isStale = true;
+    });
+    return read;
+  }
+
+  /** Notes that `key` was created or deleted, or without a key, that any may have been. */
+  markStale(key?: string): void {
+    for (const page of this.#pages) page.isStale ||= key === undefined || contains(page.range, key);
+  }
+
+  /** Reads the stale pages again. Rejects if a read fails; that page stays stale. */
+  async refresh(): Promise<void> {
+    for (const page of [...this.#pages]) {
+      if (!this.element.contains(page.anchor)) this.#pages.delete(page);
+      if (!page.isStale) continue;
+      await this.#read(page, true);
+      this.#makeFocusable();
+      this.#options.onCheck();
+    }
   }
 
   #moreItem(list: HTMLElement, range: TreeRange): HTMLElement {
@@ -349,25 +414,6 @@ export class KeyTree {
     );
     item.append(row);
     return item;
-  }
-
-  #counting: Promise<void> = Promise.resolve();
-
-  /**
-   * Loads the directory counts in the background, one page at a time, so that they do not delay the listing.
-   */
-  #countLater(range: LevelRange, items: readonly HTMLElement[]): void {
-    this.#counting = this.#counting.then(async () => {
-      if (!items.some(({ isConnected }) => isConnected)) return;
-      const { entries } = await readLevel(range, true).catch((): Level => ({ entries: [], next: undefined }));
-      const counts = new Map(
-        entries.map(({ key, isDirectory: isDir, count }) => [key, isDir ? count : undefined]),
-      );
-      for (const item of items) {
-        const count = counts.get(item.dataset["key"]!);
-        if (count !== undefined) item.querySelector(".count")!.textContent = count.toLocaleString("en");
-      }
-    });
   }
 
   #onBox(event: Event, item: HTMLElement): void {

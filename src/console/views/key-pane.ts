@@ -1,4 +1,5 @@
-/** The detail pane for one key: its value, actions and history. */
+/** The detail pane for one key: its value, actions and history. It follows the key's changes. */
+import { pause } from "../../client/waiting.ts";
 import { displayKey, fromText, textOf, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { guessFormat, readEnvelope, toHex } from "../decode-value.ts";
@@ -6,32 +7,14 @@ import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";
 import { valueField } from "../editor/value-field.ts";
 import { factList } from "../facts.ts";
 import { copyText } from "../files.ts";
-import { deleteIfUnchanged, getKey, mayWrite, type Version } from "../store.ts";
-import type { Shared } from "../view.ts";
+import { whileVisible } from "../live.ts";
+import { deleteIfUnchanged, followKey, getKey, mayWrite, type Permission, type Version } from "../store.ts";
 import { fillHistory } from "./history.ts";
 import { saveValue } from "./save-value.ts";
-import { valuePane } from "./value-pane.ts";
+import { ValuePane } from "./value-pane.ts";
 
-interface Options extends Shared {
-  /** Called when a key is created or deleted. */
-  readonly onChanged: () => void;
-}
-
-export async function showKey(pane: HTMLElement, key: string, options: Options): Promise<void> {
-  const reading = h("p", { class: "dim" }, "Loading…");
-  replace(pane, reading);
-  let version: Version | undefined;
-  try {
-    version = await getKey(key);
-    // The pane has been replaced in the meantime.
-    if (!reading.isConnected) return;
-  } catch (error) {
-    if (!reading.isConnected) return;
-    replace(pane, heading(key), h("p", { class: "problem", role: "alert" }, messageOf(error)));
-    return;
-  }
-  new KeyPane(pane, key, version, options);
-}
+/** A key that changes faster is drawn at this interval. */
+const drawMs = 250;
 
 function heading(key: string): HTMLElement {
   const copy = () => copyText(displayKey(key));
@@ -55,35 +38,78 @@ function factsOf(version: Version): HTMLElement {
   ]);
 }
 
-class KeyPane {
+export class KeyPane {
   readonly #pane: HTMLElement;
   readonly #key: string;
-  /** Undefined if the key does not currently exist. */
-  readonly #version: Version | undefined;
-  readonly #options: Options;
   readonly #canWrite: boolean;
-  /** Holds the latest version, or one opened from the history. */
-  readonly #shown = h("div", {});
+  readonly #closed = new AbortController();
+  /** Undefined if the key does not currently exist. An action applies to the version that was current when it started. */
+  #version: Version | undefined;
+  #isLoaded = false;
+  #isLive = false;
+  /** Whether a version from the history is shown. */
+  #showsOld = false;
+  readonly #stale = h("p", { class: "stale", role: "status" });
+  readonly #facts = h("div", {}, h("p", { class: "dim" }, "Loading…"));
+  readonly #actions = h("div", {});
+  readonly #value: ValuePane;
   readonly #history = h("section", { "aria-label": "History" });
 
-  constructor(pane: HTMLElement, key: string, version: Version | undefined, options: Options) {
+  constructor(pane: HTMLElement, key: string, permissions: readonly Permission[] | undefined) {
     this.#pane = pane;
     this.#key = key;
+    this.#canWrite = mayWrite(permissions, key);
+    this.#value = new ValuePane(key);
+    replace(pane, heading(key), this.#stale, this.#facts, this.#actions, this.#history);
+    const onError = (error: unknown) =>
+      this.#isLoaded
+        ? replace(this.#stale, `This key may be out of date: ${messageOf(error)}`)
+        : replace(this.#facts, h("p", { class: "problem", role: "alert" }, messageOf(error)));
+    void whileVisible(this.#closed.signal, (visible) => this.#follow(visible), onError);
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+
+  async #follow(visible: AbortSignal): Promise<void> {
+    // A plain read takes one round trip, and needs no leader.
+    if (!this.#isLoaded) await this.#read();
+    try {
+      for await (const version of followKey(this.#key, visible)) {
+        this.#isLive = true;
+        replace(this.#stale);
+        this.#update(version);
+        await pause(drawMs, visible);
+      }
+    } finally {
+      this.#isLive = false;
+    }
+  }
+
+  async #read(): Promise<void> {
+    const version = this.#isLive ? undefined : await getKey(this.#key);
+    if (!this.#isLive) this.#update(version);
+  }
+
+  #update(version: Version | undefined): void {
+    if (this.#isLoaded && version?.modRevision === this.#version?.modRevision) return;
+    const keepsButtons = this.#isLoaded && Boolean(version) === Boolean(this.#version);
     this.#version = version;
-    this.#options = options;
-    this.#canWrite = mayWrite(options.permissions, key);
-    replace(pane, heading(key), this.#shown, this.#history);
-    this.#showLatest();
+    this.#isLoaded = true;
+    if (!this.#showsOld) this.#showLatest(keepsButtons);
+    if (this.#history.querySelector(".stale") === null)
+      this.#history.firstChild?.after(
+        h("p", { class: "stale" }, "The key has changed since this history was read."),
+      );
   }
 
-  #reload(): Promise<void> {
-    return showKey(this.#pane, this.#key, this.#options);
-  }
-
-  #showLatest(): void {
+  #showLatest(keepsButtons = false): void {
     const version = this.#version;
-    if (version) replace(this.#shown, factsOf(version), this.#buttons(), valuePane(this.#key, version.value));
-    else replace(this.#shown, h("p", {}, "This key does not currently exist."), this.#buttons());
+    this.#showsOld = false;
+    replace(this.#facts, version ? factsOf(version) : h("p", {}, "This key does not currently exist."));
+    if (!keepsButtons) replace(this.#actions, this.#buttons(), version && this.#value.element);
+    if (version) this.#value.show(version.value);
   }
 
   #buttons(): HTMLElement {
@@ -100,18 +126,19 @@ class KeyPane {
         h("button", { class: "danger", onclick: action(() => this.#remove()) }, "Delete"),
       h("button", { onclick: action(showHistory) }, "History"),
       h("a", { class: "button", href: `#/watch/${toUrl(this.#key)}` }, "Watch"),
-      h("button", { onclick: action(() => this.#reload()) }, "Reload"),
     );
   }
 
   #open(old: Version, time: string): void {
+    const base = this.#version;
     const restore = action(async () => {
-      await this.#save(old.value);
-      await this.#reload();
+      await this.#save(old.value, base);
+      this.#showLatest();
     });
     const text = `Value at revision ${old.modRevision}${time === "" ? "" : `, ${time}`}.`;
+    this.#showsOld = true;
     replace(
-      this.#shown,
+      this.#facts,
       h(
         "div",
         { class: "card old row wrap" },
@@ -119,61 +146,54 @@ class KeyPane {
         this.#canWrite && h("button", { class: "primary", onclick: restore }, "Restore this version"),
         h("button", { onclick: () => this.#showLatest() }, "Show latest"),
       ),
-      valuePane(this.#key, old.value),
     );
+    replace(this.#actions, this.#value.element);
+    this.#value.show(old.value);
     this.#pane.scrollTo({ top: 0 });
   }
 
   #remove(): Promise<void> {
+    const { modRevision } = this.#version!;
     return showDialog({
       title: "Delete this key?",
       text: displayKey(this.#key),
       button: "Delete",
       danger: true,
       submit: async () => {
-        await deleteIfUnchanged(this.#key, this.#version!.modRevision);
+        await deleteIfUnchanged(this.#key, modRevision);
         notify("Deleted.");
-        await this.#reload();
-        this.#options.onChanged();
+        this.#read().catch(() => {});
       },
     });
   }
 
   async #edit(): Promise<void> {
-    const value = this.#version?.value ?? "";
-    if (isSafeToType(value)) await this.#editText(textOf(value) ?? "");
-    else await this.#editBytes(value);
-    await this.#reload();
-  }
-
-  async #editText(before: string): Promise<void> {
-    const version = this.#version;
+    const base = this.#version;
+    const stored = base?.value ?? "";
+    const dialog = { text: displayKey(this.#key), button: "Save" };
+    if (!isSafeToType(stored)) {
+      return showDialog({
+        ...dialog,
+        title: "Edit the bytes",
+        fields: [{ name: "hex", label: "Value (hexadecimal)", type: "textarea", value: toHex(stored) }],
+        submit: async ({ hex = "" }) => this.#save(fromHex(hex), base),
+      });
+    }
+    const before = textOf(stored) ?? "";
     return showDialog({
-      title: version ? "Edit the value" : "Create the key",
-      text: displayKey(this.#key),
+      ...dialog,
+      title: base ? "Edit the value" : "Create the key",
       fields: [await valueField(before)],
-      button: "Save",
       submit: async ({ value = "" }) => {
-        await checkBeforeSaving(this.#key, value, version && before);
-        await this.#save(fromText(value));
+        await checkBeforeSaving(this.#key, value, base && before);
+        await this.#save(fromText(value), base);
       },
     });
   }
 
-  #editBytes(value: string): Promise<void> {
-    return showDialog({
-      title: "Edit the bytes",
-      text: displayKey(this.#key),
-      fields: [{ name: "hex", label: "Value (hexadecimal)", type: "textarea", value: toHex(value) }],
-      button: "Save",
-      submit: ({ hex = "" }) => this.#save(fromHex(hex)),
-    });
-  }
-
-  async #save(value: string): Promise<void> {
-    const version = this.#version;
-    await saveValue(this.#key, value, version);
-    if (!version) this.#options.onChanged();
+  async #save(value: string, base: Version | undefined): Promise<void> {
+    await saveValue(this.#key, value, base);
+    this.#read().catch(() => {});
   }
 }
 

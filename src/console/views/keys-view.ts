@@ -1,12 +1,17 @@
 /** The Keys view: the key tree next to the detail pane. */
-import { displayKey, fromUrl, parseKey, toUrl } from "../bytes.ts";
+import { pause } from "../../client/waiting.ts";
+import { displayKey, fromUrl, parseKey, prefixEnd, toUrl } from "../bytes.ts";
 import { action, h, messageOf, notify, replace } from "../dom.ts";
+import { followKeys, whileVisible } from "../live.ts";
 import type { Permission } from "../store.ts";
 import { KeyTree } from "../tree.ts";
 import type { View, ViewFactory } from "../view.ts";
 import { deleteSelected, exportSelected, importKeys } from "./bulk.ts";
-import { showKey } from "./key-pane.ts";
+import { KeyPane } from "./key-pane.ts";
 import { newKey } from "./new-key.ts";
+
+/** The tree is refreshed at most this often, and spends at most a fifth of the time on it. */
+const refreshMs = 500;
 
 export const keysView: ViewFactory = ({ permissions }) => new KeysView(permissions);
 
@@ -38,6 +43,13 @@ class KeysView implements View {
   );
   /** The directory of the displayed key, used as the default prefix for a new key. */
   #dir = "";
+  /** The substring whose search results are listed; empty while the tree is shown. */
+  #part = "";
+  /** Why the list may be out of date: changes are not being followed, or could not be read. */
+  readonly #stale = h("p", { class: "stale", role: "status" });
+  readonly #unread = h("p", { class: "stale", role: "status" });
+  readonly #left = new AbortController();
+  #key: KeyPane | undefined;
 
   constructor(permissions: readonly Permission[] | undefined) {
     this.#permissions = permissions;
@@ -53,14 +65,41 @@ class KeysView implements View {
       h("form", { class: "row", role: "search", onsubmit: find }, this.#search, h("button", {}, "Find")),
       this.#tools,
       this.#found,
+      this.#stale,
+      this.#unread,
       h("div", { class: "scroll grow" }, this.#tree.element),
     );
     this.element = h("div", { class: "split" }, side, this.#pane);
     this.#showTools();
     this.#load();
+    this.#follow();
+  }
+
+  #follow(): void {
+    const { signal } = this.#left;
+    const warn = (where: HTMLElement) => (error: unknown) =>
+      replace(where, `This list may be out of date: ${messageOf(error)}`);
+    const onChange = (key?: string) => {
+      this.#tree.markStale(key);
+      if (this.#part === "") this.#stale.textContent = "";
+      else if (key?.toLowerCase().includes(this.#part.toLowerCase()) ?? true)
+        this.#stale.textContent = "Keys may have changed since this search.";
+    };
+    const readable = this.#permissions?.filter(({ mayRead, rangeEnd }) => mayRead && rangeEnd !== "");
+    followKeys(readable ?? [{ key: "", rangeEnd: prefixEnd("") }], signal, onChange, warn(this.#stale));
+    const refresh = async (visible: AbortSignal) => {
+      while (!visible.aborted) {
+        const startedMs = performance.now();
+        await this.#tree.refresh();
+        replace(this.#unread);
+        await pause(Math.max(refreshMs, 4 * (performance.now() - startedMs)), visible);
+      }
+    };
+    void whileVisible(signal, refresh, warn(this.#unread));
   }
 
   show(path: string): void {
+    this.#key?.close();
     const key = path === "" ? undefined : fromUrl(path);
     this.element.classList.toggle("has-detail", key !== undefined);
     this.#tree.mark(key);
@@ -71,14 +110,18 @@ class KeysView implements View {
       return;
     }
     document.title = `${displayKey(key)} · etclite`;
-    const options = { permissions: this.#permissions, onChanged: () => this.#load() };
-    void showKey(this.#pane, key, options);
+    this.#key = new KeyPane(this.#pane, key, this.#permissions);
   }
 
-  leave(): void {}
+  leave(): void {
+    this.#left.abort();
+    this.#key?.close();
+  }
 
   #load(): void {
     const part = parseKey(this.#search.value);
+    this.#part = part;
+    this.#stale.textContent = "";
     const onProgress = (text: string) => {
       this.#found.textContent = text;
     };

@@ -1,5 +1,8 @@
 /** The dialog for creating a key, optionally with a lease. */
+
+import { leaseIdOf } from "../../client/api/arguments.ts";
 import { leaseGrant, leaseLeases, leaseRevoke } from "../../client/methods/lease.ts";
+import { leaseText } from "../../client/text.ts";
 import { call } from "../api.ts";
 import { fromText, parseKey, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
@@ -45,13 +48,13 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
  */
 async function existingLeases(): Promise<string[]> {
   const { leases } = await call(leaseLeases, {}).catch(() => ({ leases: [] }));
-  return leases.slice(0, leasesMax).map(({ ID }) => ID.toString(16));
+  return leases.slice(0, leasesMax).map(({ ID }) => leaseText(ID));
 }
 
 /** Calls `put` with the chosen lease's ID. A newly granted lease is revoked if `put` fails. */
 async function withLease(lease: string, seconds: string, put: (id: bigint) => Promise<void>): Promise<void> {
   if (lease === none) return put(0n);
-  if (lease !== another) return put(BigInt(`0x${lease}`));
+  if (lease !== another) return put(leaseIdOf(lease));
   const { ID } = await call(leaseGrant, { TTL: ttlOf(seconds) });
   try {
     await put(ID);

@@ -23,68 +23,80 @@ export function managedFieldsOption(onChange: () => void): { element: HTMLElemen
   return { element: h("label", { class: "check dim" }, box, "Show managed fields"), box };
 }
 
-/** `key` determines the file name for downloads. */
-export function valuePane(key: string, stored: string): HTMLElement {
-  const { content: value, problem } = decompress(stored);
-  const body = h("div", { class: "value" });
-  const formats = formatsOf(value);
-  let current = guessFormat(value);
-  let shown = "";
-  const buttons = formats.map((format) =>
-    h("button", { type: "button", onclick: () => show(format) }, names[format]),
-  );
-  const managed = managedFieldsOption(() => void show(current));
-  const show = async (format: Format): Promise<void> => {
-    current = format;
-    for (const [i, button] of buttons.entries())
-      button.setAttribute("aria-pressed", String(formats[i] === format));
-    managed.element.hidden = format !== "kubernetes" || !hasManagedFields(value);
-    if (!body.hasChildNodes()) replace(body, h("p", { class: "dim" }, "Loading…"));
-    try {
-      const text = await formatValue(format === "hex" ? stored : value, format, managed.box.checked);
-      if (current !== format) return;
-      shown = text;
-      replace(body, render(format, text));
-    } catch (error) {
-      if (current === format) replace(body, h("p", { class: "problem", role: "alert" }, messageOf(error)));
-    }
-  };
-  void show(current);
-  const size = h(
-    "span",
-    { class: "dim size num" },
-    humanBytes(stored.length),
-    value !== stored && `, ${humanBytes(value.length)} decompressed`,
-  );
-  // JSON is copied as stored, and the other formats as displayed.
-  const copy = () => copyText(current === "json" ? textOf(value)! : shown);
-  const save = () => download(textOf(key.split("/").at(-1)!) || "value", [bytesOf(stored)]);
-  return h(
-    "section",
-    { "aria-label": "Value" },
-    h(
-      "div",
-      { class: "row wrap" },
-      h("div", { class: "segments", role: "group", "aria-label": "Show the value as" }, buttons),
-      size,
-      h(
-        "div",
-        { class: "row" },
-        h("button", { class: "small", "aria-label": "Copy the value", onclick: copy }, "Copy"),
-        h("button", { class: "small", "aria-label": "Download the value", onclick: save }, "Download"),
-      ),
-    ),
-    problem && h("p", { class: "problem" }, problem),
-    body,
-    managed.element,
-  );
-}
+/** Shows a value. When the value is replaced, the chosen format, the focus and the scroll position remain. */
+export class ValuePane {
+  readonly element: HTMLElement;
+  readonly #segments = h("div", { class: "segments", role: "group", "aria-label": "Show the value as" });
+  readonly #size = h("span", { class: "dim size num" });
+  readonly #problem = h("p", { class: "problem", role: "alert" });
+  readonly #pre = h("pre", { tabindex: "0" }, "Loading…");
+  readonly #managed = managedFieldsOption(() => void this.#draw());
+  #stored = "";
+  /** The stored value, decompressed if necessary. */
+  #value = "";
+  #formats: Format[] = [];
+  #chosen: Format | undefined;
+  #copied = "";
+  #draws = 0;
 
-function render(format: Format, text: string): HTMLElement {
-  const cut = text.length > charactersMax ? `${text.slice(0, charactersMax)}\n... truncated` : text;
-  return h(
-    "pre",
-    { tabindex: "0", class: format },
-    cut === "" ? h("span", { class: "dim" }, "(empty)") : cut,
-  );
+  /** `key` determines the file name for downloads. */
+  constructor(key: string) {
+    const copy = () => copyText(this.#copied);
+    const save = () => download(textOf(key.split("/").at(-1)!) || "value", [bytesOf(this.#stored)]);
+    const tools = h(
+      "div",
+      { class: "row" },
+      h("button", { class: "small", "aria-label": "Copy the value", onclick: copy }, "Copy"),
+      h("button", { class: "small", "aria-label": "Download the value", onclick: save }, "Download"),
+    );
+    const header = h("div", { class: "row wrap" }, this.#segments, this.#size, tools);
+    this.element = h(
+      "section",
+      { "aria-label": "Value" },
+      header,
+      this.#problem,
+      this.#pre,
+      this.#managed.element,
+    );
+  }
+
+  show(stored: string): void {
+    const { content, problem } = decompress(stored);
+    const formats = formatsOf(content);
+    const button = (format: Format) => {
+      const onclick = () => {
+        this.#chosen = format;
+        void this.#draw();
+      };
+      return h("button", { type: "button", onclick }, names[format]);
+    };
+    if (formats.join() !== this.#formats.join()) replace(this.#segments, formats.map(button));
+    [this.#stored, this.#value, this.#formats] = [stored, content, formats];
+    replace(
+      this.#size,
+      humanBytes(stored.length),
+      content !== stored && `, ${humanBytes(content.length)} decompressed`,
+    );
+    replace(this.#problem, problem);
+    void this.#draw();
+  }
+
+  async #draw(): Promise<void> {
+    const [value, draw] = [this.#value, ++this.#draws];
+    const format = this.#formats.find((offered) => offered === this.#chosen) ?? guessFormat(value);
+    for (const [i, button] of [...this.#segments.children].entries())
+      button.ariaPressed = String(this.#formats[i] === format);
+    this.#managed.element.hidden = format !== "kubernetes" || !hasManagedFields(value);
+    const formatted = formatValue(format === "hex" ? this.#stored : value, format, this.#managed.box.checked);
+    const text = await formatted.catch((error: unknown) =>
+      h("span", { class: "problem", role: "alert" }, messageOf(error)),
+    );
+    if (draw !== this.#draws) return;
+    this.#pre.className = format;
+    if (typeof text !== "string") return replace(this.#pre, text);
+    // JSON is copied as stored, and the other formats as displayed.
+    this.#copied = format === "json" ? textOf(value)! : text;
+    const cut = text.length > charactersMax ? `${text.slice(0, charactersMax)}\n... truncated` : text;
+    replace(this.#pre, cut || h("span", { class: "dim" }, "(empty)"));
+  }
 }

@@ -76,6 +76,13 @@ export async function logIn(page: Page, name: string, password: string): Promise
   await dialog.getByRole("button", { name: "Log in" }).click();
 }
 
+/** Simulates switching to another tab and back. */
+export const setVisible = (page: Page, isVisible: boolean) =>
+  page.evaluate(`
+    Object.defineProperty(document, "hidden", { value: ${!isVisible}, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+  `);
+
 export const node = (page: Page, name: string) =>
   page.getByRole("treeitem", { name, exact: true }).locator(".node").first();
 

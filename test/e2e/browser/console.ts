@@ -22,6 +22,7 @@ import {
 } from "./console-page.ts";
 import { checkEditing, typedText } from "./editing.ts";
 import { checkFailureHandling } from "./failure-handling.ts";
+import { checkLive } from "./live.ts";
 import { checkObjects } from "./objects.ts";
 import { createRootUser } from "./protocols.ts";
 import { leaseIds, longKey, writeManyKeys, writeSampleData } from "./sample-data.ts";
@@ -61,6 +62,7 @@ export async function checkConsole(suite: ConsoleSuite): Promise<void> {
   await checkValues(suite, server);
   await checkObjects(suite, server);
   await checkBulkActions(suite, server);
+  await checkLive(suite, server);
   await report.check("is usable by keyboard alone", () => byKeyboard(suite, server));
   await report.check(
     "opens levels of a tree of 100,000 keys quickly",

@@ -3,7 +3,15 @@ import assert from "node:assert/strict";
 import { httpGet, postJson } from "../../support/http.ts";
 import { eventually } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
-import { base64, type ConsoleSuite, keysOf, openConsole, screenshot, toUrl } from "./console-page.ts";
+import {
+  base64,
+  type ConsoleSuite,
+  keysOf,
+  openConsole,
+  screenshot,
+  setVisible,
+  toUrl,
+} from "./console-page.ts";
 
 /** `manyPrefix` is the prefix of a large set of keys, which these checks delete. */
 export async function checkFailureHandling(
@@ -56,11 +64,6 @@ export async function checkFailureHandling(
 
   await report.check("suspends the watch while the page is hidden and misses no events", async () => {
     const { page, problems, close } = await openConsole(suite, server.url, { at: "watch" });
-    const setVisible = (isVisible: boolean) =>
-      page.evaluate(`
-        Object.defineProperty(document, "hidden", { value: ${!isVisible}, configurable: true });
-        document.dispatchEvent(new Event("visibilitychange"));
-      `);
     const watchers = async () => {
       const { body } = await httpGet(server.clientPort, "/metrics", 5_000);
       return /^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec(body)?.[1];
@@ -68,10 +71,10 @@ export async function checkFailureHandling(
     await page.getByRole("button", { name: "Watch" }).click();
     await page.getByText("Watching: 0 events").waitFor();
     assert.equal(await watchers(), "1");
-    await setVisible(false);
+    await setVisible(page, false);
     await eventually("the watch ends", async () => (await watchers()) === "0");
     await put("/unseen", "");
-    await setVisible(true);
+    await setVisible(page, true);
     const row = page.getByRole("row").filter({ has: page.getByRole("link", { name: "/unseen" }) });
     // The timestamp of the put, fetched from the server.
     await row.getByText(/\d\d:\d\d:\d\d/).waitFor();

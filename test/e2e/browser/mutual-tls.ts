@@ -32,6 +32,12 @@ export async function checkMutualTls(suite: ConsoleSuite): Promise<void> {
     await page.getByRole("button", { name: "Save" }).click();
     await page.locator("main pre", { hasText: "edited" }).waitFor();
     assert.equal(await ctl("get /app/greeting --print-value-only"), "edited\n");
+    // The server rejects this user's WebSockets, so the watches and the history use gRPC-web.
+    await ctl("put /app/greeting live", "put /app/new key");
+    await page.locator("main pre", { hasText: "live" }).waitFor();
+    await node(page, "/app/new").waitFor();
+    await page.getByRole("button", { name: "History" }).click();
+    await page.getByRole("cell", { name: "hello" }).waitFor();
     await screenshots(suite, page, "certificate");
     await page.getByRole("button", { name: "Log in" }).click();
     await logIn(page, "root", "secret");
