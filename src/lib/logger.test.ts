@@ -165,3 +165,17 @@ describe("parseLogLevel", () => {
     ]);
   });
 });
+
+describe("sampling", () => {
+  it("keeps the first 100 lines with a message in each second, and then one in 100", () => {
+    const lines: string[] = [];
+    let nowMs = 0;
+    const logger = createLogger({ sink: { write: (line) => void lines.push(line) }, wallMs: () => nowMs });
+    for (let count = 0; count < 1_000; count++) logger.at("auth").warn("frequent", { count });
+    assert.equal(lines.length, 109);
+    logger.warn("rare");
+    nowMs = 1_000;
+    logger.warn("frequent");
+    assert.equal(lines.length, 111);
+  });
+});

@@ -2,8 +2,8 @@
  * Structured logging compatible with etcd's (zap), so that existing log tooling works: the same field names
  * and order, levels and formats. Output (`LogSink`) and time are injected.
  *
- * There are two deliberate differences from zap. Lines are never sampled, and `caller` is the name of a
- * component (such as `raft`) rather than a file and line from the stack.
+ * Lines are sampled as in etcd, except at the debug level. Unlike in zap, `caller` is the name of a component (such as `raft`)
+ * rather than a file and line from the stack.
  */
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
 
@@ -82,13 +82,26 @@ export function parseLogLevel(text: string): LogLevel | undefined {
   return logLevels.find((level) => level === word);
 }
 
+/** Of the lines with the same message in one second, this many are written, and then one in this many: zap's default. */
+const sampledAbove = 100;
+
 export function createLogger(options: LoggerOptions): Logger {
   const encode = lineEncoder(options.format ?? "json", options.zone);
   const threshold = logLevels.indexOf(options.level ?? "info");
+  /** How often each message has occurred in `second`. */
+  const counts = new Map<string, number>();
+  let second = 0;
   const core: LoggerCore = {
     threshold,
     emit(record) {
-      options.sink.write(encode(record, options.wallMs()), record.level === "fatal");
+      const nowMs = options.wallMs();
+      if (second !== Math.floor(nowMs / 1000)) counts.clear();
+      second = Math.floor(nowMs / 1000);
+      const { level, message } = record;
+      const count = level === "debug" ? 0 : (counts.get(message) ?? 0) + 1;
+      if (count > 0) counts.set(message, count);
+      if (count > sampledAbove && count % sampledAbove !== 0) return;
+      options.sink.write(encode(record, nowMs), level === "fatal");
     },
   };
   return new LeveledLogger(core, options.caller ?? "", "", []);
