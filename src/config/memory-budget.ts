@@ -11,8 +11,10 @@ const runtimeBytesMin = 64 * MiB;
 const sharedBytesMin = 32 * MiB;
 /** A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush. */
 const copiesPerWrite = 8;
+/** An idle connection takes 9 KiB, and one with TLS and a watcher about 38 KiB. */
+const bytesPerConnection = 32 * 1024;
 
-/** All values are in bytes. */
+/** Sizes are in bytes. */
 export interface MemoryBudget {
   /** The limit from which the others are derived. */
   readonly limitBytes: number;
@@ -31,10 +33,12 @@ export interface MemoryBudget {
   readonly raftLogBytes: number;
   /** Proposals of this member that are not applied yet. It also scales the queues between members. */
   readonly proposalBytes: number;
-  /** Large writes that wait to be proposed. Beyond this, they count as requests. */
-  readonly waitingWriteBytes: number;
-  /** Requests that are incomplete or unprocessed. At the limit, flow control blocks their senders. */
+  /** The requests, streams and watchers of client connections with an identity. */
   readonly requestBytes: number;
+  /** Everything that client and metrics connections without an identity hold. */
+  readonly anonymousBytes: number;
+  /** The number of client and metrics connections. */
+  readonly connectionsMax: number;
   /** Responses that clients have not read: in total, and per connection. At the limit, reads and watchers wait. */
   readonly responseBytes: number;
   readonly connectionResponseBytes: number;
@@ -59,8 +63,9 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     writerCacheBytes: share(32, 4 * MiB),
     raftLogBytes: share(32, 32 * MiB),
     proposalBytes: share(16, 32 * MiB),
-    waitingWriteBytes: share(16, 256 * MiB),
-    requestBytes: share(2, 256 * MiB),
+    requestBytes: Math.max(share(3, 256 * MiB), share(8, sharedBytes)),
+    anonymousBytes: share(16, 32 * MiB),
+    connectionsMax: Math.floor(sharedBytes / bytesPerConnection),
     responseBytes: share(8, 256 * MiB),
     connectionResponseBytes: share(16, 16 * MiB),
     collectAboveBytes: Math.floor((Math.max(limitBytes, runtimeBytesMin + sharedBytesMin) * 5) / 8),

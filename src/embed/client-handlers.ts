@@ -13,8 +13,9 @@ import type { Metrics } from "../lib/metrics.ts";
 import { formatId } from "../membership/member.ts";
 import { registerGauges } from "../metrics/server-metrics.ts";
 import { callTimes } from "../rpc/call-times.ts";
+import { createAuthenticator } from "../rpc/caller.ts";
 import { HealthStatus } from "../rpc/health/health-status.ts";
-import { authenticateCall, createRoutes, extensionServices, services } from "../rpc/services.ts";
+import { createRoutes, extensionServices, services } from "../rpc/services.ts";
 import { type CallTracer, traceRoutes } from "../rpc/trace-routes.ts";
 import { registerWatchMetrics } from "../rpc/watch/watch.ts";
 import { systemClock } from "../runtime/system-clock.ts";
@@ -96,12 +97,12 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     checkOrigin: createGrpcOriginCheck(http),
     fetch: createHttpHandler({
       ...http,
-      authenticate: (call) => authenticateCall(server, call),
       gateway: config.enableGrpcGateway,
       console: config.enableConsole,
       controlUrl: faults?.controlUrl,
     }),
     fetchMetrics: createMetricsHandler(http),
+    authenticator: createAuthenticator(server),
     records,
     servesFrom: server.caughtUp,
   };

@@ -2,10 +2,11 @@
 import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import { openFilesMax } from "../runtime/process-stats.ts";
+import type { Authenticator } from "../transport/admission/account.ts";
+import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "../transport/admission/admission.ts";
 import { type GrpcLimits, type GrpcRoutes, grpcOverheadBytes, type OriginCheck } from "../transport/grpc.ts";
 import type { CallRecords } from "../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../transport/http.ts";
-import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "../transport/listen/admission.ts";
 import { probeListen } from "../transport/listen/bind.ts";
 import type { Listener } from "../transport/listen/listener.ts";
 import { RpcServer, type TransportObserver } from "../transport/rpc-server.ts";
@@ -20,6 +21,8 @@ export interface ClientHandlers {
   readonly fetch: FetchHandler;
   /** Handles `--listen-metrics-urls`, which serves only metrics and health checks. */
   readonly fetchMetrics: FetchHandler;
+  /** If omitted, every connection has an identity. */
+  readonly authenticator?: Authenticator;
   /** Per-method call statistics, for gRPC and all other protocols. */
   readonly records: CallRecords;
   /** Client connections wait until this resolves. Connections to `--listen-metrics-urls` do not. */
@@ -72,16 +75,13 @@ export async function openPorts(
     const fields = { "reuse-address": config.socketReuseAddress, "reuse-port": config.socketReusePort };
     logger.info("configuring socket options", fields);
   }
-  const files = openFilesMax();
   const noRoutes: GrpcRoutes = new Map();
   const separateHttp = config.listenClientHttpUrls.length > 0;
-  const memory = memoryBudgetOf(config);
   const shared = {
     observer: observerOf(logger.at("grpc")),
-    admission: new Admission(connectionsMaxFor(files, peerConnectionsMaxFor(files))),
+    admission: admissionOf(config),
+    authenticator: handlers.authenticator,
     checkOrigin: handlers.checkOrigin,
-    requestMemoryBytes: memory.requestBytes,
-    sendLimits: { serverBytes: memory.responseBytes, connectionBytes: memory.connectionResponseBytes },
   };
   const serverOf = (routes: GrpcRoutes, fetch: FetchHandler, records?: CallRecords) => {
     // As in etcd, gRPC keepalive does not apply to a TLS port shared with HTTP, where Go's HTTP server
@@ -124,6 +124,19 @@ export async function openPorts(
       await Promise.all(open.map((server) => server.shutdown(graceMs)));
     },
   };
+}
+
+/** Creates the policy that the client and metrics listeners share. */
+function admissionOf(config: Config): Admission {
+  const files = openFilesMax();
+  const memory = memoryBudgetOf(config);
+  const byFiles = connectionsMaxFor(files, peerConnectionsMaxFor(files));
+  return new Admission({
+    connectionsMax: Math.min(byFiles, memory.connectionsMax),
+    requestBytes: memory.requestBytes,
+    anonymousBytes: memory.anonymousBytes,
+    send: { serverBytes: memory.responseBytes, connectionBytes: memory.connectionResponseBytes },
+  });
 }
 
 /** Logs the bound addresses, as etcd does. This reveals the actual port when port 0 was configured. */

@@ -11,7 +11,7 @@ import type { LocalMember } from "../peers/local-member.ts";
 import { PeerServer } from "../peers/peer-server.ts";
 import { PeerTransport } from "../peers/peer-transport.ts";
 import { clusterFinder } from "../peers/requests/cluster-finder.ts";
-import { createPeerRoutes } from "../peers/routes.ts";
+import { createPeerRoutes, isFromMember } from "../peers/routes.ts";
 import { SnapshotDir } from "../peers/snapshot/snapshot-dir.ts";
 import type { AutoClient } from "../replication/raft/auto/protocol.ts";
 import type { ClusterFinder } from "../replication/raft/join-cluster.ts";
@@ -117,7 +117,19 @@ export class PeerPort {
       backupCheckpoint,
     });
     const allowsHost = peerHostCheck(config, () => server.cluster.members());
-    this.#port = new PeerServer({ routes, clock: systemClock, logger, allowsHost });
+    const { requestBytes, anonymousBytes } = memoryBudgetOf(config);
+    this.#port = new PeerServer({
+      routes,
+      clock: systemClock,
+      logger,
+      allowsHost,
+      // A peer posts up to four messages at once while it has no stream.
+      admission: {
+        requestBytes: Math.max(requestBytes / 2, 5 * config.maxRequestBytes),
+        anonymousBytes: anonymousBytes / 2,
+      },
+      isFromMember: (exchange) => isFromMember(exchange, transport.local),
+    });
     const urls = config.listenPeerUrls.map(({ href }) => href);
     for (const { address } of await this.#port.listenAll(urls, tls, config.socketReusePort)) {
       logger.at("peer").info("serving peer traffic", { address });

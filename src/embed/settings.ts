@@ -34,7 +34,6 @@ export function settingsOf(config: Config): RaftServerSettings {
     cacheBytes: memory.hotCacheBytes,
     rowCacheBytes: memory.rowCacheBytes,
     proposalBytesMax: memory.proposalBytes,
-    waitingWriteBytesMax: memory.waitingWriteBytes,
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,

@@ -20,7 +20,7 @@ import { addHealth, type HealthSource, rejectOtherMethods } from "./health.ts";
 import { createHostCheck } from "./host-whitelist.ts";
 import { createApp, handlerOf, routedPath } from "./routing.ts";
 import { addScrape } from "./scrape.ts";
-import { addServices, type ServicesOptions } from "./services.ts";
+import { addServices } from "./services.ts";
 import { httpError, redirectToCleanPath, textResponse } from "./text-response.ts";
 
 export interface HttpOptions {
@@ -33,7 +33,6 @@ export interface HttpOptions {
   readonly records?: CallRecords | undefined;
   /** Whether authentication is enabled. */
   readonly isAuthEnabled?: () => boolean;
-  readonly authenticate?: ServicesOptions["authenticate"];
   /** The versions that /version reports. */
   readonly versions: () => MemberVersions;
   /** `--cors`: the allowed origins; `*` allows all. */

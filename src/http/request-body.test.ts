@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { systemClock } from "../runtime/system-clock.ts";
-import { RequestAccount, RequestBudget } from "../transport/request-budget.ts";
+import { Admission } from "../transport/admission/admission.ts";
+import { MessageCharge } from "../transport/admission/request-budget.ts";
 import { grpcMessage } from "../transport/testing/raw-client.ts";
 import { callHandler } from "../transport/testing/standard-fetch.ts";
 import { waitFor } from "../transport/testing/wait-for.ts";
@@ -20,6 +20,14 @@ const protocols = [
   ["gRPC-web", "/etcdserverpb.KV/Put", "application/grpc-web+proto", grpcMessage(put)],
 ] as const;
 
+/** A budget of 1 MiB whose reservations are all taken by a write that waits to be proposed. */
+function fullBudget() {
+  const admission = new Admission({ requestBytes: 2 ** 20 });
+  const account = admission.open(false);
+  account.waitingRequests = 1;
+  return { admission, budget: admission.requests, other: MessageCharge.forHandler(account, 2 ** 19, false)! };
+}
+
 describe("a large request body", () => {
   let app: TestApp;
   before(async () => {
@@ -29,9 +37,8 @@ describe("a large request body", () => {
 
   for (const [name, path, type, bytes] of protocols) {
     it(`is not read until it has a reservation: ${name}`, async () => {
-      const budget = new RequestBudget(2 ** 20, { ...systemClock, after: () => ({ cancel() {} }) });
-      const releaseOther = new RequestAccount(budget, 2 ** 20).retain(2 ** 19);
-      const requests = new RequestAccount(budget, 2 ** 20);
+      const { admission, budget, other } = fullBudget();
+      const account = admission.open(false);
       let sentBytes = 0;
       const body = new ReadableStream<Uint8Array>({
         pull(controller) {
@@ -43,10 +50,10 @@ describe("a large request body", () => {
       const init = { method: "POST", headers: { "content-type": type }, body, duplex: "half" };
       const request = new Request(`http://localhost${path}`, init as RequestInit);
       const handler = createHttpHandler(testHttpOptions(app.routes));
-      const responding = callHandler(handler, request, { address: "", secure: false, requests });
-      await waitFor("the request to wait", () => requests.next !== undefined);
+      const responding = callHandler(handler, request, { address: "", secure: false, account });
+      await waitFor("the request to wait", () => account.next !== undefined);
       assert.ok(sentBytes < valueBytes / 2, `${sentBytes} bytes`);
-      releaseOther();
+      other.release();
       const response = await responding;
       assert.equal(response.status, 200);
       assert.doesNotMatch(await response.text(), /grpc-status: [^0]/);
@@ -55,8 +62,7 @@ describe("a large request body", () => {
   }
 
   it("is rejected once the first reads of waiting bodies fill their share of the budget", async () => {
-    const budget = new RequestBudget(2 ** 20, { ...systemClock, after: () => ({ cancel() {} }) });
-    new RequestAccount(budget, 2 ** 20).retain(2 ** 19);
+    const { admission, budget } = fullBudget();
     const handler = createHttpHandler(testHttpOptions(app.routes));
     const bodies: ReadableStreamDefaultController<Uint8Array>[] = [];
     const statuses: number[] = [];
@@ -64,7 +70,7 @@ describe("a large request body", () => {
       const body = new ReadableStream<Uint8Array>({ start: (controller) => void bodies.push(controller) });
       bodies[count]!.enqueue(json.subarray(0, 100_000));
       const init = { method: "POST", body, duplex: "half" };
-      const peer = { address: "", secure: false, requests: new RequestAccount(budget, 2 ** 20) };
+      const peer = { address: "", secure: false, account: admission.open(false) };
       const response = callHandler(
         handler,
         new Request("http://localhost/v3/kv/put", init as RequestInit),
@@ -72,9 +78,9 @@ describe("a large request body", () => {
       );
       void Promise.resolve(response).then(({ status }) => statuses.push(status));
     }
-    await waitFor("the last four to be rejected", () => statuses.length === 4);
+    await waitFor("three to be rejected", () => statuses.length === 3);
     assert.deepEqual(new Set(statuses), new Set([429]));
-    assert.equal(budget.bufferedBytes, 600_000);
+    assert.equal(Math.floor(budget.heldBytes / 100_000), 7);
     for (const body of bodies) body.error(new Error("the client left"));
   });
 });

@@ -1,15 +1,14 @@
-import type { Peer } from "../transport/grpc.ts";
-import type { HttpRequest } from "../transport/http.ts";
+import { type Account, overheadBytes, overShareError } from "../transport/admission/account.ts";
 import {
-  overflowError,
-  type Reservation,
-  stalledRequestError,
+  MessageCharge,
   throttledBytesMax,
   unreservedBytesMax,
-} from "../transport/request-budget.ts";
+} from "../transport/admission/request-budget.ts";
+import type { GrpcCall, Peer } from "../transport/grpc.ts";
+import type { HttpRequest } from "../transport/http.ts";
 
 export interface BodyOptions {
-  readonly peer: Peer;
+  readonly call: Pick<GrpcCall, "path" | "metadata" | "peer">;
   /** Maximum number of bytes that the consumer buffers for one message. */
   readonly messageBytesMax: number;
   /** Returns the number of bytes that the consumer has buffered for an incomplete message. */
@@ -17,66 +16,67 @@ export interface BodyOptions {
 }
 
 /**
- * Yields the chunks of a request body and charges incomplete messages to the connection's request budget.
+ * Yields the chunks of a request body, and then undefined while they are still charged to the connection's request budget.
  * Reading pauses until a large message has a memory reservation, which applies backpressure to the client.
- * @throws EtcdError `ResourceExhausted` if the client stalls in mid-message while other requests wait for the
- *   memory, or if too many requests are waiting.
+ * @throws EtcdError if the message is large and the caller has no identity, or if the connection has used up its share.
  */
 export async function* readBody(
   { body, headers }: HttpRequest,
-  options: BodyOptions,
-): AsyncGenerator<Uint8Array, void, undefined> {
-  const account = options.peer.requests;
+  { call, messageBytesMax, partialBytes }: BodyOptions,
+): AsyncGenerator<Uint8Array | undefined, void, undefined> {
+  const { account } = call.peer;
   const length = Number(headers.get("content-length")) || Number.POSITIVE_INFINITY;
-  let reservation: Reservation | undefined;
-  let chargedBytes = 0;
-  let isEvicted = false;
   let wake = () => {};
-  const charge = (bytes: number) => {
-    account?.changeBuffered(bytes - chargedBytes);
-    chargedBytes = bytes;
-  };
-  const holder = {
-    onGranted: () => wake(),
-    onEvicted: () => {
-      isEvicted = true;
-      body.cancel();
-    },
-  };
+  const charge = account && new MessageCharge(account, () => wake());
+  let heldBytes = 0;
   try {
+    if (account?.isAnonymous && Number.isFinite(length)) await checkSize(account, call, length);
     for (let totalBytes = 0; ; ) {
-      const value = await body.read();
-      if (isEvicted) throw stalledRequestError();
-      if (value === undefined) return;
-      yield value;
-      totalBytes += value.length;
-      if (account === undefined || totalBytes >= length) continue;
-      const bytes = options.partialBytes();
+      const chunk = await body.read();
+      if (chunk === undefined) break;
+      heldBytes += chunk.length + overheadBytes.chunk;
+      // The chunk is already in memory, so it is charged even if it exceeds the connection's share.
+      charge?.set(heldBytes);
+      if (account?.isAnonymous) await checkSize(account, call, partialBytes() + chunk.length);
+      yield chunk;
+      totalBytes += chunk.length;
+      if (account === undefined || charge === undefined || totalBytes >= length) continue;
+      const bytes = partialBytes();
       const isFirstMessage = bytes === totalBytes;
-      if (reservation !== undefined && !isFirstMessage && bytes <= value.length) {
-        account.release(reservation);
-        reservation = undefined;
+      if (!isFirstMessage && bytes <= chunk.length) {
+        charge.release();
+        heldBytes = bytes === 0 ? 0 : chunk.length + overheadBytes.chunk;
       }
       // With a Content-Length, the size is known before the bytes arrive.
       const expectedBytes = isFirstMessage && Number.isFinite(length) ? length : bytes;
-      if (expectedBytes > (account.isThrottled ? throttledBytesMax : unreservedBytesMax)) {
-        reservation ??= account.reserve(Math.min(length, options.messageBytesMax), holder);
-      }
-      if (reservation?.isGranted === false) {
-        if (!account.budget.mayWait(bytes)) throw overflowError();
-        charge(bytes);
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-          // The body closes or fails when the client disconnects; the next read reports which.
-          body.onClosed(resolve);
-        });
-      }
-      if (reservation !== undefined) reservation.receivedBytes = bytes;
-      charge(reservation === undefined ? bytes : 0);
+      if (
+        charge.reservedBytes === 0 &&
+        expectedBytes > (account.isThrottled ? throttledBytesMax : unreservedBytesMax)
+      )
+        charge.reserve(Math.min(length, messageBytesMax));
+      charge.receivedBytes = bytes;
+      charge.set(heldBytes);
+      if (charge.exceedsShare) throw overShareError();
+      if (charge.reservedBytes === 0 || charge.isGranted) continue;
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+        // The body closes or fails when the client disconnects; the next read reports which.
+        body.onClosed(resolve);
+      });
     }
+    yield undefined;
   } finally {
-    if (reservation !== undefined) account?.release(reservation);
-    charge(0);
+    charge?.release();
     body.cancel();
   }
+}
+
+/** Whether a body that has arrived completely must still be read with `readBody`, which checks its sender's identity. */
+export const needsIdentity = ({ account }: Peer, body: Uint8Array | undefined): boolean =>
+  account?.isAnonymous === true && (body?.length ?? 0) > unreservedBytesMax;
+
+async function checkSize(account: Account, call: BodyOptions["call"], bytes: number): Promise<void> {
+  if (bytes <= unreservedBytesMax) return;
+  const denial = await account.require(call);
+  if (denial !== undefined) throw denial;
 }

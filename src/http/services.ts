@@ -4,11 +4,10 @@
  */
 import type { Hono } from "hono";
 import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
-import type { FetchHandler } from "../transport/http.ts";
+import { CompleteResponse, type FetchHandler, PreparedHead } from "../transport/http.ts";
 import type { ConnectOptions } from "./connect/connect.ts";
 import { rejectOtherMethods } from "./health.ts";
 import { addRoute } from "./routing.ts";
-import { textResponse } from "./text-response.ts";
 
 export interface ServicesOptions extends ConnectOptions {
   readonly services: readonly ServiceTable[];
@@ -26,12 +25,13 @@ export function addServices(app: Hono, options: ServicesOptions): void {
   const gateway = lazily(async () => (await import("./json/gateway.ts")).createGateway(options));
   addRoute(app, "/v3/*", gateway);
   addRoute(app, "/v3beta/*", gateway);
-  let openApi: Promise<string> | undefined;
-  app.get("/openapi.json", async () => {
-    openApi ??= import("../gen/openapi.json", { with: { type: "json" } }).then((file) =>
-      JSON.stringify(file.default),
-    );
-    return textResponse(await openApi, 200, { "Content-Type": "application/json" });
+  let openApi: Promise<CompleteResponse> | undefined;
+  app.get("/openapi.json", () => {
+    openApi ??= import("../gen/openapi.json", { with: { type: "json" } }).then((file) => {
+      const head = new PreparedHead(200, { "Content-Type": "application/json" });
+      return new CompleteResponse(head, [Buffer.from(JSON.stringify(file.default))]);
+    });
+    return openApi as unknown as Promise<Response>;
   });
   rejectOtherMethods(app, "/openapi.json");
 }
@@ -42,6 +42,8 @@ function lazily(load: () => Promise<FetchHandler>): FetchHandler {
   let loaded: FetchHandler | undefined;
   return (request, peer) => {
     if (loaded !== undefined) return loaded(request, peer);
+    // The body arrives meanwhile, and should not have to fit into the share of connections without an identity.
+    void peer.account?.identify({ path: request.path, metadata: request.headers, peer });
     loading ??= load();
     return loading.then((handler) => {
       loaded = handler;

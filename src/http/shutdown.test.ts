@@ -6,6 +6,7 @@ import { create, type DescMethodServerStreaming } from "@bufbuild/protobuf";
 import { Code, ConnectError, createClient, type Transport } from "@connectrpc/connect";
 import { createConnectTransport, createGrpcWebTransport } from "@connectrpc/connect-web";
 import { Maintenance, Watch, WatchRequestSchema } from "../gen/etcdserverpb/rpc_pb.ts";
+import type { GrpcHandler } from "../transport/grpc.ts";
 import { RawClient, requestFields } from "../transport/testing/raw-client.ts";
 import { clientFrame, WebSocketClient } from "../transport/testing/web-socket-client.ts";
 import { startTestApp, type TestApp } from "./testing/test-app.ts";
@@ -19,7 +20,7 @@ const stopped = { code: 14, message: "etcdserver: server stopped" };
  */
 async function stopDuring<T>(open: (app: TestApp) => Promise<T>): Promise<T> {
   const called = Promise.withResolvers<void>();
-  const silent = { kind: "single" as const, onRequest: () => called.resolve() };
+  const silent: GrpcHandler = { kind: "single", onRequest: () => called.resolve() };
   const app = await startTestApp({
     wrapRoutes: (routes) => new Map([...routes, ["/etcdserverpb.Maintenance/Hash", silent]]),
   });

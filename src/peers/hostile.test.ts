@@ -66,7 +66,7 @@ describe("hostile requests", () => {
   it("that fill the port neither lock a member out nor close its streams", async () => {
     // A member aborts a dial that takes longer than this once it has seen its peer.
     const limits = { redialMinMs: 2_000, redialMaxMs: 2_000 };
-    const a = await TestMember.start({ id: 1, connectionsMax: 12, limits });
+    const a = await TestMember.start({ id: 1, admission: { connectionsMax: 12 }, limits });
     const b = await TestMember.start({ id: 2, limits });
     const fill = async () => {
       const stalled = `POST /raft HTTP/1.1\r\n${identity}Content-Length: 100\r\n\r\nx`;
@@ -102,6 +102,20 @@ describe("hostile requests", () => {
     a.transport.send([heartbeat(a, b, 5)]);
     await until("the members still exchange messages", () => b.received.length === 1);
     await Promise.all(members.map((member) => member.stop()));
+  });
+
+  it("that hold more than the budget of strangers are closed, and members are not", async () => {
+    const a = await TestMember.start({ id: 1, admission: { anonymousBytes: 100_000 } });
+    const b = await TestMember.start({ id: 2 });
+    a.transport.add(peerOf(b));
+    b.transport.add(peerOf(a));
+    await untilConnected([a, b]);
+    const flood = Array.from({ length: 30 }, () => raw(a, `GET / HTTP/1.1\r\nA: ${"a".repeat(15_000)}`));
+    await until("most are closed", () => flood.filter(({ isClosed }) => !isClosed).length <= 6);
+    assert.ok(a.logged(/closed connection on peer endpoint/));
+    assert.equal(a.logged(/lost TCP streaming connection/), undefined);
+    for (const { socket } of flood) socket.destroy();
+    await Promise.all([a.stop(), b.stop()]);
   });
 
   it("that never complete time out", async () => {

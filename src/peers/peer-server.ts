@@ -4,8 +4,13 @@ import type { TlsOptions } from "node:tls";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import { openFilesMax } from "../runtime/process-stats.ts";
+import {
+  Admission,
+  type AdmissionLimits,
+  type AdmittingServer,
+  peerConnectionsMaxFor,
+} from "../transport/admission/admission.ts";
 import type { Peer } from "../transport/grpc.ts";
-import { peerConnectionsMaxFor } from "../transport/listen/admission.ts";
 import { parseListenUrl } from "../transport/listen/listen-url.ts";
 import { Listener } from "../transport/listen/listener.ts";
 import type { TlsGate } from "../transport/listen/tls-gate.ts";
@@ -21,8 +26,10 @@ export interface PeerServerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits?: Partial<PeerLimits>;
-  /** Maximum number of open connections. Defaults to a share of the open file limit. */
-  readonly connectionsMax?: number | undefined;
+  /** The port's own limits, which clients cannot use up. The connection limit defaults to a share of the open file limit. */
+  readonly admission?: Partial<AdmissionLimits> | undefined;
+  /** Whether a request gives its connection an identity. Default: every request. */
+  readonly isFromMember?: ((exchange: Exchange) => boolean) | undefined;
   /** Whether a request without TLS may have this Host header. Default: any. */
   readonly allowsHost?: ((host: string) => boolean) | undefined;
 }
@@ -31,22 +38,24 @@ export interface PeerServerOptions {
 const isFromBrowser = ({ head }: Exchange): boolean =>
   head.headers.has("origin") || head.headers.has("sec-fetch-site");
 
-export class PeerServer {
+export class PeerServer implements AdmittingServer {
   readonly #options: PeerServerOptions;
   readonly #limits: PeerLimits;
   readonly #logger: Logger;
   readonly #timers = new CoarseTimers();
   readonly #listeners = new Set<Listener>();
-  /** Open connections with their accept times, oldest first. */
-  readonly #connections = new Map<ServerConnection, number>();
-  readonly #connectionsMax: number;
+  /** Open connections, oldest first. */
+  readonly #connections = new Set<ServerConnection>();
+  readonly #admission: Admission;
   #isClosing = false;
   #onIdle: (() => void) | undefined;
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
     this.#limits = { ...defaultPeerLimits, ...options.limits };
-    this.#connectionsMax = options.connectionsMax ?? peerConnectionsMaxFor(openFilesMax());
+    const connectionsMax = peerConnectionsMaxFor(openFilesMax());
+    this.#admission = new Admission({ connectionsMax, ...options.admission }, this.#timers);
+    this.#admission.join(this);
     this.#logger = options.logger.at("peer");
   }
 
@@ -84,7 +93,7 @@ export class PeerServer {
               },
             },
             timers: this.#timers,
-            admission: { admit: () => this.#admit() },
+            admission: this.#admission,
             prefaceTimeoutMs: this.#limits.http.headTimeoutMs,
           }),
         );
@@ -97,28 +106,29 @@ export class PeerServer {
     return opened;
   }
 
-  /**
-   * At the connection limit, closes the oldest connection that carries neither a Raft stream nor a snapshot.
-   * Rejecting the new connection instead would let anyone who fills the port lock the members out. Recent
-   * activity is ignored, because an attacker can fake it.
-   */
-  #admit(): boolean {
-    let count = this.#connections.size;
+  get undecidedConnections(): number {
+    let count = 0;
     for (const { undecided } of this.#listeners) count += undecided.size;
-    if (count < this.#connectionsMax) return true;
-    for (const [connection, sinceMs] of this.#connections) {
-      if (connection.isStreaming || connection.path === snapshotPath) continue;
-      if (this.#closeUndecided(this.#timers.now() - sinceMs)) return true;
-      this.#connections.delete(connection);
+    return count;
+  }
+
+  closeOldestUndecided(minAgeMs: number): boolean {
+    return [...this.#listeners].some(({ undecided }) => undecided.closeOldest(minAgeMs));
+  }
+
+  /**
+   * Closes the oldest connection that carries neither a Raft stream nor a snapshot. Rejecting a new connection instead
+   * would let anyone who fills the port lock the members out. Recent activity is ignored, because an attacker can fake it.
+   */
+  closeOldestIdle(minAgeMs: number): boolean {
+    for (const connection of this.#connections) {
+      const { account, isStreaming, path } = connection;
+      if (account.isAnonymous || account.isClosed || isStreaming || path === snapshotPath) continue;
+      if (this.#timers.now() - account.openedMs < minAgeMs) return false;
       connection.destroy();
       return true;
     }
-    return this.#closeUndecided(0);
-  }
-
-  /** Closes one connection that has sent no request for at least `ageMs`. Returns false if there is none. */
-  #closeUndecided(ageMs: number): boolean {
-    return [...this.#listeners].some(({ undecided }) => undecided.closeOldest(ageMs));
+    return false;
   }
 
   /** Serves an already accepted socket. `first` holds the bytes read from it so far. */
@@ -128,8 +138,10 @@ export class PeerServer {
       return;
     }
     const allowsHost = peer.secure ? undefined : this.#options.allowsHost;
+    const account = this.#admission.open(true);
     const connection = new ServerConnection({
       socket,
+      account,
       remoteAddress: peer.address,
       limits: this.#limits.http,
       clock: this.#options.clock,
@@ -139,14 +151,21 @@ export class PeerServer {
         // After DNS rebinding, a page's GET requests have neither of those headers.
         else if (allowsHost?.(exchange.header("host")) === false)
           exchange.sendError(421, "the Host header is neither a peer URL's host nor in --host-whitelist");
-        else this.#options.routes(exchange);
+        else {
+          if (this.#options.isFromMember?.(exchange) !== false) account.trust();
+          this.#options.routes(exchange);
+        }
       },
       onClosed: (closed) => {
         this.#connections.delete(closed);
         if (this.#connections.size === 0) this.#onIdle?.();
       },
     });
-    this.#connections.set(connection, this.#timers.now());
+    account.onEvicted = (error) => {
+      this.#logger.warn("closed connection on peer endpoint", { "remote-addr": peer.address, error });
+      connection.destroy();
+    };
+    this.#connections.add(connection);
     connection.start(first);
   }
 
@@ -158,7 +177,7 @@ export class PeerServer {
     this.#isClosing = true;
     for (const listener of this.#listeners) listener.close();
     this.#listeners.clear();
-    for (const connection of this.#connections.keys()) connection.close();
+    for (const connection of this.#connections) connection.close();
     if (this.#connections.size > 0) {
       await new Promise<void>((resolve) => {
         const timer = this.#options.clock.after(graceMs, resolve);
@@ -168,6 +187,6 @@ export class PeerServer {
         };
       });
     }
-    for (const connection of this.#connections.keys()) connection.destroy();
+    for (const connection of this.#connections) connection.destroy();
   }
 }

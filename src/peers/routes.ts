@@ -1,8 +1,9 @@
 /** Routes requests on the peer port. */
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
+import { formatId } from "../membership/member.ts";
 import { backupCheckpointPath, handleBackupCheckpoint } from "./backup-checkpoint.ts";
-import { clusterIdMismatch, isForOtherCluster } from "./cluster-headers.ts";
+import { clusterIdMismatch, isForOtherCluster, type LocalIdentity } from "./cluster-headers.ts";
 import {
   downgradeEnabledPath,
   handleDowngradeEnabled,
@@ -37,6 +38,18 @@ export interface PeerRoutesOptions {
 }
 
 export type PeerRoutes = (exchange: Exchange) => void;
+
+const leaseRequestBytesMax = 64;
+
+/**
+ * Whether a request names this cluster, or is a request for one lease, with which etcd sends no cluster ID. This only keeps strangers out
+ * of the members' budget. Peer certificates are what authenticates a member.
+ */
+export const isFromMember = (exchange: Exchange, { clusterId }: LocalIdentity): boolean =>
+  exchange.header("x-etcd-cluster-id") === formatId(clusterId) ||
+  (exchange.path.startsWith(leasesPath) &&
+    exchange.head.body >= 0 &&
+    exchange.head.body <= leaseRequestBytesMax);
 
 /**
  * Creates the request router. Every request eventually gets a response. A handler error is a bug: it is

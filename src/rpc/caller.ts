@@ -4,7 +4,7 @@
  */
 
 import type { Caller } from "../auth/caller.ts";
-import { checkRange, isAdmin } from "../auth/permission.ts";
+import { checkRange, checkUser, isAdmin } from "../auth/permission.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { hasReason } from "../errors/etcd-error.ts";
 import type { ErrorReason } from "../errors/reasons.ts";
@@ -13,6 +13,7 @@ import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts"
 import type { AuditLog } from "../server/audit/audit-log.ts";
 import type { Authentication } from "../server/auth/authentication.ts";
 import type { PasswordJobContext } from "../server/auth/token-provider.ts";
+import type { Authenticator } from "../transport/admission/account.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
 import { statusOf } from "./status-of.ts";
 
@@ -76,6 +77,23 @@ export function callerOf(
     commonName: isProxied ? undefined : peer.certificateCommonName,
     startedMs,
   });
+}
+
+/** Lets the transport check a call's credentials before it has the request. Handlers still identify and authorize the caller. */
+export function createAuthenticator(server: AuthSource): Authenticator {
+  const denialOf = (caller: Caller | undefined) =>
+    caller === undefined && server.auth.enabled ? errors.userEmpty() : undefined;
+  return {
+    check(call) {
+      try {
+        const caller = callerOf(server, call);
+        return caller instanceof Promise ? caller.then(denialOf, statusOf) : denialOf(caller);
+      } catch (error) {
+        return statusOf(error);
+      }
+    },
+    onDenied: (call, error) => auditDenial(server, call, undefined, error),
+  };
 }
 
 const bearer = "Bearer ";
@@ -180,7 +198,7 @@ interface Proposer extends AuthSource {
   linearizable(ready: () => void, failed: Failed): void;
 }
 
-/** Proposes a request on behalf of the caller of `call`. */
+/** Proposes a request on behalf of the caller of `call`. A caller without an identity is rejected instead. */
 export function proposeFor<Request, Result>(
   server: Proposer,
   call: GrpcCall,
@@ -199,6 +217,7 @@ export function proposeFor<Request, Result>(
     );
   const { state } = server.auth;
   const proposeIfReadable = (caller: Caller | undefined, failed: Failed) => {
+    checkUser(state, caller);
     const keys = isAdmin(state, caller) ? [] : (request.kind.keysRead?.(request.request) ?? []);
     if (keys.length === 0) return propose(caller, failed);
     // This member may lag. If the roles change after the check, apply rejects the caller's auth revision.

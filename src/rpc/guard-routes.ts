@@ -1,16 +1,14 @@
 /**
- * Admission checks that run before every handler: whether this member serves the method, and whether it has a
+ * Checks that run before every handler: whether this member serves the method, and whether it has a
  * leader if the client requires one (clientv3.WithRequireLeader).
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { Timer } from "../lib/clock.ts";
 import type { ReplicatedLog } from "../replication/log.ts";
-import { deferCall } from "../transport/backpressure.ts";
 import type { GrpcCall, GrpcHandler, SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import type { ClientRequests, Kind } from "./client-requests.ts";
 import type { LearnerServes } from "./method.ts";
-import { statusOf } from "./status-of.ts";
 
 export interface GuardedServer {
   /**
@@ -48,7 +46,7 @@ export class RouteGuard {
   }
 
   /**
-   * Wraps `handler` with the admission checks. `kind` is "stream" if the method streams in either direction.
+   * Wraps `handler` with the checks. `kind` is "stream" if the method streams in either direction.
    */
   guard(handler: GrpcHandler, learnerServes: LearnerServes, kind: Kind): GrpcHandler {
     return handler.kind === "single"
@@ -62,24 +60,16 @@ export class RouteGuard {
     kind: Kind,
   ): SingleRequestHandler {
     const server = this.#server;
-    const dispatch = (call: GrpcCall, message: Uint8Array) => {
-      if (server.servesAll) handler.onRequest(call, message);
-      else if (server.auth.isPendingEnable) call.fail(errors.unhealthy());
-      else if (server.isLearner && !serves(learnerServes, message))
-        call.fail(errors.notSupportedForLearner());
-      else if (lacksLeader(server) && requiresLeader(call)) call.fail(errors.noLeader());
-      else handler.onRequest(call, message);
-    };
-    const dispatchLater = (call: GrpcCall, message: Uint8Array) => {
-      const failed = (cause: unknown) => call.fail(statusOf(cause));
-      deferCall(call, message.length, () => dispatch(call, message), failed);
-    };
     return {
       kind: "single",
       onRequest: (call, message) => {
         this.#requests.count(call, kind);
-        if (call.peer.sendBudget?.callMustWait === true) dispatchLater(call, message);
-        else dispatch(call, message);
+        if (server.servesAll) handler.onRequest(call, message);
+        else if (server.auth.isPendingEnable) call.fail(errors.unhealthy());
+        else if (server.isLearner && !serves(learnerServes, message))
+          call.fail(errors.notSupportedForLearner());
+        else if (lacksLeader(server) && requiresLeader(call)) call.fail(errors.noLeader());
+        else handler.onRequest(call, message);
       },
     };
   }

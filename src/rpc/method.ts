@@ -21,6 +21,8 @@ export interface RpcMethod<Server = RpcServer> {
   /** Required, so that no method is open to everyone by omission. */
   readonly access: Access;
   readonly learnerServes: LearnerServes;
+  /** See `SingleRequestHandler`. */
+  readonly isUrgent?: boolean;
   readonly handler: (server: Server, dependencies: ServiceDependencies) => SingleRequestHandler;
 }
 
@@ -31,5 +33,6 @@ export interface RpcStreamMethod<Server = RpcServer> {
   readonly path: string;
   readonly access: "anyone" | "in the handler";
   readonly learnerServes: "all" | "none";
+  readonly isUrgent?: boolean;
   readonly handler: (server: Server, dependencies: ServiceDependencies) => StreamRequestHandler;
 }

@@ -1,6 +1,5 @@
 /** The registry of served methods. Unknown methods fail with Unimplemented. */
 
-import { checkUser } from "../auth/permission.ts";
 import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
 import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../gen/tables/etcdserverpb/rpc.ts";
 import { Explore } from "../gen/tables/etclitepb/explore.ts";
@@ -8,12 +7,11 @@ import { Health } from "../gen/tables/grpc/health/v1/health.ts";
 import { Election } from "../gen/tables/v3electionpb/v3election.ts";
 import { Lock } from "../gen/tables/v3lockpb/v3lock.ts";
 import { Metrics } from "../lib/metrics.ts";
-import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
+import type { GrpcHandler } from "../transport/grpc.ts";
 import { guardAccess } from "./access.ts";
 import { roleAddMethod, userAddMethod, userChangePasswordMethod } from "./auth/accounts.ts";
 import { authenticateMethod } from "./auth/authenticate.ts";
 import { proposingMethods } from "./auth/proposing.ts";
-import { type AuthSource, asCaller } from "./caller.ts";
 import { ClientRequests } from "./client-requests.ts";
 import {
   memberAddMethod,
@@ -136,15 +134,8 @@ export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServ
   ...reflectionMethods([...services, ...extensionServices]),
 ];
 
-/**
- * Checks a call's credentials without its request, for protocols whose requests are expensive to parse. The handler still
- * authorizes the call.
- * @throws EtcdError `userEmpty` or `invalidAuthToken`, unless authentication is disabled or anyone may call the method.
- */
-export async function authenticateCall(server: AuthSource, call: GrpcCall): Promise<void> {
-  if (methods.find(({ path }) => path === call.path)?.access === "anyone") return;
-  await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
-}
+/** The memory of a Lock or Election call, with its internal calls and watchers. */
+const waiterBytes = 6 * 1024;
 
 export function createRoutes(
   server: FullServer,
@@ -160,10 +151,12 @@ export function createRoutes(
       .flatMap((service) => methodsOf(service))
       .flatMap(({ path, kind }) => (kind === "unary" ? [path] : [])),
   );
-  for (const { path, access, learnerServes, handler: handlerFor } of methods) {
+  for (const { path, access, learnerServes, isUrgent, handler: handlerFor } of methods) {
     const handler = handlerFor(server, { waiters, health });
     const guarded = handler.kind === "single" ? guardAccess(server, access, handler) : handler;
-    routes.set(path, guard.guard(guarded, learnerServes, unaryPaths.has(path) ? "unary" : "stream"));
+    const kind = unaryPaths.has(path) ? "unary" : "stream";
+    const heldBytes = access === "in its own calls" ? waiterBytes : undefined;
+    routes.set(path, Object.assign(guard.guard(guarded, learnerServes, kind), { isUrgent, heldBytes }));
   }
   return routes;
 }

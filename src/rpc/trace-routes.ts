@@ -38,7 +38,9 @@ export interface CallTracer {
 }
 
 export function traceRoutes(routes: GrpcRoutes, tracer: CallTracer): GrpcRoutes {
-  return new Map([...routes].map(([path, handler]) => [path, traced(path, handler, tracer)]));
+  return new Map(
+    [...routes].map(([path, handler]) => [path, { ...handler, ...traced(path, handler, tracer) }]),
+  );
 }
 
 function traced(path: string, handler: GrpcHandler, tracer: CallTracer): GrpcHandler {

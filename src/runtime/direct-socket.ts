@@ -12,6 +12,8 @@ import { Socket } from "node:net";
 interface NativeSocket {
   /** Returns the number of bytes accepted, which is negative if the socket is closed. Does not buffer the rest. */
   write(bytes: Uint8Array): number;
+  /** `Socket.resume` undoes it. */
+  pause?(): void;
 }
 
 type BunSocket = Socket & { readonly _handle?: NativeSocket | null };
@@ -36,6 +38,12 @@ export function useDirectIo(socket: Socket): void {
   if (!isBun) return;
   socket.push = push;
   socket.write = write;
+}
+
+/** Like `Socket.pause`. Bun would keep reading until the stream's buffer is full, which can take another 512 KiB. */
+export function pauseReading(socket: BunSocket): void {
+  socket.pause();
+  if (isBun) setImmediate(() => socket.isPaused() && socket._handle?.pause?.());
 }
 
 /**

@@ -48,6 +48,11 @@ describe("collectUnderPressure", () => {
     assert.ok(blocking >= 20 && blocking <= 26, `${blocking} collections`);
   });
 
+  it("rarely blocks for a trickle of garbage on top of much live data", async () => {
+    const { blocking, peakMiB } = await simulate(97, 0.1);
+    assert.ok(blocking <= 6 && peakMiB < 112, `${blocking} collections, ${peakMiB} MiB`);
+  });
+
   it("keeps a burst of garbage below the limit even if collections are slow", async () => {
     const { peakMiB } = await simulate(85, 5);
     assert.ok(peakMiB < 128, `${peakMiB} MiB`);

@@ -19,7 +19,7 @@ const blockingFractionMax = 1 / 2;
 
 export interface PressureLimits {
   readonly limitBytes: number;
-  /** Above this, collections run concurrently. From a third of the way to the limit, they block. */
+  /** Above this, collections run concurrently. They block from a third of the way between this, or the live data, and the limit. */
   readonly collectAboveBytes: number;
 }
 
@@ -35,25 +35,44 @@ export const processMemory: ProcessMemory | undefined = canCollect
   ? { anonymousBytes, collectSoon, collectNow }
   : undefined;
 
+/** The polls of the running `collectUnderPressure` calls. */
+const polls = new Set<() => void>();
+const bytesPerPoll = 4 * 1024 * 1024;
+let unpolledBytes = 0;
+
+/** Reports bytes that will soon be garbage. One event-loop iteration can read a thousand sockets before any timer runs. */
+export function noteGarbage(bytes: number): void {
+  unpolledBytes += bytes;
+  if (unpolledBytes < bytesPerPoll) return;
+  unpolledBytes = 0;
+  for (const poll of polls) poll();
+}
+
 /** Collects garbage whenever anonymous memory approaches the limit, until `stop` is called. */
 export function collectUnderPressure(
   { limitBytes, collectAboveBytes }: PressureLimits,
   memory: ProcessMemory,
   clock: Pick<Clock, "after" | "monotonicMs">,
 ): { stop(): void } {
-  const blockAboveBytes = collectAboveBytes + (limitBytes - collectAboveBytes) / 3;
+  const thresholdOver = (bytes: number) => bytes + (limitBytes - bytes) / 3;
+  let blockAboveBytes = thresholdOver(collectAboveBytes);
   let blockFromMs = 0;
   /** The lowest use since the last collection. */
   let lowestBytes = 0;
   let timer = clock.after(pollIntervalMsMin, poll);
+  polls.add(poll);
   function poll(): void {
+    timer.cancel();
     const usedBytes = memory.anonymousBytes();
     const startMs = clock.monotonicMs();
     lowestBytes = Math.min(lowestBytes, usedBytes);
+    blockAboveBytes = Math.min(blockAboveBytes, thresholdOver(Math.max(collectAboveBytes, usedBytes)));
     const hasGrown = usedBytes >= lowestBytes + limitBytes * growthFraction;
     if (hasGrown && usedBytes > blockAboveBytes && startMs >= blockFromMs) {
       memory.collectNow();
       lowestBytes = memory.anonymousBytes();
+      // Live data just above the threshold would otherwise block the event loop many times a second, for nothing.
+      blockAboveBytes = thresholdOver(Math.min(Math.max(collectAboveBytes, lowestBytes), limitBytes));
       // After an effective collection, a delay would only let new garbage exceed the limit.
       const isEffective = lowestBytes <= usedBytes - limitBytes * effectiveFraction;
       if (!isEffective) blockFromMs = startMs + (clock.monotonicMs() - startMs) / blockingFractionMax;
@@ -64,7 +83,12 @@ export function collectUnderPressure(
     const delayMs = (collectAboveBytes - usedBytes) / allocatedBytesPerMs;
     timer = clock.after(Math.min(Math.max(delayMs, pollIntervalMsMin), pollIntervalMsMax), poll);
   }
-  return { stop: () => timer.cancel() };
+  return {
+    stop() {
+      polls.delete(poll);
+      timer.cancel();
+    },
+  };
 }
 
 function anonymousBytes(): number {

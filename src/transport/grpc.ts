@@ -8,8 +8,11 @@
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { Histogram } from "../lib/metrics.ts";
-import type { RequestAccount } from "./request-budget.ts";
-import type { ConnectionSendBudget } from "./send-budget.ts";
+import type { Account } from "./admission/account.ts";
+import type { Metadata, RemoteEnd } from "./admission/credentials.ts";
+import type { ConnectionSendBudget } from "./admission/send-budget.ts";
+
+export type { Metadata };
 
 /**
  * Allowance for encoding overhead on top of the maximum request size. etcd fragments watch responses at the
@@ -18,29 +21,18 @@ import type { ConnectionSendBudget } from "./send-budget.ts";
 export const grpcOverheadBytes = 512 * 1024;
 
 /** The remote end of a connection. */
-export interface Peer {
-  /** `ip:port`, or the path of a unix socket. */
-  readonly address: string;
-  readonly secure: boolean;
-  /**
-   * Subject common name of the verified client certificate. Undefined without such a certificate; empty if it
-   * has no common name.
-   */
-  readonly certificateCommonName?: string | undefined;
+export interface Peer extends RemoteEnd {
   /** The connection's budget for unread responses. Absent for an in-process caller. */
   readonly sendBudget?: ConnectionSendBudget | undefined;
-  /** The connection's share of the request budget. Absent for an in-process caller. */
-  readonly requests?: RequestAccount | undefined;
+  /** Everything else that the connection holds. Absent for an in-process caller. */
+  readonly account?: Account | undefined;
 }
 
 /** Returns why a call with an `Origin` header is denied, or undefined to serve it. `host` is the call's authority. */
 export type OriginCheck = (origin: string, host: string | undefined, peer: Peer) => string | undefined;
 
-/** Request metadata. Names are lower case. */
-export interface Metadata {
-  get(name: string): string | undefined;
-  entries(): Iterable<readonly [string, string]>;
-}
+/** Produces a response message again, from its first byte. Undefined marks a point at which it may pause. */
+export type Reread = () => Iterator<Uint8Array | undefined, void>;
 
 /**
  * One call, as seen by its handler. Writes are ignored after `respond`, `end` or `fail`, or once `cancelled`
@@ -73,8 +65,13 @@ export interface GrpcCall {
    * may be retained until it is written, so the caller must not modify it.
    */
   respond(message: Uint8Array): void;
-  /** Like `respond`, for a response too large for one array. The message is the concatenation of `parts`. */
-  respondParts(parts: readonly Uint8Array[]): void;
+  /**
+   * Like `respond`, for a response too large for one array. The message is the concatenation of `parts`. With `reread`,
+   * the transport may free the parts that a slow client has not read, and produce them again later.
+   */
+  respondParts(parts: readonly Uint8Array[], reread?: Reread): void;
+  /** Like `respond`, for a message of `bytes` that is never in memory as a whole. Not all implementations provide it. */
+  respondInBatches?(bytes: number, reread: Reread): void;
 
   /**
    * Sends the response headers now, as a watch stream does before its first message. Calling it is optional.
@@ -123,12 +120,18 @@ export interface GrpcCall {
  */
 export interface SingleRequestHandler {
   readonly kind: "single";
+  /** Set for health checks and lease renewals, which no budget of their connection delays or rejects. */
+  readonly isUrgent?: boolean | undefined;
+  /** Memory that the handler holds for each call, if that is much more than a put needs. */
+  readonly heldBytes?: number | undefined;
   onRequest(call: GrpcCall, message: Uint8Array): void;
 }
 
 /** A method with a stream of requests. The object returned by `open` receives them in order. */
 export interface StreamRequestHandler {
   readonly kind: "stream";
+  /** See `SingleRequestHandler`. */
+  readonly isUrgent?: boolean | undefined;
   open(call: GrpcCall): { onMessage(message: Uint8Array): void; onHalfClose(): void };
 }
 

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { describe, it } from "node:test";
 import { connect as tlsConnect } from "node:tls";
-import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "./listen/admission.ts";
+import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "./admission/admission.ts";
 import type { RpcServerOptions } from "./rpc-server.ts";
 import { testCertificates } from "./testing/certificates.ts";
 import { FakeTimerHost } from "./testing/fake-timer-host.ts";
@@ -119,8 +119,8 @@ describe("clients that do not read", () => {
   /** Starts a server with a fake clock and a send budget of `serverBytes`. */
   async function start(serverBytes: number) {
     const host = new FakeTimerHost();
-    const sendLimits = { serverBytes, stallTimeoutMs };
-    const server = await TestServer.start({ timers: new CoarseTimers(host), sendLimits, fetch });
+    const admission = { send: { serverBytes, stallTimeoutMs } };
+    const server = await TestServer.start({ timers: new CoarseTimers(host), admission, fetch });
     const { sendBudget } = server.server;
     /** Advances the clock until `condition` holds. */
     const advanceUntil = (what: string, condition: () => boolean) =>
@@ -131,7 +131,7 @@ describe("clients that do not read", () => {
     return { server, sendBudget, advanceUntil };
   }
 
-  it("share one send budget, and the longest stalled loses its response first", async () => {
+  it("share one send budget, beyond which only one keeps its response", async () => {
     const { server, sendBudget, advanceUntil } = await start(1_000_000);
     const clients: RawClient[] = [];
     for (let count = 0; count < 3; count++) {
@@ -146,10 +146,10 @@ describe("clients that do not read", () => {
     }
     await advanceUntil("two responses to be dropped", () => sendBudget.usedBytes < bodyBytes + 1_000_000);
     for (const client of clients) client.socket.resume();
-    const [first, second, third] = clients as [RawClient, RawClient, RawClient];
-    assert.deepEqual([await first.resetCode(1), await second.resetCode(1)], [11, 11]);
-    assert.equal((await third.response(1)).body.length, bodyBytes + 5);
-    await assertServes(first, 3);
+    const [kept, second, third] = clients as [RawClient, RawClient, RawClient];
+    assert.deepEqual([await second.resetCode(1), await third.resetCode(1)], [11, 11]);
+    assert.equal((await kept.response(1)).body.length, bodyBytes + 5);
+    await assertServes(second, 3);
     for (const client of clients) client.destroy();
     await server.stop();
   });
@@ -176,10 +176,7 @@ describe("clients that do not read", () => {
       return new Promise((resolve) => socket.on("close", resolve));
     });
     await Promise.all(ended);
-    assert.deepEqual(
-      received.map((bytes) => bytes > bodyBytes),
-      [false, false, true],
-    );
+    assert.equal(received.filter((bytes) => bytes > bodyBytes).length, 1);
     await server.stop();
   });
 });
@@ -195,7 +192,7 @@ describe("admission", () => {
   });
 
   it("admits a new connection as long as an idle one can be closed", async () => {
-    const admission = new Admission(3);
+    const admission = new Admission({ connectionsMax: 3 });
     const first = await TestServer.start({ admission });
     const second = await TestServer.start({ admission });
     const busy = await RawClient.open(first.port);
@@ -203,7 +200,7 @@ describe("admission", () => {
     const idle = await RawClient.open(first.port);
     await assertServes(idle, 1);
     const silent = await RawClient.plain(second.port);
-    await waitFor("the silent connection", () => second.server.openConnections === 1);
+    await waitFor("the silent connection", () => second.server.undecidedConnections === 1);
     const newClient = await RawClient.open(first.port);
     await silent.closed();
     newClient.unary(1, "/test.Echo/Hang", Buffer.alloc(0));
@@ -224,7 +221,7 @@ describe("admission", () => {
   it("closes long-idle connections before newly accepted ones", async () => {
     const host = new FakeTimerHost();
     const timers = new CoarseTimers(host);
-    const server = await TestServer.start({ admission: new Admission(3), timers });
+    const server = await TestServer.start({ admission: { connectionsMax: 3 }, timers });
     const idle = [await RawClient.open(server.port), await RawClient.open(server.port)];
     const http1 = connect(server.port, "127.0.0.1");
     await assertResponds(http1);

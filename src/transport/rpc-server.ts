@@ -3,6 +3,10 @@ import type { TlsOptions } from "node:tls";
 import { errors } from "../errors/table.ts";
 import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
 import { systemClock } from "../runtime/system-clock.ts";
+import { type Authenticator, overShareError } from "./admission/account.ts";
+import { Admission, type AdmissionLimits, type AdmittingServer } from "./admission/admission.ts";
+import { streamWindowBytesMax } from "./admission/request-budget.ts";
+import type { ServerSendBudget } from "./admission/send-budget.ts";
 import { defaultFetchLimits, type FetchLimits } from "./fetch/fetch-limits.ts";
 import { Http1Server } from "./fetch/http1-server.ts";
 import { type FetchPlan, Http2Exchange, planFetch } from "./fetch/http2-exchange.ts";
@@ -11,25 +15,22 @@ import type { GrpcLimits, GrpcRoutes, OriginCheck, Peer } from "./grpc.ts";
 import type { CallRecords, MethodCounters } from "./grpc-server/call-records.ts";
 import { GrpcService } from "./grpc-server/grpc-service.ts";
 import { type CallPlan, isGrpc } from "./grpc-server/plan.ts";
-import { ResponseBlocks } from "./grpc-server/response-blocks.ts";
+import { ResponseBlocks, trailersOnly } from "./grpc-server/response-blocks.ts";
 import type { FetchHandler } from "./http.ts";
 import { Http2Connection } from "./http2/connection.ts";
 import type { Http2Application, Http2Environment } from "./http2/environment.ts";
 import { type ConnectionLimits, defaultConnectionLimits } from "./http2/limits.ts";
 import { BufferPool, FlushQueue } from "./http2/output.ts";
-import { ConnectionError, defaultHeaderTableBytes } from "./http2/protocol.ts";
+import { ConnectionError, defaultHeaderTableBytes, ErrorCode } from "./http2/protocol.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import type { Http2Stream } from "./http2/stream.ts";
-import type { Admission, AdmittingServer } from "./listen/admission.ts";
 import { parseListenUrl } from "./listen/listen-url.ts";
 import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
-import { RequestAccount, RequestBudget, streamWindowBytesMax } from "./request-budget.ts";
-import { type SendLimits, ServerSendBudget } from "./send-budget.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
-/** Default memory budget for incomplete or unread requests, across all connections. */
-export const defaultRequestMemoryBytes = 256 * 1024 * 1024;
+/** A connection may open one stream for this many bytes of the request budget, so that alone it never exceeds its share. */
+const budgetBytesPerStream = 4096;
 /** How long shutdown waits for the error responses of aborted requests to be sent. */
 const abortFlushMs = 250;
 /**
@@ -82,12 +83,12 @@ export interface RpcServerOptions {
   readonly observer?: TransportObserver;
   readonly connectionLimits?: Partial<ConnectionLimits>;
   readonly fetchLimits?: Partial<FetchLimits>;
-  readonly requestMemoryBytes?: number;
-  readonly sendLimits?: Partial<SendLimits>;
   /** Call metrics. Created from `routes` if omitted. */
   readonly records?: CallRecords | undefined;
-  /** Connection limit shared with the process's other servers. If omitted, connections are unlimited. */
-  readonly admission?: Admission | undefined;
+  /** The policy that this server shares with others, or the limits of its own. */
+  readonly admission?: Admission | Partial<AdmissionLimits> | undefined;
+  /** If omitted, every connection has an identity. */
+  readonly authenticator?: Authenticator | undefined;
   /** Overrides for the system timers and clock. */
   readonly timers?: CoarseTimers | undefined;
   readonly clock?: YieldClock | undefined;
@@ -111,9 +112,9 @@ export class RpcServer implements AdmittingServer {
   readonly #http1: Http1Server;
   /** Memory budget for the unsent responses of all connections. */
   readonly sendBudget: ServerSendBudget;
-  readonly #requests: RequestBudget;
   readonly #observer: TransportObserver;
-  readonly #admission: Admission | undefined;
+  readonly #admission: Admission;
+  readonly #authenticator: Authenticator | undefined;
   readonly #listeners = new Set<Listener>();
   readonly #connections = new Set<Http2Connection>();
   #connectionsAccepted = 0;
@@ -124,8 +125,12 @@ export class RpcServer implements AdmittingServer {
     const { limits, observer = {} } = options;
     this.#observer = observer;
     const onInternalError = (cause: unknown): void => observer.onInternalError?.(cause);
-    const { requestMemoryBytes = defaultRequestMemoryBytes } = options;
-    const connectionLimits = createConnectionLimits(options, requestMemoryBytes);
+    const { timers = new CoarseTimers(), clock = systemClock, admission } = options;
+    this.#admission = admission instanceof Admission ? admission : new Admission(admission, timers, clock);
+    this.#admission.join(this);
+    this.#authenticator = options.authenticator;
+    this.sendBudget = this.#admission.responses;
+    const connectionLimits = createConnectionLimits(options, this.#admission.requests.maxBytes);
     this.#grpc = new GrpcService({
       routes: options.routes,
       maxReceiveBytes: limits.maxReceiveBytes,
@@ -138,15 +143,10 @@ export class RpcServer implements AdmittingServer {
       handler: options.fetch,
       limits: fetchLimits,
       onError: onInternalError,
+      onEvicted: (reason, peer) =>
+        observer.onConnectionError?.(new ConnectionError(ErrorCode.enhanceYourCalm, reason), peer),
       inFlight: new Set(),
     };
-    const { timers = new CoarseTimers() } = options;
-    const clock = {
-      ...(options.clock ?? systemClock),
-      after: (delayMs: number, callback: () => void) => timers.arm(delayMs, { onTimer: callback }),
-    };
-    this.sendBudget = new ServerSendBudget(clock, options.sendLimits);
-    this.#requests = new RequestBudget(requestMemoryBytes, clock);
     this.#environment = {
       limits: connectionLimits,
       keepalive: limits,
@@ -170,8 +170,6 @@ export class RpcServer implements AdmittingServer {
       ? { ...this.#environment, keepalive: undefined }
       : this.#environment;
     this.#http1 = new Http1Server(this.#fetchService, timers, clock, () => this.#onIdle?.());
-    this.#admission = options.admission;
-    this.#admission?.join(this);
   }
 
   /** Per-method counters, by path. */
@@ -179,9 +177,9 @@ export class RpcServer implements AdmittingServer {
     return this.#grpc.routes;
   }
 
-  /** Bytes held for incomplete or unread requests. */
+  /** Bytes that connections with an identity hold or have reserved, other than responses. */
   get heldRequestBytes(): number {
-    return this.#requests.usedBytes;
+    return this.#admission.requests.usedBytes;
   }
 
   get counters(): TransportCounters {
@@ -221,7 +219,7 @@ export class RpcServer implements AdmittingServer {
           servesFrom,
           sink: this.#createSink(),
           timers,
-          ...(this.#admission && { admission: this.#admission }),
+          admission: this.#admission,
         };
         opened.push(await Listener.open(options));
       }
@@ -266,24 +264,23 @@ export class RpcServer implements AdmittingServer {
 
   // ---- AdmittingServer ----
 
-  get openConnections(): number {
-    let count = this.#connections.size + this.#http1.openConnections;
+  get undecidedConnections(): number {
+    let count = 0;
     for (const { undecided } of this.#listeners) count += undecided.size;
     return count;
   }
 
-  closeOldestNew(minAgeMs: number): boolean {
-    for (const { undecided } of this.#listeners) if (undecided.closeOldest(minAgeMs)) return true;
-    return this.#http1.newConnections.closeOldest(minAgeMs);
+  closeOldestUndecided(minAgeMs: number): boolean {
+    return [...this.#listeners].some(({ undecided }) => undecided.closeOldest(minAgeMs));
   }
 
   closeOldestIdle(minAgeMs: number): boolean {
-    if (this.#http1.idle.closeOldest(minAgeMs)) return true;
+    if (this.#http1.closeOldestIdle(minAgeMs)) return true;
     const { timers } = this.#environment;
     // Search on demand: streams open and close too often to maintain an ordered list of idle connections.
     let oldest: Http2Connection | undefined;
     for (const connection of this.#connections) {
-      if (connection.streams.size > 0) continue;
+      if (connection.streams.size > 0 || connection.account.isAnonymous) continue;
       if (oldest === undefined || connection.input.lastReadMs < oldest.input.lastReadMs) {
         oldest = connection;
       }
@@ -320,8 +317,8 @@ export class RpcServer implements AdmittingServer {
   }
 
   #withBudgets(peer: Peer) {
-    const requests = new RequestAccount(this.#requests, this.#environment.limits.maxBufferedRequestBytes);
-    return { ...peer, sendBudget: this.sendBudget.open(), requests };
+    const account = this.#admission.open(this.#authenticator !== undefined, this.#authenticator);
+    return { ...peer, sendBudget: account.sendBudget, account };
   }
 
   #onHttp2(socket: Socket, peer: Peer, first: Buffer): void {
@@ -345,6 +342,10 @@ export class RpcServer implements AdmittingServer {
         const plan = head.plan as CallPlan | FetchPlan;
         if (plan.kind === "fetch") return new Http2Exchange(connection, id, head, this.#fetchService);
         return this.#grpc.createStream(connection, id, head, plan);
+      },
+      overShareResponse: ({ contentType }) => {
+        const { code, message } = overShareError();
+        return trailersOnly(isGrpc(contentType) ? 200 : 429, "application/grpc", code, message);
       },
       onPeerHeaderTable: (connection: Http2Connection): void => {
         if (connection.peerHeaderTableBytes >= defaultHeaderTableBytes) return;
@@ -374,7 +375,11 @@ function createConnectionLimits(options: RpcServerOptions, requestBytes: number)
   return {
     ...merged,
     // etcd's default is unlimited. etclite caps it because every open stream uses memory.
-    maxConcurrentStreams: Math.min(merged.maxConcurrentStreams, options.limits.maxConcurrentStreams),
+    maxConcurrentStreams: Math.min(
+      merged.maxConcurrentStreams,
+      options.limits.maxConcurrentStreams,
+      Math.floor(requestBytes / budgetBytesPerStream),
+    ),
     streamWindowBytes: Math.min(merged.streamWindowBytes, streamWindowBytesMax(requestBytes)),
   };
 }

@@ -4,7 +4,6 @@ import { create, type DescMethodServerStreaming } from "@bufbuild/protobuf";
 import { Code, ConnectError, cors, createClient, type Transport } from "@connectrpc/connect";
 import { createConnectTransport, createGrpcWebTransport } from "@connectrpc/connect-web";
 import {
-  Auth,
   Cluster,
   KV,
   Maintenance,
@@ -13,7 +12,7 @@ import {
   WatchRequestSchema,
 } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { Health } from "../../gen/grpc/health/v1/health_pb.ts";
-import type { GrpcCall } from "../../transport/grpc.ts";
+import type { GrpcCall, GrpcHandler } from "../../transport/grpc.ts";
 import { abortClosingFetch } from "../testing/abort-closing-fetch.ts";
 import { maxReceiveBytes, startTestApp, type TestApp } from "../testing/test-app.ts";
 
@@ -42,7 +41,7 @@ before(async () => {
         },
       };
       const silent = { kind: "single" as const, onRequest() {} };
-      const changed = new Map([
+      const changed = new Map<string, GrpcHandler>([
         ...routes,
         ["/etcdserverpb.Watch/Watch", counted],
         ["/etcdserverpb.Maintenance/Hash", silent],
@@ -245,23 +244,6 @@ describe("an invalid request", () => {
     }
     const { count } = await createClient(KV, transports["gRPC-web"]!()).range({ key: bytes("!") });
     assert.equal(count, 0n);
-  });
-
-  it("is not parsed before authentication if it is large JSON", async () => {
-    const secured = await startTestApp();
-    try {
-      const auth = createClient(Auth, createConnectTransport({ baseUrl: secured.url }));
-      await auth.userAdd({ name: "root", options: { noPassword: true } });
-      await auth.userGrantRole({ user: "root", role: "root" });
-      await auth.authEnable({});
-      const malformed = `{${" ".repeat(20_000)}?`;
-      assert.match(await errorOf(await post("json", malformed, {}, secured.url)), /user name is empty/);
-      const forged = { token: "x" };
-      assert.match(await errorOf(await post("json", malformed, forged, secured.url)), /^401 unauthenticated/);
-      await assert.rejects(auth.authenticate({ name: "n".repeat(20_000) }), /authentication failed/);
-    } finally {
-      await secured.stop();
-    }
   });
 });
 

@@ -8,7 +8,7 @@
 import type { TableMethod } from "../../codec/message-table.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Steps } from "../../lib/steps.ts";
-import type { GrpcCall, GrpcRoutes, Peer } from "../../transport/grpc.ts";
+import type { GrpcRoutes, Peer } from "../../transport/grpc.ts";
 import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
 import { CompleteResponse, type HttpRequest, type HttpResponse } from "../../transport/http.ts";
@@ -16,7 +16,7 @@ import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/loca
 import { parseCommon } from "../json/parse-common.ts";
 import { jsonBytesMax, parseDocument } from "../json/parse-message.ts";
 import { messageJson, singleStepBytesMax, writeMessage } from "../json/write-message.ts";
-import { readBody } from "../request-body.ts";
+import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
 import { bufferingHeader, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
@@ -28,14 +28,10 @@ export interface ConnectOptions {
   readonly records?: CallRecords | undefined;
   /** Maximum size of a request message, as protobuf. */
   readonly maxReceiveBytes: number;
-  /** Rejects with an EtcdError if the method requires credentials and the call has no valid ones. */
-  readonly authenticate?: ((call: GrpcCall) => Promise<void>) | undefined;
 }
 
 /** Response parts are coalesced into HTTP chunks of about this size. */
 const chunkBytes = 64 * 1024;
-/** A larger JSON request is parsed only after its caller has been authenticated. */
-const unauthenticatedJsonBytesMax = 16 * 1024;
 /** The JSON of a larger response message is generated twice, to measure and to send it, rather than held in memory. */
 const heldJsonBytesMax = 1024 * 1024;
 const jsonOptions = { camelCase: true };
@@ -98,8 +94,8 @@ interface Exchange {
  * request, including every invalid one, which `forwardRequests` then reads.
  */
 function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8Array | undefined {
-  const { method, protocol, options } = exchange;
-  if (protocol.isBase64) return undefined;
+  const { call, method, protocol, options } = exchange;
+  if (protocol.isBase64 || needsIdentity(call.peer, body)) return undefined;
   let message = body;
   if (body !== undefined && protocol.trailer !== undefined) {
     const length = body.length - messagePrefixBytes;
@@ -110,7 +106,7 @@ function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8A
     message = isOneMessage ? body.subarray(messagePrefixBytes) : undefined;
   }
   if (message !== undefined && protocol.isJson) {
-    message = message.length > unauthenticatedJsonBytesMax ? undefined : parseCommon(method.input, message);
+    message = parseCommon(method.input, message);
   }
   return message !== undefined && message.length <= options.maxReceiveBytes ? message : undefined;
 }
@@ -119,15 +115,23 @@ function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8A
 async function forwardRequests(exchange: Exchange, request: HttpRequest): Promise<void> {
   const { call, method, protocol, options } = exchange;
   const bytesMax = protocol.isJson ? jsonBytesMax(options.maxReceiveBytes) : options.maxReceiveBytes;
-  const send = async (message: Uint8Array) =>
-    call.send(protocol.isJson ? await toProtobuf(exchange, message) : message);
+  const decode = (message: Uint8Array) => (protocol.isJson ? toProtobuf(exchange, message) : message);
+  let only: Uint8Array | undefined;
   const envelopes = new Deframer();
   const base64 = protocol.isBase64 ? new Base64Decoder() : undefined;
   const chunks: Uint8Array[] = [];
   let bodyBytes = 0;
   const partialBytes = () => bodyBytes + envelopes.heldBytes;
-  for await (const chunk of readBody(request, { peer: call.peer, messageBytesMax: bytesMax, partialBytes })) {
+  for await (const chunk of readBody(request, { call, messageBytesMax: bytesMax, partialBytes })) {
     if (call.isOver) return;
+    if (chunk === undefined) {
+      base64?.end();
+      if (envelopes.heldBytes > 0) throw protocolError("the request body ends inside a message");
+      if (method.kind === "bidi_streaming") return call.halfClose();
+      if (protocol.trailer && chunks.length === 0) throw cardinalityError("none");
+      only = await decode(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks));
+      continue;
+    }
     if (protocol.trailer === undefined) {
       chunks.push(chunk);
       bodyBytes += chunk.length;
@@ -142,15 +146,11 @@ async function forwardRequests(exchange: Exchange, request: HttpRequest): Promis
         bodyBytes += message.length;
         continue;
       }
-      await send(message);
+      await call.send(await decode(message));
       await yieldIfOverBudget();
     }
   }
-  base64?.end();
-  if (envelopes.heldBytes > 0) throw protocolError("the request body ends inside a message");
-  if (method.kind === "bidi_streaming") call.halfClose();
-  else if (protocol.trailer && chunks.length === 0) throw cardinalityError("none");
-  else await send(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks));
+  await call.send(only!);
 }
 
 /** The next complete message, if any. An oversized one is rejected as soon as its prefix has arrived. */
@@ -168,8 +168,7 @@ const protocolError = (problem: string) =>
 const cardinalityError = (count: string) =>
   new EtcdError(GrpcCode.unimplemented, `protocol error: expected one request message, got ${count}`);
 
-async function toProtobuf({ call, method, options }: Exchange, json: Uint8Array): Promise<Uint8Array> {
-  if (json.length > unauthenticatedJsonBytesMax) await options.authenticate?.(call);
+async function toProtobuf({ method, options }: Exchange, json: Uint8Array): Promise<Uint8Array> {
   const message = parseCommon(method.input, json) ?? (await runSteps(parseDocument(method.input, json)));
   if (message.length > options.maxReceiveBytes)
     throw messageTooLarge(message.length, options.maxReceiveBytes);

@@ -81,6 +81,7 @@ function createAssetHandler(
   const compressed = controlUrl === undefined ? stored : withControlUrl(stored, controlUrl);
   const policy = controlUrl ? securityPolicy.replace("connect-src", `$& ${controlUrl}`) : securityPolicy;
   const etag = `"${createHash("sha256").update(compressed).digest("hex").slice(0, 16)}"`;
+  let plain: Buffer<ArrayBuffer> | undefined;
   return (context) => {
     const headers = {
       "Content-Type": type,
@@ -98,6 +99,7 @@ function createAssetHandler(
     if (/\bgzip\b/.test(context.req.header("accept-encoding") ?? "")) {
       return new Response(compressed, { headers: { ...headers, "Content-Encoding": "gzip" } });
     }
-    return new Response(gunzipSync(compressed), { headers });
+    plain ??= gunzipSync(compressed);
+    return new Response(plain, { headers });
   };
 }

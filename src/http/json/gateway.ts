@@ -21,7 +21,7 @@ import {
   PreparedHead,
 } from "../../transport/http.ts";
 import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/local-call.ts";
-import { readBody } from "../request-body.ts";
+import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { bufferingHeader, joinChunks, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
 import { parseCommon } from "./parse-common.ts";
@@ -78,12 +78,14 @@ class Exchange {
   readonly #timeoutMs: number | undefined;
   readonly #isPlain: boolean;
   readonly #peer: Peer;
+  readonly #metadata: Metadata;
 
   /** @throws EtcdError InvalidArgument for a malformed timeout. */
   constructor(request: HttpRequest, peer: Peer, method: TableMethod, options: GatewayOptions) {
     this.#method = method;
     this.#options = options;
     this.#request = request;
+    this.#metadata = metadataOf(request.headers);
     this.#timeoutMs = timeoutOf(request.headers);
     this.#isPlain = request.url.includes("?") && getQueryParam(request.url, "keys") === "utf8";
     // As in etcd, whose gateway is a proxy, a client certificate does not identify a user here. Users must
@@ -100,7 +102,7 @@ class Exchange {
     }
     const { body } = this.#request;
     const json = body.peek();
-    const message = json && this.#parseCommon(json);
+    const message = json && !needsIdentity(this.#peer, json) ? this.#parseCommon(json) : undefined;
     if (message !== undefined) {
       body.cancel();
       return this.#respondTo(message);
@@ -122,11 +124,9 @@ class Exchange {
 
   #open(): LocalCall {
     const { routes, records } = this.#options;
-    const { path } = this.#method;
-    const metadata = metadataOf(this.#request.headers);
     const call = new LocalCall(routes, {
-      path,
-      metadata,
+      path: this.#method.path,
+      metadata: this.#metadata,
       peer: this.#peer,
       timeoutMs: this.#timeoutMs,
       records,
@@ -166,8 +166,10 @@ class Exchange {
   async *#messages(): AsyncGenerator<Uint8Array, void, undefined> {
     const messageBytesMax = jsonBytesMax(this.#options.maxReceiveBytes);
     const splitter = new ValueSplitter(messageBytesMax);
-    const options = { peer: this.#peer, messageBytesMax, partialBytes: () => splitter.partialBytes };
+    const call = { path: this.#method.path, metadata: this.#metadata, peer: this.#peer };
+    const options = { call, messageBytesMax, partialBytes: () => splitter.partialBytes };
     for await (const chunk of readBody(this.#request, options)) {
+      if (chunk === undefined) break;
       for (const value of splitter.pushInSteps(chunk)) {
         if (value === undefined) await yieldIfOverBudget();
         else yield this.#parseCommon(value) ?? this.#parse(value);

@@ -3,8 +3,9 @@
 import { startTestServer } from "../../../test/support/test-server.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { createAuthenticator } from "../../rpc/caller.ts";
 import { HealthStatus } from "../../rpc/health/health-status.ts";
-import { authenticateCall, createRoutes, services } from "../../rpc/services.ts";
+import { createRoutes, services } from "../../rpc/services.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
@@ -45,12 +46,8 @@ export async function startTestApp(
   const { server } = await startTestServer({ clock: systemClock });
   const { wrapRoutes = (routes) => routes } = options;
   const routes = wrapRoutes(createRoutes(server, new HealthStatus()));
-  const fetch = createHttpHandler({
-    ...testHttpOptions(routes),
-    authenticate: (call) => authenticateCall(server, call),
-    ...options,
-  });
-  const http = await TestServer.start({ routes, fetch });
+  const fetch = createHttpHandler({ ...testHttpOptions(routes), ...options });
+  const http = await TestServer.start({ routes, fetch, authenticator: createAuthenticator(server) });
   return {
     url: `http://127.0.0.1:${http.port}`,
     routes,

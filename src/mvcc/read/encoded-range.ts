@@ -127,7 +127,7 @@ function* readRows(
   { from, to }: KeySpan,
   { rowsMax, isGap, limits, meter }: ReadRowsOptions,
 ): Generator<EncodedRows | undefined, number, undefined> {
-  const scan = new MergedScan(view, { from, to }, { expectedRows: rowsMax });
+  const scan = new MergedScan(view, { from, to }, { expectedRows: rowsMax, batchBytes: limits.bytes });
   const cachedMin = Math.min(cachedRowsMin, limits.rows);
   let rows = 0;
   while (!scan.done && rows < rowsMax) {

@@ -26,6 +26,8 @@ export interface MergedScanOptions {
   readonly keysOnly?: boolean;
   /** The number of rows that the caller expects to need, if known. */
   readonly expectedRows?: number;
+  /** The size of the caller's batches. A paused scan holds what it has read, so small batches make it read less ahead. */
+  readonly batchBytes?: number;
 }
 
 export class MergedScan {
@@ -42,6 +44,7 @@ export class MergedScan {
   #rows: Version[] = [];
   #nextRow = 0;
   #readRows: number;
+  readonly #readBytes: number;
   /** The last key examined. */
   #lastKey: BinaryKey | undefined;
   /** The last backend row that the overlay has not changed, and the number of backend rows since. */
@@ -53,6 +56,7 @@ export class MergedScan {
     this.#descending = options.descending ?? false;
     this.#keysOnly = options.keysOnly ?? false;
     this.#readRows = Math.max(1, Math.min(options.expectedRows ?? keysPerStep, keysPerStep));
+    this.#readBytes = Math.min(2 * (options.batchBytes ?? backendReadBytes), backendReadBytes);
     this.#span = span;
     this.#rest = span;
   }
@@ -84,7 +88,7 @@ export class MergedScan {
         const skipped = (this.#keysOnly ? this.#view.keyAt(key) : this.#view.versionAt(key))!;
         into.push(skipped);
         bytes += key.length + skipped.value.length;
-        if (bytes > backendReadBytes) return;
+        if (bytes > this.#readBytes) return;
       } else if (version !== undefined && version.version !== 0) {
         into.push(version);
       }
@@ -169,7 +173,7 @@ export class MergedScan {
     const part = view.backend.scanPart(span, {
       atRevision: view.backendRevision,
       limit: this.#readRows,
-      bytes: backendReadBytes,
+      bytes: this.#readBytes,
       visits: backendVisits,
       descending,
       keysOnly: this.#keysOnly,

@@ -12,6 +12,10 @@ import { Watcher } from "./watcher.ts";
 /** The smallest key. A watch on the empty key uses it instead. */
 const firstKey = "\0";
 
+/** The measured memory of a watcher of the keys from `from` to `to`. */
+export const watcherBytes = (from: ArrayLike<unknown>, to: ArrayLike<unknown> | undefined): number =>
+  1024 + from.length + (to?.length ?? 0);
+
 /** The part of the hub that a stream calls. */
 export interface StreamOwner {
   /** The store's revision. */
@@ -31,6 +35,8 @@ export class WatchStream implements WatcherStream {
   readonly #watchers = new Map<bigint, Watcher>();
   #nextId = 0n;
   #closed = false;
+  /** The approximate memory of the watchers. */
+  heldBytes = 0;
   full = false;
   readonly lagging = new Set<Watcher>();
   notSynced = 0;
@@ -74,6 +80,7 @@ export class WatchStream implements WatcherStream {
     const id = requestedId === 0n ? this.#chooseId() : requestedId;
     const watcher = new Watcher(this, id, span, options);
     this.#watchers.set(id, watcher);
+    this.heldBytes += watcherBytes(watcher.from, watcher.to);
     this.#hub.start(watcher);
     return { id };
   }
@@ -86,6 +93,7 @@ export class WatchStream implements WatcherStream {
     const watcher = this.#watchers.get(id);
     if (watcher === undefined) return false;
     this.#watchers.delete(id);
+    this.heldBytes -= watcherBytes(watcher.from, watcher.to);
     this.#hub.end(watcher);
     return true;
   }
@@ -121,6 +129,7 @@ export class WatchStream implements WatcherStream {
     this.#closed = true;
     for (const watcher of this.#watchers.values()) this.#hub.end(watcher);
     this.#watchers.clear();
+    this.heldBytes = 0;
     this.#hub.removeStream(this);
   }
 

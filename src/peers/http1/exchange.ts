@@ -1,6 +1,7 @@
 /** One request and its response, as seen by a handler. */
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../lib/bytes.ts";
+import { overheadBytes } from "../../transport/admission/account.ts";
 import type { HttpHeaders } from "../../transport/http.ts";
 import { HttpError, type RequestHead } from "../../transport/http1/head.ts";
 
@@ -56,6 +57,8 @@ export function sealChunk(buffer: Buffer, length: number): void {
 
 export class Exchange {
   readonly head: RequestHead;
+  /** The memory of the body that the handler has buffered. It is charged to the connection. */
+  heldBytes = 0;
   readonly #connection: ExchangeConnection;
   #consumer: BodyConsumer | undefined;
   #outcome: { trailers: HttpHeaders } | { error: Error } | undefined;
@@ -111,6 +114,7 @@ export class Exchange {
       this.consume({
         data: (part) => {
           bytes += part.length;
+          this.heldBytes += part.length + overheadBytes.chunk;
           if (bytes > maxBytes) {
             this.#consumer = undefined;
             reject(new BodyTooLargeError("request body too large"));

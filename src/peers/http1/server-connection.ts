@@ -5,9 +5,12 @@
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../lib/clock.ts";
+import { pauseReading } from "../../runtime/direct-socket.ts";
+import { type Account, overheadBytes } from "../../transport/admission/account.ts";
 import type { HttpHeaders } from "../../transport/http.ts";
 import {
   HttpError,
+  headBytesOf,
   parseRequestHead,
   type RequestHead,
   reasonOf,
@@ -22,6 +25,8 @@ import { plain } from "./messages.ts";
 export interface ServerConnectionOptions {
   readonly socket: Socket;
   readonly remoteAddress: string;
+  /** The connection closes it. */
+  readonly account: Account;
   readonly limits: Http1Limits;
   readonly clock: Clock;
   readonly onRequest: (exchange: Exchange) => void;
@@ -30,6 +35,7 @@ export interface ServerConnectionOptions {
 
 export class ServerConnection implements ExchangeConnection {
   readonly remoteAddress: string;
+  readonly account: Account;
   readonly #socket: Socket;
   readonly #options: ServerConnectionOptions;
   readonly #parser: HttpParser<RequestHead>;
@@ -38,6 +44,12 @@ export class ServerConnection implements ExchangeConnection {
   #bodyEnded = false;
   /** Whether reading is paused. */
   #isHeld = false;
+  /** Set while the account has paused the connection. */
+  #isOverRate = false;
+  /** Set while the next request waits for the client to read the previous response. */
+  #awaitsDrain = false;
+  #headBytes = 0;
+  #chargedBytes = 0;
   #stream: StreamResponse | undefined;
   #timer: Timer | undefined;
   /** Idle timeout, active while a body is being read. */
@@ -51,6 +63,7 @@ export class ServerConnection implements ExchangeConnection {
     this.#options = options;
     this.#socket = options.socket;
     this.remoteAddress = options.remoteAddress;
+    this.account = options.account;
     this.#parser = new HttpParser(parseRequestHead, options.limits, {
       onHead: (head) => this.#onHead(head),
       onBody: (bytes) => this.#exchange?.bodyData(bytes),
@@ -61,15 +74,15 @@ export class ServerConnection implements ExchangeConnection {
     socket.on("data", (bytes: Buffer) => this.#onData(plain(bytes)));
     socket.on("end", () => this.#onEnd());
     socket.on("error", () => {});
-    socket.on("drain", () => this.#stream?.drained());
+    socket.on("drain", () => (this.#awaitsDrain ? this.#next() : this.#stream?.drained()));
     socket.on("close", () => this.#onClose());
   }
 
   /** Starts serving. `first` holds the bytes already read from the socket. */
   start(first: Uint8Array): void {
     this.#awaitHead();
-    this.#onData(plain(first));
     this.#socket.resume();
+    this.#onData(plain(first));
   }
 
   /** Whether no request is in progress. */
@@ -94,6 +107,8 @@ export class ServerConnection implements ExchangeConnection {
   }
 
   destroy(): void {
+    this.account.close();
+    this.#parser.discard();
     this.#socket.destroy();
   }
 
@@ -123,8 +138,10 @@ export class ServerConnection implements ExchangeConnection {
     const head = writeHead(`HTTP/1.1 ${status} ${reasonOf(status)}`, all);
     this.#socket.write(body.length === 0 || status === 204 ? head : Buffer.concat([head, body]));
     this.#exchange = undefined;
+    this.account.spend(1, body.length);
     if (reuse) this.#next();
     else this.#linger();
+    this.#charge();
   }
 
   respondWithStream(status: number, headers: Readonly<Record<string, string>>): OutgoingStream {
@@ -142,24 +159,46 @@ export class ServerConnection implements ExchangeConnection {
   #hold(): void {
     this.#isHeld = true;
     this.#parser.stop();
-    this.#socket.pause();
+    pauseReading(this.#socket);
   }
 
   /** Resumes parsing buffered input, then resumes the socket unless parsing paused again. */
   #release(): void {
     this.#isHeld = false;
     this.#guard(() => this.#parser.resume());
-    if (!this.#isHeld && !this.#socket.destroyed) this.#socket.resume();
+    if (!this.#isHeld && !this.#isOverRate && !this.#socket.destroyed) this.#socket.resume();
+    this.#charge();
+  }
+
+  /** Charges what the connection holds to its account. A stream's output has its own limits. */
+  #charge(): void {
+    const socket = this.#socket;
+    let bytes = this.#parser.heldBytes + socket.readableLength;
+    if (this.#stream === undefined) bytes += socket.writableLength;
+    if (this.#exchange !== undefined) bytes += this.#headBytes + this.#exchange.heldBytes;
+    if (bytes !== this.#chargedBytes) this.account.charge(bytes - this.#chargedBytes);
+    this.#chargedBytes = bytes;
+  }
+
+  /** Whether a connection without an identity has to wait for its share of the rate. */
+  #mustSlowDown(): boolean {
+    if (this.#isOverRate || !this.account.mustPause) return this.#isOverRate;
+    this.#isOverRate = this.account.pause(() => {
+      this.#isOverRate = false;
+      if (this.#lingers || !this.#isHeld) this.#socket.resume();
+      else if (this.#exchange === undefined) this.#next();
+    });
+    if (this.#isOverRate) pauseReading(this.#socket);
+    return this.#isOverRate;
   }
 
   #onData(bytes: Uint8Array): void {
     this.#idleTimer.touch();
-    if (this.#lingers) return;
-    if (this.#stream !== undefined) {
-      this.destroy();
-      return;
-    }
-    this.#guard(() => this.#parser.push(bytes));
+    this.account.spend(1 / 4, bytes.length);
+    if (!this.#lingers && this.#stream !== undefined) this.destroy();
+    else if (!this.#lingers) this.#guard(() => this.#parser.push(bytes));
+    this.#mustSlowDown();
+    this.#charge();
   }
 
   #onEnd(): void {
@@ -180,6 +219,7 @@ export class ServerConnection implements ExchangeConnection {
   #onHead(head: RequestHead): void {
     this.#timer?.cancel();
     this.#exchange = new Exchange(head, this);
+    this.#headBytes = headBytesOf(head) + overheadBytes.streamingCall;
     if (head.body === 0) return;
     // The body stays paused until a handler consumes it.
     this.#hold();
@@ -213,9 +253,11 @@ export class ServerConnection implements ExchangeConnection {
   #next(): void {
     this.#bodyEnded = false;
     this.#awaitHead();
+    this.#awaitsDrain = this.#socket.writableNeedDrain;
+    if (this.#awaitsDrain || this.#mustSlowDown()) return;
     // Yield first, so that a client that pipelines many requests cannot monopolize the event loop.
     this.#options.clock.nextTurn(() => {
-      if (!this.#socket.destroyed) this.#release();
+      if (!this.#socket.destroyed && this.#exchange === undefined) this.#release();
     });
   }
 
@@ -240,6 +282,7 @@ export class ServerConnection implements ExchangeConnection {
   }
 
   #onClose(): void {
+    this.account.close();
     this.#timer?.cancel();
     this.#idleTimer.stop();
     this.#exchange?.bodyFailed(new HttpError("the connection was closed"));

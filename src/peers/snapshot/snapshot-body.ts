@@ -79,8 +79,10 @@ export class SnapshotBody {
   }
 
   #onData(bytes: Uint8Array): void {
-    if (this.#message === undefined) this.#decoder.feed(bytes);
-    else {
+    if (this.#message === undefined) {
+      this.#decoder.feed(bytes);
+      this.#exchange.heldBytes += bytes.length;
+    } else {
       this.#keep(bytes);
       this.#onProgress(this.#message);
     }

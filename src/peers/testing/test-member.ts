@@ -12,7 +12,7 @@ import { systemClock } from "../../runtime/system-clock.ts";
 import { HttpClient } from "../http1/client.ts";
 import { defaultHttp1Limits } from "../http1/limits.ts";
 import type { PeerLimits } from "../limits.ts";
-import { PeerServer } from "../peer-server.ts";
+import { PeerServer, type PeerServerOptions } from "../peer-server.ts";
 import { PeerTransport, type PeerTransportOptions } from "../peer-transport.ts";
 import type { RequestOptions } from "../requests/cluster.ts";
 import { createPeerRoutes } from "../routes.ts";
@@ -38,7 +38,7 @@ export interface TestMemberOptions extends Partial<PeerTransportOptions> {
   /** Overrides the default of a port on 127.0.0.1. */
   readonly listenUrl?: string;
   readonly serverTls?: TlsOptions;
-  readonly connectionsMax?: number;
+  readonly admission?: PeerServerOptions["admission"];
   /** Overrides for the default member, which only records what it receives. */
   readonly member?: StubOverrides;
   /** Replaces `disk` for incoming snapshots; `member` must then implement `receiveSnapshot`. */
@@ -107,7 +107,7 @@ export class TestMember {
       clock: systemClock,
       logger,
       limits,
-      connectionsMax: options.connectionsMax,
+      admission: options.admission,
     });
   }
 

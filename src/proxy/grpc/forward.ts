@@ -9,12 +9,6 @@ import type { Field } from "../../transport/hpack/encoder.ts";
 import { joinParts } from "../../transport/local/local-call.ts";
 import { deadlineOf, metadataOf, type Upstream } from "./upstream.ts";
 
-/**
- * Only larger requests count against the connection's request budget. Smaller ones reach the limit on the
- * number of calls before the limit on bytes.
- */
-const retainedBytesMin = 8 * 1024;
-
 /** Transformations applied to forwarded messages. */
 export interface Edits {
   /** Throws an EtcdError to reject the request. */
@@ -78,15 +72,7 @@ class ForwardedCall {
     let request: Uint8Array;
     try {
       request = this.#edits.request?.(message) ?? message;
-      const releaseCall = this.#upstream.admit(request.length);
-      // Counting large requests against the request budget slows their sender down long before `admit`
-      // rejects any.
-      const releaseBytes =
-        request.length > retainedBytesMin ? call.peer.requests?.retain(request.length) : undefined;
-      this.#release = () => {
-        releaseCall();
-        releaseBytes?.();
-      };
+      this.#release = this.#upstream.admit(request.length);
     } catch (error) {
       call.fail(toRequestError(error));
       return;

@@ -8,10 +8,10 @@ import { type Logger, silentLogger } from "../../lib/logger.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { registerTransportMetrics } from "../../rpc/transport-metrics.ts";
 import { openFilesMax } from "../../runtime/process-stats.ts";
+import { Admission, connectionsMaxFor } from "../../transport/admission/admission.ts";
 import type { CallTimes, GrpcLimits } from "../../transport/grpc.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import type { FetchHandler } from "../../transport/http.ts";
-import { Admission, connectionsMaxFor } from "../../transport/listen/admission.ts";
 import { RpcServer, type TransportObserver } from "../../transport/rpc-server.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 import { endpointsFrom, keepInSync } from "./endpoints.ts";
@@ -81,7 +81,7 @@ export async function startProxy(
     const http = { client, self, metrics, logger, serverMetrics: () => anyServerMetrics(channel, dial) };
     const { profiles } = environment;
     const fetch = createProxyHttp(flags.bool("enable-pprof") ? { ...http, profiles } : http);
-    const admission = new Admission(connectionsMaxFor(openFilesMax()));
+    const admission = new Admission({ connectionsMax: connectionsMaxFor(openFilesMax()) });
     const server = new RpcServer({
       admission,
       routes,

@@ -5,7 +5,7 @@ import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { lookupForSocket } from "../../runtime/lookup-host.ts";
 import { openFilesMax } from "../../runtime/process-stats.ts";
-import { connectionsMaxFor } from "../../transport/listen/admission.ts";
+import { connectionsMaxFor } from "../../transport/admission/admission.ts";
 import type { Remote, Remotes } from "./remotes.ts";
 
 export interface TcpProxyOptions {

@@ -74,6 +74,9 @@ function hashOf(server: RpcServer, call: GrpcCall, name: string): string {
 
 function deny(server: RpcServer, call: GrpcCall, name: string, error: EtcdError): never {
   auditDenial(server, call, name, error);
-  server.auth.logger.warn("invalid authentication was requested", { user: name, error: error.message });
+  server.auth.logger.warn("invalid authentication was requested", {
+    user: name.slice(0, 256),
+    error: error.message,
+  });
   throw error;
 }

@@ -1,6 +1,7 @@
 /** The Auth methods that propose the client's request unchanged. */
 import type { DescMessage, MessageInitShape } from "@bufbuild/protobuf";
 import type { MessageTable } from "../../codec/message-table.ts";
+import { errors } from "../../errors/table.ts";
 import {
   AuthDisableResponseSchema,
   AuthEnableResponseSchema,
@@ -30,21 +31,31 @@ import { authUserGrantRole } from "../../requests/auth/user-grant-role.ts";
 import { authUserList } from "../../requests/auth/user-list.ts";
 import { authUserRevokeRole } from "../../requests/auth/user-revoke-role.ts";
 import type { MessageKind } from "../../requests/message-kind.ts";
-import { proposedFor } from "../caller.ts";
-import { responseHeader, unaryList } from "../handler.ts";
+import { asCaller, proposedFor } from "../caller.ts";
+import { linearized, responseHeader, statusOf, unary, unaryList, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
+
+const statusFields = ({ enabled, revision }: { enabled: boolean; revision: number }) => ({
+  enabled,
+  authRevision: BigInt(revision),
+});
+const statusMethod = proposingMethod("AuthStatus", authStatus, AuthStatusResponseSchema, statusFields);
+
+/** etcd proposes this request. While authentication is enabled it is a read here, so that no anonymous caller writes to the log. */
+const statusHandler: RpcMethod["handler"] = (server, dependencies) => {
+  const proposing = statusMethod.handler(server, dependencies);
+  const reading = unaryMessages(authStatus.schema, AuthStatusResponseSchema, async (_, call) => {
+    await asCaller(server, call, () => linearized(server));
+    return { header: responseHeader(server), ...statusFields(server.auth.state) };
+  });
+  return unary((call, message) => (server.auth.enabled ? reading : proposing).onRequest(call, message));
+};
 
 export const proposingMethods: readonly RpcMethod[] = [
   proposingMethod("AuthEnable", authEnable, AuthEnableResponseSchema),
   proposingMethod("AuthDisable", authDisable, AuthDisableResponseSchema),
   // Open to everyone, because a client must be able to find out whether it has to authenticate.
-  {
-    ...proposingMethod("AuthStatus", authStatus, AuthStatusResponseSchema, ({ enabled, revision }) => ({
-      enabled,
-      authRevision: BigInt(revision),
-    })),
-    access: "anyone",
-  },
+  { ...statusMethod, access: "anyone", handler: statusHandler },
   proposingMethod("UserGet", authUserGet, AuthUserGetResponseSchema, (roles) => ({ roles })),
   proposingMethod("UserList", authUserList, AuthUserListResponseSchema, (users) => ({ users })),
   proposingMethod("UserDelete", authUserDelete, AuthUserDeleteResponseSchema),
@@ -72,7 +83,11 @@ function proposingMethod<Input extends DescMessage, Output extends DescMessage, 
     learnerServes: "none",
     handler: (server) =>
       unaryList(server, kind.schema, output, async (request, call, bytes) => {
-        const result = await proposedFor(server, call, { kind, request, bytes });
+        const result = await proposedFor(server, call, { kind, request, bytes }).catch((error: unknown) => {
+          // In etcd, a caller without an identity may look itself up, as the user "".
+          const isOwnName = name === "UserGet" && (request as { name?: string }).name === "";
+          throw isOwnName && statusOf(error).reason === "userEmpty" ? errors.userNotFound() : error;
+        });
         // Every Auth response has the header as field 1, which the types cannot express.
         return { header: responseHeader(server), ...toFields(result) } as unknown as MessageInitShape<Output>;
       }),

@@ -12,6 +12,7 @@ import type { HealthStatus } from "./health-status.ts";
 export const healthCheckMethod: RpcMethod = {
   path: "/grpc.health.v1.Health/Check",
   access: "anyone",
+  isUrgent: true,
   // As in etcd, a learner rejects the call, so that load balancers do not send clients to it.
   learnerServes: "none",
   handler: (_server, { health }) => checkHandler(health),

@@ -2,15 +2,22 @@
 import type { Caller } from "../../auth/caller.ts";
 import { checkRange as checkRangePermission } from "../../auth/permission.ts";
 import { encodeHeader } from "../../codec/header.ts";
-import type { RangeRequest } from "../../codec/kv.ts";
-import { decodeRangeRequest, encodeRangeEnd, encodeRangeResponse } from "../../codec/range.ts";
+import { type KeyValue, type RangeRequest, SortOrder } from "../../codec/kv.ts";
+import {
+  decodeRangeRequest,
+  encodeRangeEnd,
+  encodeRangeResponse,
+  encodeRangeRows,
+} from "../../codec/range.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
+import type { Steps } from "../../lib/steps.ts";
 import { checkRange } from "../../mvcc/check/check-request.ts";
+import { hasRevisionFilters, isKeyOrdered } from "../../mvcc/read/range.ts";
 import type { RangeSize } from "../../server/metrics/read-times.ts";
-import { runUnaryRead } from "../../transport/backpressure.ts";
-import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
-import type { ReadReservation } from "../../transport/send-budget.ts";
+import { runUnaryRead } from "../../transport/admission/backpressure.ts";
+import type { ReadReservation } from "../../transport/admission/send-budget.ts";
+import type { GrpcCall, Reread, SingleRequestHandler } from "../../transport/grpc.ts";
 import { checkNotStale, withCaller } from "../caller.ts";
 import { statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
@@ -21,6 +28,12 @@ const abortedResult = { count: 0, more: false, revision: 0 as Revision };
 /** Rows are read and encoded in batches of about this size. */
 const batchRows = 256;
 const batchBytes = 256 * 1024;
+/** For reads that are likely to be paused, because a paused read holds several batches. */
+const smallBatchBytes = 16 * 1024;
+/** A value of this size takes no more memory than the call that it completes. */
+const alwaysSentBytes = 1024;
+/** A request is kept for `rereadOf` after its memory has been released, so it must be small. */
+const rereadKeyBytesMax = 4096;
 
 export const rangeMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Range",
@@ -96,31 +109,60 @@ class RangeCall {
 
   #readStore(caller: Caller | undefined, failed: (error: EtcdError) => void): void {
     this.#readMs = this.#server.readTimes.now();
-    if (isPlainGet(this.#request)) this.#get();
-    else this.#readRows(caller, failed);
+    if (!isPlainGet(this.#request)) this.#readRows(caller, failed, false);
+    else if (!this.#get()) this.#readRows(caller, failed, true);
   }
 
-  #get(): void {
+  /** Returns false without responding if the value has to wait for the send budget like any other read. */
+  #get(): boolean {
     const kv = this.#server.store.get(this.#request.key);
+    const { sendBudget } = this.#call.peer;
+    if (kv && kv.value.length > alwaysSentBytes && sendBudget?.readMustWait === true) {
+      if (kv.value.length > sendBudget.smallReadBytes || sendBudget.callMustWait) return false;
+    }
+    const { readTimes } = this.#server;
+    if (kv && kv.value.length > batchBytes / 2 && kv.key.length <= rereadKeyBytesMax) {
+      readTimes.get(this.#request, this.#startMs, this.#readMs!, 1, this.#respondLarge(kv));
+      return true;
+    }
     const response = kv ? { kvs: [kv], more: false, count: 1 } : noRows;
     const bytes = encodeRangeResponse(this.#server.header(), response);
-    const { readTimes } = this.#server;
     readTimes.get(this.#request, this.#startMs, this.#readMs!, response.count, bytes.length);
     this.#call.respond(bytes);
+    return true;
   }
 
-  #readRows(caller: Caller | undefined, failed: (error: EtcdError) => void): void {
-    let parts: Uint8Array[];
-    runUnaryRead(this.#server, {
-      call: this.#call,
-      requestBytes: this.#request.key.length + this.#request.rangeEnd.length,
-      steps: (reservation) => {
-        parts = [];
-        return encodeRows(this.#server, this.#request, caller, { parts, reservation });
-      },
-      done: (rows) => {
-        this.#recordRead({ rows, bytes: parts.reduce((sum, part) => sum + part.length, 0) });
-        this.#call.respondParts(parts);
+  /** Sends one pair so that its memory can be taken back. Returns the size of the response in bytes. */
+  #respondLarge(kv: KeyValue): number {
+    const server = this.#server;
+    const [head, tail] = [encodeHeader(server.header()), encodeRangeEnd({ count: 1, more: false })];
+    const rows = encodeRangeRows([kv]);
+    const reread = rereadOf(server, this.#request, { head, tail, revision: server.store.revision });
+    this.#call.respondParts([head, rows, tail], reread);
+    return head.length + rows.length + tail.length;
+  }
+
+  #readRows(caller: Caller | undefined, failed: (error: EtcdError) => void, isLarge: boolean): void {
+    const server = this.#server;
+    const call = this.#call;
+    const request = this.#request;
+    const requestBytes = request.key.length + request.rangeEnd.length;
+    // Other reads hold more than a batch while they are paused.
+    const isInOrder =
+      isKeyOrdered(request) && request.sortOrder !== SortOrder.descend && !hasRevisionFilters(request);
+    const mayReread = isInOrder && requestBytes <= rereadKeyBytesMax && call.respondInBatches !== undefined;
+    const keptBytesMax = (mayReread && call.peer.sendBudget?.keptBytesMax) || Number.POSITIVE_INFINITY;
+    runUnaryRead(server, {
+      call,
+      requestBytes,
+      isLarge,
+      steps: (reservation) => encodeRows(server, request, caller, { keptBytesMax, reservation }),
+      done: (response) => {
+        const { head, batches, tail, rows, bytes } = response;
+        this.#recordRead({ rows, bytes });
+        const reread = mayReread ? rereadOf(server, request, response) : undefined;
+        if (batches === undefined) call.respondInBatches!(bytes, reread!);
+        else call.respondParts([head, ...batches, tail], reread);
       },
       failed,
     });
@@ -147,35 +189,69 @@ function isPlainGet(request: RangeRequest): boolean {
   );
 }
 
-/** Appends the encoded response to `parts` and returns the number of rows. */
+/** An encoded RangeResponse. */
+interface EncodedResponse {
+  readonly head: Uint8Array;
+  /** Undefined if the rows were only measured. */
+  readonly batches: readonly Uint8Array[] | undefined;
+  readonly tail: Uint8Array;
+  readonly rows: number;
+  /** The size of the entire response. */
+  readonly bytes: number;
+  /** The revision in the header. */
+  readonly revision: Revision;
+}
+
+/** Reads and encodes a range. Once the rows exceed `keptBytesMax`, they are only measured. */
 function* encodeRows(
   server: RpcServer,
   request: RangeRequest,
   caller: Caller | undefined,
-  { parts, reservation }: { readonly parts: Uint8Array[]; readonly reservation: ReadReservation },
-): Generator<undefined, number, undefined> {
+  { keptBytesMax, reservation }: { readonly keptBytesMax: number; readonly reservation: ReadReservation },
+): Steps<EncodedResponse> {
   let rows = 0;
-  const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) =>
-    reservation.add(bytes),
+  let bytes = 0;
+  let batches: Uint8Array[] | undefined = [];
+  const bytesPerBatch = reservation.budget?.isServerOverLimit === true ? smallBatchBytes : batchBytes;
+  const read = server.store.encodedRange(request, batchRows, bytesPerBatch, (added) =>
+    reservation.add(added),
   );
   try {
     for (;;) {
-      const batch = batches.next();
+      const batch = read.next();
       if (batch.done) {
         checkNotStale(server, caller);
         // The read may have started later than the call, so the header uses the revision that was read.
-        parts.unshift(encodeHeader(server.headerAt(batch.value.revision)));
-        parts.push(encodeRangeEnd(batch.value));
-        return rows;
+        const { revision } = batch.value;
+        const [head, tail] = [encodeHeader(server.headerAt(revision)), encodeRangeEnd(batch.value)];
+        return { head, batches, tail, rows, bytes: head.length + bytes + tail.length, revision };
       }
       if (batch.value) {
+        const { length } = batch.value.bytes;
         rows += batch.value.rows;
-        reservation.add(batch.value.bytes.length);
-        parts.push(batch.value.bytes);
+        bytes += length;
+        batches?.push(batch.value.bytes);
+        if (batches !== undefined) reservation.add(bytes > keptBytesMax ? length - bytes : length);
+        if (bytes > keptBytesMax) batches = undefined;
       }
       yield undefined;
     }
   } finally {
-    batches.return(abortedResult);
+    read.return(abortedResult);
   }
+}
+
+/** Produces `response` again, in small batches. The result does not keep the response's rows alive. */
+function rereadOf(
+  server: RpcServer,
+  request: RangeRequest,
+  { head, tail, revision }: Pick<EncodedResponse, "head" | "tail" | "revision">,
+): Reread {
+  return function* () {
+    const pinned = request.revision > 0 ? request : { ...request, revision };
+    yield head;
+    for (const batch of server.store.encodedRange(pinned, batchRows, smallBatchBytes, undefined, true))
+      yield batch?.bytes;
+    yield tail;
+  };
 }

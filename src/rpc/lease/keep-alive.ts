@@ -6,7 +6,7 @@ import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
-import { StreamBudget } from "../../transport/backpressure.ts";
+import { StreamBudget } from "../../transport/admission/backpressure.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
 import { pinStreamStart } from "../caller.ts";
 import { statusOf, statusOfStream } from "../handler.ts";
@@ -34,6 +34,7 @@ export const keepAliveMethod: RpcStreamMethod<LeaseSource> = {
   path: "/etcdserverpb.Lease/LeaseKeepAlive",
   access: "in the handler",
   learnerServes: "none",
+  isUrgent: true,
   handler: keepAliveHandler,
 };
 

@@ -4,7 +4,7 @@
  */
 import { methodsOf, type ServiceTable } from "../../codec/message-table.ts";
 import { ServerReflection } from "../../gen/tables/grpc/reflection/v1/reflection.ts";
-import { StreamBudget } from "../../transport/backpressure.ts";
+import { StreamBudget } from "../../transport/admission/backpressure.ts";
 import type { StreamRequestHandler } from "../../transport/grpc.ts";
 import type { RpcStreamMethod } from "../method.ts";
 import { statusOfStream } from "../status-of.ts";

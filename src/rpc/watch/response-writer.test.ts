@@ -8,8 +8,8 @@ import { finish } from "../../lib/steps.ts";
 import type { StoreEvent } from "../../mvcc/types.ts";
 import { EventBatch } from "../../mvcc/watch/event-batch.ts";
 import type { WatcherInfo } from "../../mvcc/watch/types.ts";
+import { ServerSendBudget } from "../../transport/admission/send-budget.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
-import { ServerSendBudget } from "../../transport/send-budget.ts";
 import type { WatchService } from "../rpc-server.ts";
 import { WatchResponseWriter } from "./response-writer.ts";
 

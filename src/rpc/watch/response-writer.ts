@@ -11,7 +11,7 @@ import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { EventBatch } from "../../mvcc/watch/event-batch.ts";
 import { noWatchId, type WatcherInfo, type WatchSink } from "../../mvcc/watch/types.ts";
-import { StreamBudget } from "../../transport/backpressure.ts";
+import { StreamBudget } from "../../transport/admission/backpressure.ts";
 import { type GrpcCall, grpcOverheadBytes } from "../../transport/grpc.ts";
 import type { WatchService } from "../rpc-server.ts";
 
@@ -60,6 +60,11 @@ export class WatchResponseWriter implements WatchSink {
 
   hasCapacity(): boolean {
     return this.#sendBudget.hasCapacity;
+  }
+
+  /** A watcher starts in the past, so the next events may be a large batch from the store. */
+  expectReplay(): void {
+    this.#sendBudget.isReplaying = true;
   }
 
   keeps(batch: EventBatch): boolean {
@@ -119,6 +124,7 @@ export class WatchResponseWriter implements WatchSink {
     const responses = batch.encoded(prevKv)!.split({ fromRevision: 0, replayUpTo, fragmentBytes });
     // As in etcd, the header of a new event has that event's revision, and the header of replayed events may have a later one.
     const last = responses.at(-1)!.revision;
+    this.#sendBudget.isReplaying = last <= replayUpTo;
     this.#send({
       watchId,
       responses,

@@ -10,7 +10,7 @@ import { WatchRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
-import type { WatchStream } from "../../mvcc/watch/watch-stream.ts";
+import { type WatchStream, watcherBytes } from "../../mvcc/watch/watch-stream.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
 import { auditDenial, callerOf, pinStreamStart } from "../caller.ts";
 import { statusOfStream } from "../handler.ts";
@@ -40,6 +40,8 @@ const smallestKey = Uint8Array.of(0);
 /** Errors that etcd passes on as the cancel reason. It reports all others as permission denied. */
 const reportedErrors = ["invalidAuthToken", "authOldRevision", "userEmpty"] as const;
 
+const tooManyWatchers = "etclite: too many watchers on this connection; cancel some or raise --memory-limit";
+
 class WatchHandler {
   readonly #server: WatchService;
   readonly #call: GrpcCall;
@@ -51,6 +53,8 @@ class WatchHandler {
   /** Whether the stream is registered for permission changes. */
   #isRegistered = false;
   #progressTimer: Timer | undefined;
+  /** The memory of the watchers that is charged to the connection. */
+  #chargedBytes = 0;
   /** Requests received while an earlier request waits for its token to be verified. */
   #waiting: Uint8Array[] | undefined;
 
@@ -95,6 +99,7 @@ class WatchHandler {
         break;
       case "cancel":
         if (this.#stream.cancel(request.watchId)) this.#responses.canceled(request.watchId);
+        this.#charge();
         break;
       case "progress":
         this.#stream.requestProgress();
@@ -182,7 +187,14 @@ class WatchHandler {
   }
 
   #create(create: WatchCreateRequest, caller: Caller | undefined): void {
-    const { filters } = create;
+    const { filters, key, rangeEnd, startRevision } = create;
+    const { account } = this.#call.peer;
+    // The margin leaves a connection with many watchers some of its share for requests.
+    if (account?.mayHold(watcherBytes(key, rangeEnd) + account.heldBytes / 4) === false) {
+      this.#responses.rejected(tooManyWatchers);
+      return;
+    }
+    if (startRevision > 0 && startRevision <= this.#server.store.revision) this.#responses.expectReplay();
     const created = this.#stream.create({
       ...create,
       noPut: filters.includes(WatchFilter.noPut),
@@ -192,6 +204,7 @@ class WatchHandler {
       this.#responses.rejected(created.cancelReason);
       return;
     }
+    this.#charge();
     this.#responses.created(created.id);
     if (!this.#isRegistered) {
       this.#isRegistered = true;
@@ -218,6 +231,13 @@ class WatchHandler {
     this.#progressTimer?.cancel();
     this.#stream.close();
     this.#responses.close();
+    this.#charge();
+  }
+
+  #charge(): void {
+    const { heldBytes } = this.#stream;
+    this.#call.peer.account?.charge(heldBytes - this.#chargedBytes);
+    this.#chargedBytes = heldBytes;
   }
 }
 

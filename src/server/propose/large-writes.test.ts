@@ -24,14 +24,8 @@ async function start() {
   const test = await startTestServer({ openWal: newWal(wal), settings });
   await test.pass(200);
   unsynced = [];
-  const state = { results: [] as string[], retainedBytes: 0, cancels: [] as (() => void)[] };
-  const retain = (bytes: number) => {
-    state.retainedBytes += bytes;
-    return () => {
-      state.retainedBytes -= bytes;
-    };
-  };
-  const sender = { peer: { requests: { retain } }, onCancel: (run: () => void) => state.cancels.push(run) };
+  const state = { results: [] as string[], waitingRequests: 0, cancels: [] as (() => void)[] };
+  const sender = { peer: { account: state }, onCancel: (run: () => void) => state.cancels.push(run) };
   const put = (count: number, bytes: Uint8Array, name = "large") => {
     const request = { kind: requestKinds.put, request: putRequest("a", ""), bytes };
     for (let i = 0; i < count; i++)
@@ -57,14 +51,14 @@ describe("Large writes", () => {
     assert.equal(state.results.filter((result) => result === "large").length, 80);
   });
 
-  it("block their sender beyond 256 MiB, and expire when the log makes no progress", async () => {
+  it("keep their reservations while they wait, and expire when the log makes no progress", async () => {
     const { test, state, put } = await start();
-    put(16 + 256 + 3, large);
-    assert.equal(state.retainedBytes, 3 * large.length);
+    put(16 + 3, large);
+    assert.equal(state.waitingRequests, 3);
     await test.pass(7500);
-    assert.equal(state.results.length, 275);
+    assert.equal(state.results.length, 19);
     assert.ok(!state.results.includes("large"));
-    assert.equal(state.retainedBytes, 0);
+    assert.equal(state.waitingRequests, 0);
   });
 
   it("are not applied if they were cancelled while waiting", async () => {

@@ -15,16 +15,11 @@ const expiriesPerTick = 500;
 export interface LargeWriteLimits {
   /** The size of the proposal window. Large writes use half of it, which leaves capacity for small ones. Default: 32 MiB. */
   readonly proposalBytesMax?: number | undefined;
-  /**
-   * Beyond this, waiting requests count against the request budget, so flow control blocks their senders.
-   * Default: 256 MiB.
-   */
-  readonly waitingWriteBytesMax?: number | undefined;
 }
 
 /** The call on whose behalf a request is proposed. */
 export interface WriteSender {
-  readonly peer: { readonly requests?: { retain(bytes: number): () => void } | undefined };
+  readonly peer: { readonly account?: { waitingRequests: number } | undefined };
   onCancel(callback: () => void): void;
 }
 
@@ -40,17 +35,14 @@ export interface LargeWrite {
 export class LargeWrites {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #proposedBytesMax: number;
-  readonly #unchargedBytesMax: number;
-  /** In arrival order. */
-  readonly #waiting = new Map<LargeWrite, { readonly sinceMs: number; readonly release?: () => void }>();
-  #waitingBytes = 0;
+  /** In arrival order, with the time of arrival. They keep their reservations, so flow control blocks further senders. */
+  readonly #waiting = new Map<LargeWrite, number>();
   #proposedBytes = 0;
   #lastSuccessMs = Number.NEGATIVE_INFINITY;
   #isAdmitting = false;
 
   constructor(clock: Pick<Clock, "monotonicMs">, limits: LargeWriteLimits = {}) {
     this.#proposedBytesMax = (limits.proposalBytesMax ?? 32 * MiB) / 2;
-    this.#unchargedBytesMax = limits.waitingWriteBytesMax ?? 256 * MiB;
     this.#clock = clock;
   }
 
@@ -64,11 +56,9 @@ export class LargeWrites {
       this.#propose(write);
       return;
     }
-    const { bytes, sender } = write;
-    this.#waitingBytes += bytes;
-    const release =
-      this.#waitingBytes > this.#unchargedBytesMax ? sender.peer.requests?.retain(bytes) : undefined;
-    this.#waiting.set(write, { sinceMs: this.#clock.monotonicMs(), ...(release && { release }) });
+    const { sender } = write;
+    if (sender.peer.account) sender.peer.account.waitingRequests++;
+    this.#waiting.set(write, this.#clock.monotonicMs());
     // The client may retry, so a cancelled write must not be proposed later.
     sender.onCancel(() => {
       if (this.#remove(write)) write.fail(errors.contextCanceled());
@@ -80,7 +70,7 @@ export class LargeWrites {
     const beforeMs = this.#clock.monotonicMs() - timeoutMs;
     if (this.#lastSuccessMs > beforeMs) return;
     let count = 0;
-    for (const [write, { sinceMs }] of this.#waiting) {
+    for (const [write, sinceMs] of this.#waiting) {
       if (sinceMs > beforeMs || count++ === expiriesPerTick) return;
       this.#remove(write);
       write.fail(errors.contextDeadlineExceeded());
@@ -88,9 +78,9 @@ export class LargeWrites {
   }
 
   #remove(write: LargeWrite): boolean {
-    this.#waiting.get(write)?.release?.();
     if (!this.#waiting.delete(write)) return false;
-    this.#waitingBytes -= write.bytes;
+    const { account } = write.sender.peer;
+    if (account) account.waitingRequests--;
     return true;
   }
 

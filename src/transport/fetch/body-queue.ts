@@ -36,6 +36,11 @@ export class BodyQueue implements RequestBody {
     return !this.#isClosed;
   }
 
+  /** The memory of the unread bytes. */
+  get heldBytes(): number {
+    return this.#length;
+  }
+
   // ---- the reader's side ----
 
   peek(): Uint8Array | undefined {

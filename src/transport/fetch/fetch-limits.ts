@@ -9,22 +9,10 @@ export interface FetchLimits {
   readonly bodyHighWaterBytes: number;
   /** HTTP/1.1: a larger request head is rejected with 431. */
   readonly maxHeadBytes: number;
-  /**
-   * HTTP/1.1: maximum number of connections that have not yet sent a request head. At the limit, the oldest
-   * is closed.
-   */
-  readonly newConnectionsMax: number;
-  /**
-   * HTTP/1.1: maximum number of connections that are idle between requests. At the limit, the one idle
-   * longest is closed.
-   */
-  readonly idleMax: number;
 }
 
 export const defaultFetchLimits: FetchLimits = {
   maxBodyBytes: 16 * 1024 * 1024,
   bodyHighWaterBytes: 256 * 1024,
   maxHeadBytes: 64 * 1024,
-  newConnectionsMax: 4096,
-  idleMax: 16_384,
 };

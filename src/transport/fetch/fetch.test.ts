@@ -280,7 +280,7 @@ describe("fetch over HTTP/2", () => {
   it("releases an unread request body once the response is sent", async () => {
     const server = await TestServer.start({
       fetch: () => new Response("no, thanks"),
-      connectionLimits: { maxBufferedRequestBytes: 200_000 },
+      admission: { requestBytes: 200_000 },
     });
     const client = await RawClient.open(server.port);
     for (let id = 1; id < 41; id += 2) {
@@ -443,8 +443,8 @@ describe("fetch over HTTP/1.1", () => {
     await server.stop();
   });
 
-  it("closes the oldest connection at the limit, counting new and idle connections separately", async () => {
-    const server = await TestServer.start({ fetchLimits: { newConnectionsMax: 2, idleMax: 2 } });
+  it("closes the connection that has waited longest for a request at the limit", async () => {
+    const server = await TestServer.start({ admission: { connectionsMax: 2 } });
     const closed: string[] = [];
     const open = async (name: string, text: string): Promise<Socket> => {
       const socket = connect(server.port, "127.0.0.1");
@@ -461,8 +461,8 @@ describe("fetch over HTTP/1.1", () => {
     for (const name of ["a", "b", "c"]) sockets.push(await open(name, complete));
     await waitFor("the first to be closed", () => closed.length === 1);
     for (const name of ["d", "e", "f"]) sockets.push(await open(name, partial));
-    await waitFor("another to be closed", () => closed.length === 2);
-    assert.deepEqual(closed, ["a", "d"]);
+    await waitFor("three more to be closed", () => closed.length === 4);
+    assert.deepEqual(closed, ["a", "b", "c", "d"]);
     for (const socket of sockets) socket.destroy();
     await server.stop();
   });

@@ -1,5 +1,8 @@
 import type { Socket } from "node:net";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
+import { pauseReading } from "../../runtime/direct-socket.ts";
+import type { Account } from "../admission/account.ts";
+import { notReadingReason } from "../admission/send-budget.ts";
 import type { Peer } from "../grpc.ts";
 import { CompleteResponse } from "../http.ts";
 import { HttpError, parseRequestHead, type RequestHead, reasonOf, writeHead } from "../http1/head.ts";
@@ -19,8 +22,7 @@ const readAheadBytes = 16 * 1024;
 const lingerMs = 2_000;
 const continueResponse = Buffer.from("HTTP/1.1 100 Continue\r\n\r\n");
 
-/** Only Bun's handle has `pause`; `Socket.resume` undoes it. */
-type BunSocket = Socket & { readonly _handle?: { pause?(): void } };
+export type Http1Peer = Peer & { readonly account: Account };
 
 /** The server that owns a connection. */
 export interface Http1Host {
@@ -54,6 +56,7 @@ interface Exchange {
  */
 export class Http1Connection implements HttpSink<RequestHead>, ResponseConnection, BodySource {
   readonly socket: Socket;
+  readonly account: Account;
   /** Whether a response is in progress. An open WebSocket counts as one. */
   isBusy = false;
   readonly #host: Http1Host;
@@ -67,24 +70,30 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   /** Whether reading waits until the handler requests more of the body. */
   #isBodyHeld = false;
   #isPaused = false;
+  /** Set while the account has paused the connection. */
+  #isOverRate = false;
+  #chargedBytes = 0;
   #isClosing = false;
   #lingerTimer: TimerEntry | undefined = undefined;
 
-  constructor(host: Http1Host, socket: Socket, peer: Peer) {
+  constructor(host: Http1Host, socket: Socket, peer: Http1Peer) {
     this.#host = host;
     this.socket = socket;
     this.#peer = peer;
     const limits = { headBytes: host.service.limits.maxHeadBytes, headers: 2000, chunkLineBytes: 4096 };
     this.#parser = new HttpParser(parseRequestHead, limits, this);
-    const { sendBudget } = peer;
+    this.account = peer.account;
+    const { sendBudget } = this.account;
     this.#unsent = new UnsentBytes(socket, sendBudget);
-    if (sendBudget !== undefined) {
-      // Close the connection when other connections need the memory held by its unread responses.
-      sendBudget.shed = () => {
-        this.#unsent.count();
-        if (sendBudget.pendingBytes > 0) socket.destroy();
-      };
-    }
+    // Close the connection when other connections need the memory held by its unread responses.
+    sendBudget.shed = () => {
+      this.#unsent.count();
+      if (sendBudget.pendingBytes > 0) this.account.evict(notReadingReason);
+    };
+    this.account.onEvicted = (reason) => {
+      host.service.onEvicted(reason, peer);
+      this.destroy();
+    };
   }
 
   /** Starts serving. `first` holds the bytes already read from the socket. */
@@ -107,15 +116,30 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   }
 
   destroy(): void {
+    this.account.close();
+    this.#parser.discard();
     this.socket.destroy();
   }
 
   // ---- input ----
 
   #onData(bytes: Buffer): void {
+    this.account.spend(1 / 4, bytes.length);
     if (this.#webSocket !== undefined) this.#webSocket.onData(bytes);
     else if (this.#isClosing) this.#host.onDiscarded(bytes.length);
     else this.#advance(bytes);
+    if (this.#mustSlowDown()) this.#updateReading();
+  }
+
+  /** Whether a connection without an identity has to wait for its share of the rate. */
+  #mustSlowDown(): boolean {
+    this.#isOverRate ||=
+      this.account.mustPause &&
+      this.account.pause(() => {
+        this.#isOverRate = false;
+        this.#advance();
+      });
+    return this.#isOverRate;
   }
 
   onHead(head: RequestHead): void {
@@ -132,6 +156,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
       isStarted: false,
       isRead: false,
     };
+    this.account.spend(1, 0);
     this.isBusy = true;
     this.#host.onBusy(this);
   }
@@ -160,7 +185,8 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   }
 
   onBodyRemoved(): void {
-    if (this.#exchange?.body.isOpen === false) this.onBodyStarved();
+    if (this.#exchange?.body.isOpen === false) this.#isBodyHeld = false;
+    if (!this.#isAdvancing) this.#updateReading();
   }
 
   onBodyStarved(): void {
@@ -171,16 +197,21 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
 
   /** The socket stays readable while a response is pending, because that is how a disconnect is detected. */
   #updateReading(): void {
-    const mustPause = !this.#isClosing && (this.#isBodyHeld || this.#parser.holdsMoreThan(readAheadBytes));
-    if (mustPause === this.#isPaused) return;
-    this.#isPaused = mustPause;
-    if (!mustPause) {
-      this.socket.resume();
-      return;
+    const exchange = this.#exchange;
+    const parser = this.#parser;
+    const isHeld =
+      this.#isBodyHeld || this.#webSocket?.isFull === true || parser.holdsMoreThan(readAheadBytes);
+    const mustPause = this.#isOverRate || (isHeld && !this.#isClosing);
+    if (mustPause !== this.#isPaused) {
+      this.#isPaused = mustPause;
+      if (mustPause) pauseReading(this.socket);
+      else this.socket.resume();
     }
-    this.socket.pause();
-    // Bun keeps reading a paused socket until its buffer is full, so pause its handle too.
-    setImmediate(() => this.#isPaused && (this.socket as BunSocket)._handle?.pause?.());
+    let bytes = parser.heldBytes + (mustPause ? this.socket.readableLength : 0);
+    if (exchange !== undefined)
+      bytes += exchange.plan.heldBytes + (this.#webSocket ?? exchange.body).heldBytes;
+    if (bytes !== this.#chargedBytes) this.account.charge(bytes - this.#chargedBytes);
+    this.#chargedBytes = bytes;
   }
 
   // ---- the sequence of requests ----
@@ -216,7 +247,9 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     if (!exchange.isRead || this.isClosed) return false;
     this.#exchange = undefined;
     const { clock } = this.#host;
-    if (!this.#parser.holdsMoreThan(0) || !clock.turnBudget.isOver()) return true;
+    if (!this.#parser.holdsMoreThan(0)) return true;
+    if (this.#mustSlowDown()) return false;
+    if (!clock.turnBudget.isOver()) return true;
     clock.nextTurn(() => this.#advance());
     return false;
   }
@@ -259,6 +292,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
       peer,
       timers,
       unsent,
+      onBuffered: () => this.#updateReading(),
     });
   }
 
@@ -287,6 +321,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   }
 
   send(bytes: Uint8Array): void {
+    this.account.spend(0, bytes.length);
     this.socket.write(bytes);
     this.#unsent.count();
   }
@@ -356,9 +391,9 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     this.#isClosing = true;
     this.#lingerTimer?.cancel();
     this.#unsent.count();
-    this.#peer.requests?.close();
     this.#abortExchange();
     this.#webSocket?.onSocketClosed();
+    this.account.close();
     this.#host.onClosed(this);
   }
 }

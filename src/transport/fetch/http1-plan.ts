@@ -1,6 +1,7 @@
 /** Decides how to serve an HTTP/1.1 request, from its head alone. */
+import { overheadBytes } from "../admission/account.ts";
 import { type CompleteResponse, HeaderMap, type HttpHeaders, type HttpRequestHead } from "../http.ts";
-import type { RequestHead } from "../http1/head.ts";
+import { headBytesOf, type RequestHead } from "../http1/head.ts";
 import type { ResponseFraming } from "./http1-response.ts";
 import { parseTarget } from "./request-target.ts";
 import { badRequest, bodyTooLarge, type FetchService, plainResponse } from "./respond.ts";
@@ -12,6 +13,8 @@ export interface Http1Plan extends ResponseFraming {
   readonly request: HttpRequestHead | CompleteResponse;
   readonly expectsContinue: boolean;
   readonly isWebSocket: boolean;
+  /** The memory of the request, without its body. */
+  readonly heldBytes: number;
 }
 
 /** The characters that Go's server accepts in a Host header (those of RFC 3986, 3.2.2, in any position). */
@@ -32,7 +35,17 @@ export function planHttp1(head: RequestHead, isSecure: boolean, service: FetchSe
     service.handler.webSockets?.hasPath(head.target.replace(/[?#].*/, "")) === true;
   const wantsKeepAlive = isHttp10 ? hasToken(headers, "connection", "keep-alive") : head.keepAlive;
   const keepAlive = wantsKeepAlive && "url" in request && !isWebSocket;
-  return { head, request, expectsContinue, isWebSocket, isHead: head.method === "HEAD", isHttp10, keepAlive };
+  const heldBytes = headBytesOf(head) + overheadBytes.exchange;
+  return {
+    head,
+    request,
+    heldBytes,
+    expectsContinue,
+    isWebSocket,
+    isHead: head.method === "HEAD",
+    isHttp10,
+    keepAlive,
+  };
 }
 
 /** Returns a 400 response with Go's message if Go's server would reject the head. */

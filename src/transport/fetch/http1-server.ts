@@ -1,28 +1,24 @@
 import type { Socket } from "node:net";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import { collectSoon } from "../../runtime/release-memory.ts";
-import type { Peer } from "../grpc.ts";
-import { IdleSockets } from "../listen/idle-sockets.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
-import { Http1Connection, type Http1Host } from "./http1-connection.ts";
+import { Http1Connection, type Http1Host, type Http1Peer } from "./http1-connection.ts";
 import type { FetchService } from "./respond.ts";
 
 const collectAfterBytes = 32 * 1024 * 1024;
 
 /**
  * Serves the sockets that the listener has identified as HTTP/1.1. No timeouts apply: clients keep idle
- * connections for later use, and a head that arrives byte by byte costs no more than an idle connection.
+ * connections for later use, and a head that arrives byte by byte is charged to its connection.
  */
 export class Http1Server implements Http1Host {
   readonly service: FetchService;
   readonly timers: CoarseTimers;
   readonly clock: YieldClock;
-  /** Connections that have not yet sent a request head. */
-  readonly newConnections: IdleSockets;
-  /** Connections that are idle between requests. */
-  readonly idle: IdleSockets;
   isStopping = false;
   readonly #connections = new Set<Http1Connection>();
+  /** Connections with an identity that wait for a request, with the time since when, oldest first. */
+  readonly #idle = new Map<Http1Connection, number>();
   readonly #onEmpty: () => void;
   #discardedBytes = 0;
   /** Set by `closeIdle`: connections are closed as soon as they become idle. */
@@ -34,20 +30,27 @@ export class Http1Server implements Http1Host {
     this.timers = timers;
     this.clock = clock;
     this.#onEmpty = onEmpty;
-    this.newConnections = new IdleSockets(service.limits.newConnectionsMax, timers);
-    this.idle = new IdleSockets(service.limits.idleMax, timers);
   }
 
   /** Takes ownership of a socket. `first` holds the bytes already read from it. */
-  accept(socket: Socket, peer: Peer, first: Buffer): void {
+  accept(socket: Socket, peer: Http1Peer, first: Buffer): void {
     const connection = new Http1Connection(this, socket, peer);
     this.#connections.add(connection);
-    this.newConnections.add(socket);
+    if (!peer.account.isAnonymous) this.#idle.set(connection, this.timers.now());
     connection.start(first);
   }
 
   get openConnections(): number {
     return this.#connections.size;
+  }
+
+  /** Closes the connection that has been idle longest. Returns false if none has been idle for `minAgeMs`. */
+  closeOldestIdle(minAgeMs: number): boolean {
+    const [connection, sinceMs] = this.#idle.entries().next().value ?? [];
+    if (connection === undefined || this.timers.now() - sinceMs! < minAgeMs) return false;
+    this.#idle.delete(connection);
+    connection.destroy();
+    return true;
   }
 
   /** Adds `Connection: close` to all further responses. */
@@ -67,14 +70,13 @@ export class Http1Server implements Http1Host {
 
   // ---- Http1Host ----
 
-  onBusy({ socket }: Http1Connection): void {
-    this.newConnections.delete(socket);
-    this.idle.delete(socket);
+  onBusy(connection: Http1Connection): void {
+    this.#idle.delete(connection);
   }
 
   onIdle(connection: Http1Connection): void {
     if (this.#closesWhenIdle) connection.closeIdle();
-    else this.idle.add(connection.socket);
+    else if (!connection.account.isAnonymous) this.#idle.set(connection, this.timers.now());
   }
 
   /**
@@ -89,8 +91,7 @@ export class Http1Server implements Http1Host {
   }
 
   onClosed(connection: Http1Connection): void {
-    this.newConnections.delete(connection.socket);
-    this.idle.delete(connection.socket);
+    this.#idle.delete(connection);
     this.#connections.delete(connection);
     if (this.#connections.size === 0) this.#onEmpty();
   }

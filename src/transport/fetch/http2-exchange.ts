@@ -1,3 +1,5 @@
+import { overheadBytes } from "../admission/account.ts";
+import { MessageCharge, throttledBytesMax, unreservedBytesMax } from "../admission/request-budget.ts";
 import type { Peer } from "../grpc.ts";
 import { encodeFields, type Field } from "../hpack/encoder.ts";
 import { CompleteResponse, HeaderMap, type HttpRequestHead } from "../http.ts";
@@ -41,12 +43,21 @@ const hopFields: ReadonlySet<string> = new Set([
 /** HPACK's literal field without indexing whose name is entry 28 of the static table, content-length. */
 const contentLengthName = Uint8Array.of(0x0f, 28 - 0x0f);
 
+/**
+ * A request for a page, such as /metrics, counts as a response of this size while its handler runs. That limits how many run at
+ * once on a connection.
+ */
+const pageBytes = 256 * 1024;
+
 /** One non-gRPC request over HTTP/2. Converts frames to an `HttpRequest`, and the response back to frames. */
 export class Http2Exchange extends Http2Stream<Http2Connection> implements ResponseSink, BodySource {
   readonly #service: FetchService;
   #request: IncomingRequest | undefined = undefined;
   /** Body bytes that the handler has not read. */
   #bufferedBytes = 0;
+  readonly #charge = new MessageCharge(this.connection.account);
+  #isStarved = false;
+  #pageBytes = 0;
   #isStarted = false;
   #isHeadSent = false;
   #writable: (() => void) | undefined = undefined;
@@ -59,6 +70,10 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
 
   get isClosed(): boolean {
     return this.localClosed;
+  }
+
+  override get overheadBytes(): number {
+    return overheadBytes.exchange;
   }
 
   onOpen(): void {
@@ -79,21 +94,37 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
     if (this.#isStarted || request === undefined || this.localClosed) return;
     this.#isStarted = true;
     const { handler, onError } = this.#service;
-    const run = () => void runHandler(handler, request, this.connection.peer as Peer, this, onError);
-    if (!this.connection.isOverloaded) run();
-    else request.onAbort(this.connection.sendBudget.waitFor("call", run));
+    const { sendBudget, peer } = this.connection;
+    const run = () => {
+      if (request.method !== "POST") this.#reservePage(pageBytes);
+      void runHandler(handler, request, peer as Peer, this, onError);
+    };
+    if (sendBudget.callMustWait) request.onAbort(sendBudget.waitFor("call", run));
+    else run();
+  }
+
+  #reservePage(bytes: number): void {
+    if (bytes !== this.#pageBytes) this.connection.sendBudget.changeReserved(bytes - this.#pageBytes);
+    this.#pageBytes = bytes;
   }
 
   onData(bytes: Buffer, start: number, end: number): void {
     const body = this.#request?.body;
     if (!body?.isOpen) return;
-    if (!this.#isHeadSent && this.receivedBytes > this.#service.limits.maxBodyBytes) {
-      this.reset(ErrorCode.enhanceYourCalm);
-      this.onAborted();
-      return;
-    }
     this.#changeBuffered(end - start);
     body.push(bytes.subarray(start, end));
+    this.#isStarved = false;
+    const isTooLarge = !this.#isHeadSent && this.receivedBytes > this.#service.limits.maxBodyBytes;
+    // The handler's reservation covers only the bytes that it has read, so a full window is always tolerated.
+    if (isTooLarge || (this.receiveWindow < 0 && this.#charge.exceedsShare)) {
+      this.reset(ErrorCode.enhanceYourCalm);
+      this.onAborted();
+    }
+  }
+
+  onBodyStarved(): void {
+    this.#isStarved = true;
+    this.refillWindow();
   }
 
   onBodyRemoved(bytes: number): void {
@@ -103,11 +134,13 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
 
   #changeBuffered(bytes: number): void {
     this.#bufferedBytes += bytes;
-    this.connection.requests.changeBuffered(bytes);
+    this.#charge.set(this.#bufferedBytes);
   }
 
   protected override wantedWindow(baseBytes: number): number {
-    return baseBytes - this.#bufferedBytes;
+    // A handler that keeps reading on a throttled connection has a reservation.
+    const isReserved = this.#isStarved && this.receivedBytes > throttledBytesMax;
+    return Math.max(baseBytes, isReserved ? unreservedBytesMax : 0) - this.#bufferedBytes;
   }
 
   onRequestEnd(): void {
@@ -124,6 +157,7 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
   /** Releases any unread part of the request body. */
   #release(reason: string): void {
     if (this.#request === undefined) return;
+    this.#reservePage(0);
     this.#service.inFlight.delete(this.#request);
     this.#request.body.fail(reason);
   }
@@ -132,6 +166,7 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
 
   sendComplete({ head, parts, bodyBytes }: CompleteResponse): void {
     this.#isHeadSent = true;
+    this.#reservePage(0);
     head.http2 ??= Buffer.concat([
       encodeFields([[":status", String(head.status)], ...head.fields]),
       contentLengthName,
@@ -151,6 +186,7 @@ export class Http2Exchange extends Http2Stream<Http2Connection> implements Respo
 
   writeHead(status: number, headers: Headers, hasBody: boolean): void {
     this.#isHeadSent = true;
+    this.#reservePage(0);
     const fields: Field[] = [[":status", String(status)]];
     for (const [name, value] of headers) {
       if (!hopFields.has(name)) fields.push([name, value]);

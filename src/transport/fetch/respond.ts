@@ -10,6 +10,8 @@ export interface FetchService {
   readonly handler: FetchHandler;
   readonly limits: FetchLimits;
   readonly onError: (cause: unknown) => void;
+  /** Reports that the admission policy has closed a connection. */
+  readonly onEvicted: (reason: string, peer: Peer) => void;
   /** The requests in progress. */
   readonly inFlight: Set<IncomingRequest>;
 }

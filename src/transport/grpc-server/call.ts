@@ -1,14 +1,14 @@
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import { deferCall } from "../backpressure.ts";
-import type { CallTimes, GrpcCall, Metadata, Peer, SingleRequestHandler } from "../grpc.ts";
+import { type Denial, overheadBytes, overShareError } from "../admission/account.ts";
+import { AdmittedRequest } from "../admission/backpressure.ts";
+import { largeResponseBytes } from "../admission/send-budget.ts";
+import type { CallTimes, GrpcCall, Metadata, Peer, Reread, SingleRequestHandler } from "../grpc.ts";
 import type { Http2Connection } from "../http2/connection.ts";
 import { putUint32 } from "../http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../http2/protocol.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import { Http2Stream } from "../http2/stream.ts";
-import { type ReservationHolder, stalledRequestError } from "../request-budget.ts";
-import { largeResponseBytes } from "../send-budget.ts";
 import type { TimerTarget } from "../timers/coarse-timers.ts";
 import { CallListeners } from "./call-listeners.ts";
 import { messagePrefixBytes } from "./deframer.ts";
@@ -17,12 +17,21 @@ import { MessageBuffer } from "./message-buffer.ts";
 import type { ServedCallPlan } from "./plan.ts";
 import { headersFor, type ResponseBlocks, trailersFor, trailersOnly } from "./response-blocks.ts";
 import { putMessage, putSmallResponse, smallResponseOverhead } from "./small-response.ts";
+import { SpilledResponse } from "./spilled-response.ts";
 import { Deadline } from "./timeout.ts";
 
 /** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
 export const callHighWaterBytes = 256 * 1024;
 /** A streaming call whose producer ignores backpressure is terminated at this many pending bytes. */
 export const callPendingMaxBytes = 128 * 1024 * 1024;
+
+/** A message is copied if it would keep a socket chunk alive that is larger than itself by this factor, plus 4 KiB. */
+const viewFactorMax = 4;
+/**
+ * A response is taken back only if it has this much queued: at first, once it is being read again, and once its client has
+ * stopped reading. The `kept` bytes stay queued, which shows when the client continues.
+ */
+const spillBytes = { first: 128 * 1024, again: 512 * 1024, stalled: 16 * 1024, kept: 4096 };
 
 const noParts: readonly Uint8Array[] = [];
 
@@ -31,7 +40,7 @@ type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 /**
  * One gRPC call: an HTTP/2 stream that extracts request messages from DATA frames and frames the responses.
  */
-export class Call extends Http2Stream<Http2Connection> implements GrpcCall, ReservationHolder, TimerTarget {
+export class Call extends Http2Stream<Http2Connection> implements GrpcCall, TimerTarget {
   readonly #plan: ServedCallPlan;
   #sink: StreamSink | undefined = undefined;
   #buffer: MessageBuffer | undefined = undefined;
@@ -47,6 +56,9 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
   /** Retained for slow-call logging until the call ends. */
   #request: Uint8Array | undefined = undefined;
   #response: Uint8Array | readonly Uint8Array[] | undefined = undefined;
+  #admitted: AdmittedRequest | undefined = undefined;
+  /** Set for a large response that can be read again. */
+  #spill: SpilledResponse | undefined = undefined;
 
   constructor(connection: Http2Connection, id: number, head: RequestHead, plan: ServedCallPlan) {
     super(connection, id, head);
@@ -75,6 +87,17 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     return this.#deadline?.remainingMs ?? (this.#plan.timeoutMs === undefined ? undefined : 0);
   }
 
+  override get overheadBytes(): number {
+    const { handler } = this.#plan.route;
+    return handler.kind === "stream"
+      ? overheadBytes.streamingCall
+      : (handler.heldBytes ?? overheadBytes.stream);
+  }
+
+  override get isUrgent(): boolean {
+    return this.#plan.route.handler.isUrgent === true;
+  }
+
   // ---- request ----
 
   onOpen(): void {
@@ -99,13 +122,33 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
       const length = count - messagePrefixBytes;
       // Fast path: the frame contains exactly one message.
       if (bytes.readUInt32BE(start + 1) === length && length <= this.#plan.service.maxReceiveBytes) {
-        this.#deliver(new Uint8Array(bytes.buffer, bytes.byteOffset + start + messagePrefixBytes, length));
+        const { buffer } = bytes;
+        const view = new Uint8Array(buffer, bytes.byteOffset + start + messagePrefixBytes, length);
+        this.#deliver(buffer.byteLength > viewFactorMax * length + 4096 ? view.slice() : view);
         return;
       }
     }
-    this.#buffer ??= new MessageBuffer(this.connection.requests, this);
-    this.#buffer.append(bytes, start, end);
-    this.#deliverBuffered(this.#buffer);
+    const buffer = this.#openBuffer();
+    buffer.append(bytes, start, end);
+    this.#deliverBuffered(buffer);
+    if (this.#buffer !== buffer) return;
+    if (buffer.needsIdentity && !buffer.isIdentifying) this.#requireIdentity(buffer);
+    // A reservation, if it is granted at once, covers the bytes.
+    this.refillWindow();
+    if (buffer.exceedsShare && !this.isUrgent) this.fail(overShareError());
+  }
+
+  #openBuffer(): MessageBuffer {
+    this.#buffer ??= new MessageBuffer(this.connection.account, () => this.refillWindow());
+    return this.#buffer;
+  }
+
+  #requireIdentity(buffer: MessageBuffer): void {
+    buffer.isIdentifying = true;
+    const proceed = (denial: Denial) => (denial === undefined ? this.refillWindow() : this.fail(denial));
+    const denial = this.connection.account.require(this);
+    if (denial instanceof Promise) void denial.then(proceed);
+    else proceed(denial);
   }
 
   protected override wantedWindow(baseBytes: number): number {
@@ -116,14 +159,6 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     const isEnough =
       this.#sink === undefined && deframer.hasPrefix && deframer.missingBytes <= this.receiveWindow;
     return isEnough ? 0 : wantedBytes;
-  }
-
-  onGranted(): void {
-    this.refillWindow();
-  }
-
-  onEvicted(): void {
-    this.fail(stalledRequestError());
   }
 
   onRequestEnd(): void {
@@ -150,9 +185,14 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
   }
 
   #deliverFlagged(flag: number, message: Uint8Array): void {
+    const { isGzip, service } = this.#plan;
+    const { account } = this.connection;
     try {
-      this.#deliver(gunzipMessage(flag, message, this.#plan.isGzip, this.#plan.service.maxReceiveBytes));
+      const plain = gunzipMessage(flag, message, isGzip, service.maxReceiveBytes);
+      account.spend(0, plain.length);
+      this.#deliver(plain);
     } catch (cause) {
+      account.spend(0, service.maxReceiveBytes);
       this.fail(EtcdError.from(cause));
     }
   }
@@ -167,17 +207,35 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
       } else if (!this.#isDispatched) {
         this.#isDispatched = true;
         this.#request = message;
-        if (this.connection.isOverloaded) this.#dispatchLater(route.handler, message);
-        else route.handler.onRequest(this, message);
+        this.#dispatch(route.handler, message);
       }
     } catch (cause) {
       this.#onHandlerError(cause);
     }
   }
 
+  #dispatch(handler: SingleRequestHandler, message: Uint8Array): void {
+    const { account } = this.connection;
+    if (AdmittedRequest.isTrivial(account, message.length)) {
+      handler.onRequest(this, message);
+      if (!this.isOver) this.#admitted = AdmittedRequest.of(account, message.length, true);
+      return;
+    }
+    const isUrgent = handler.isUrgent === true;
+    this.#admitted = AdmittedRequest.of(account, message.length, isUrgent);
+    if (this.#admitted === undefined) this.fail(overShareError());
+    else if (isUrgent || !account.sendBudget.callMustWait) handler.onRequest(this, message);
+    else this.#dispatchLater(handler, message);
+  }
+
   #dispatchLater(handler: SingleRequestHandler, message: Uint8Array): void {
-    const start = () => handler.onRequest(this, message);
-    deferCall(this, message.length, start, (cause) => this.#onHandlerError(cause));
+    this.#admitted!.defer(this.connection.account, () => {
+      try {
+        handler.onRequest(this, message);
+      } catch (cause) {
+        this.#onHandlerError(cause);
+      }
+    });
   }
 
   /** Handles the client's half-close, after all its messages have been delivered. */
@@ -207,8 +265,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
 
   pause(): void {
     if (this.isOver) return;
-    this.#buffer ??= new MessageBuffer(this.connection.requests, this);
-    this.#buffer.isPaused = true;
+    this.#openBuffer().isPaused = true;
   }
 
   resume(): void {
@@ -223,6 +280,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
   // ---- response ----
 
   respond(message: Uint8Array): void {
+    this.#releaseRequest();
     if (this.isOver) return;
     this.#response = message;
     const { connection } = this;
@@ -257,7 +315,8 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     );
   }
 
-  respondParts(parts: readonly Uint8Array[]): void {
+  respondParts(parts: readonly Uint8Array[], reread?: Reread): void {
+    this.#releaseRequest();
     if (this.isOver) return;
     let length = 0;
     for (const part of parts) length += part.length;
@@ -266,7 +325,46 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     this.#countSent(length);
     this.queueMessage([messagePrefix(length), ...parts], false);
     if (length > largeResponseBytes) this.connection.sendBudget.addLarge(this);
+    if (reread !== undefined && length >= spillBytes.first)
+      this.#spill = this.#spillOf(reread, length, length);
     this.end();
+  }
+
+  respondInBatches(bytes: number, reread: Reread): void {
+    this.#releaseRequest();
+    if (this.isOver) return;
+    this.sendHeaders();
+    this.#countSent(bytes);
+    this.#finishWith(GrpcCode.ok);
+    this.#spill = this.#spillOf(reread, 0, bytes);
+    this.queueMessage([messagePrefix(bytes)], false);
+  }
+
+  override spill(isStalled: boolean): void {
+    const { connection, outgoing, pendingBytes } = this;
+    const spill = this.#spill;
+    if (spill === undefined) return;
+    if (pendingBytes < spillBytes[isStalled ? "stalled" : spill.isReading ? "again" : "first"]) return;
+    const kept = new Uint8Array(Math.min(spillBytes.kept, outgoing!.nextMessageBytes()));
+    outgoing!.take(kept, 0, kept.length);
+    connection.addPending(-kept.length);
+    connection.dropOutput(outgoing!);
+    outgoing!.isFinishing = false;
+    spill.takeBack(pendingBytes - kept.length);
+    this.queueMessage([kept], false);
+  }
+
+  #spillOf(reread: Reread, sentBytes: number, totalBytes: number): SpilledResponse {
+    const { account, encoding, environment } = this.connection;
+    return new SpilledResponse(reread, sentBytes, totalBytes, {
+      account,
+      clock: environment.clock,
+      send: (batch, isLast) => {
+        this.queueMessage([batch], false);
+        if (isLast) this.finish(() => (encoding as ResponseBlocks).trailers());
+      },
+      abort: () => this.reset(ErrorCode.enhanceYourCalm),
+    });
   }
 
   sendHeaders(): void {
@@ -345,6 +443,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     this.connection.keepalive.hasSent = true;
     const { pendingBytes } = this;
     if (pendingBytes === 0 && this.outgoing?.isFinishing === false) this.outgoing = undefined;
+    if (pendingBytes === 0) this.#spill?.pull();
     if (this.#listeners?.wantsDrain !== true || pendingBytes >= callHighWaterBytes / 2 || this.isOver) return;
     if (this.isBacklogged) return;
     this.#listeners.wantsDrain = false;
@@ -357,6 +456,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
   }
 
   end(): void {
+    this.#releaseRequest();
     if (this.isOver) return;
     this.sendHeaders();
     this.#finishWith(GrpcCode.ok);
@@ -365,6 +465,11 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
   }
 
   fail(error: EtcdError): void {
+    this.#releaseRequest();
+    this.#fail(error);
+  }
+
+  #fail(error: EtcdError): void {
     if (this.isOver) return;
     this.#finishWith(error.code);
     this.connection.keepalive.hasSent = true;
@@ -379,6 +484,12 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     this.#cancel();
   }
 
+  /** The handler has finished with the request. */
+  #releaseRequest(): void {
+    this.#admitted?.release();
+    this.#admitted = undefined;
+  }
+
   #countSent(messageBytes: number): void {
     this.#plan.route.counters.messagesSent++;
     this.#plan.service.counters.sentBytes += messageBytes;
@@ -390,6 +501,8 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     this.#plan.route.counters.handled[code]!++;
     const { times } = this.#plan.service;
     if (times !== undefined) this.#recordLatency(times);
+    this.#request = undefined;
+    this.#response = undefined;
     if (this.#deadline !== undefined) {
       this.#deadline.cancel();
       this.#deadline = undefined;
@@ -406,8 +519,6 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     const { path, peer } = this;
     const request = this.#request;
     const sent = this.#response;
-    this.#request = undefined;
-    this.#response = undefined;
     if (request === undefined || tookMs <= times.slowMs) return;
     const response = sent instanceof Uint8Array ? [sent] : (sent ?? []);
     times.onSlow({ path, peer, tookMs, request, response });
@@ -417,6 +528,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
 
   onCancel(callback: () => void): void {
     if (this.cancelled) {
+      this.#releaseRequest();
       callback();
       return;
     }
@@ -426,6 +538,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
 
   /** The client reset the stream or disconnected. */
   onAborted(): void {
+    this.#spill?.stop();
     if (!this.isOver) this.#finishWith(GrpcCode.canceled);
     this.#cancel();
   }
@@ -438,7 +551,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
       this.#finishWith(GrpcCode.deadlineExceeded);
       this.reset(ErrorCode.cancel);
     } else {
-      this.fail(errors.contextDeadlineExceeded());
+      this.#fail(errors.contextDeadlineExceeded());
     }
     this.#cancel();
   }
@@ -448,6 +561,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Rese
     this.cancelled = true;
     const listeners = this.#listeners;
     this.#listeners = undefined;
+    this.#admitted?.onCancelled((listeners?.onCancel.length ?? 0) > 0, this.head.sizeBytes);
     listeners?.cancelled(this.#plan.service.onError);
   }
 }

@@ -94,6 +94,11 @@ export class Deframer {
     return message;
   }
 
+  /** Frees the capacity that was allocated in advance. */
+  trim(): void {
+    this.#moveTo(this.heldBytes);
+  }
+
   /** Discards all buffered bytes. */
   drop(): void {
     this.#bytes = empty;

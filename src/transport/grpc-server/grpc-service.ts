@@ -50,8 +50,10 @@ export class GrpcService implements ServiceContext {
   }
 
   createStream(connection: Http2Connection, id: number, head: RequestHead, plan: CallPlan): Http2Stream {
-    if (plan.kind === "call") return new Call(connection, id, head, plan);
-    return new RejectedCall(connection, id, head, plan);
+    if (plan.kind !== "call") return new RejectedCall(connection, id, head, plan);
+    const call = new Call(connection, id, head, plan);
+    void connection.account.identify(call);
+    return call;
   }
 }
 

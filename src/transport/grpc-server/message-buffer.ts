@@ -1,10 +1,9 @@
-import {
-  type RequestAccount,
-  type Reservation,
-  type ReservationHolder,
-  unreservedBytesMax,
-} from "../request-budget.ts";
+import type { Account } from "../admission/account.ts";
+import { MessageCharge, unreservedBytesMax } from "../admission/request-budget.ts";
 import { Deframer, messagePrefixBytes } from "./deframer.ts";
+
+/** While other messages wait, a reservation is turned into window this much at a time, so that it can still be revoked. */
+const contendedWindowBytes = 256 * 1024;
 
 /**
  * Holds the incomplete or unconsumed request bytes of one call and charges them to the request budget. Few
@@ -13,15 +12,26 @@ import { Deframer, messagePrefixBytes } from "./deframer.ts";
 export class MessageBuffer {
   readonly deframer = new Deframer();
   isPaused = false;
-  readonly #account: RequestAccount;
-  readonly #holder: ReservationHolder;
-  /** Reservation for the first message. */
-  #reservation: Reservation | undefined = undefined;
-  #chargedBytes = 0;
+  /** Set once the caller's identity is being checked. */
+  isIdentifying = false;
+  readonly #account: Account;
+  /** Its reservation is for the first message. */
+  readonly #charge: MessageCharge;
 
-  constructor(account: RequestAccount, holder: ReservationHolder) {
+  /** `onGranted` is called when a reservation that had to wait is granted. */
+  constructor(account: Account, onGranted: () => void) {
     this.#account = account;
-    this.#holder = holder;
+    this.#charge = new MessageCharge(account, () => {
+      if (this.#charge.isGranted) return onGranted();
+      this.deframer.trim();
+      this.#charge.set(this.deframer.allocatedBytes);
+    });
+  }
+
+  /** Whether the first message is too large for a connection without an identity, and this is one. */
+  get needsIdentity(): boolean {
+    const { deframer } = this;
+    return this.#account.isAnonymous && deframer.hasPrefix && deframer.messageLength > unreservedBytesMax;
   }
 
   /**
@@ -30,47 +40,41 @@ export class MessageBuffer {
    */
   wantedWindow(baseBytes: number): number {
     const { deframer } = this;
-    if (this.#reservation === undefined && !this.isPaused && deframer.hasPrefix && !deframer.hasMessage) {
+    const charge = this.#charge;
+    if (charge.reservedBytes === 0 && !this.isPaused && deframer.hasPrefix && !deframer.hasMessage) {
       const bytes = messagePrefixBytes + deframer.messageLength;
-      if (bytes > Math.min(baseBytes, unreservedBytesMax))
-        this.#reservation = this.#account.reserve(bytes, this.#holder);
+      if (bytes > Math.min(baseBytes, unreservedBytesMax) && !this.needsIdentity) charge.reserve(bytes);
     }
-    this.#charge();
-    return baseBytes + this.#reservedBytes - deframer.heldBytes;
+    const windowBytes = baseBytes + this.#grantedBytes - deframer.heldBytes;
+    return this.#account.budget.hasWaiters ? Math.min(windowBytes, contendedWindowBytes) : windowBytes;
   }
 
   append(bytes: Buffer, start: number, end: number): void {
-    this.deframer.append(bytes, start, end, this.#reservedBytes);
-    if (this.#reservation !== undefined) this.#reservation.receivedBytes += end - start;
-    this.#charge();
+    // A contended reservation may be revoked, which would turn a buffer of its full size into garbage.
+    this.deframer.append(bytes, start, end, this.#account.budget.hasWaiters ? 0 : this.#grantedBytes);
+    this.#charge.receivedBytes += end - start;
+    this.#charge.set(this.deframer.allocatedBytes);
+  }
+
+  /** See `MessageCharge.exceedsShare`. */
+  get exceedsShare(): boolean {
+    return this.#charge.exceedsShare;
   }
 
   /** Removes the first message, which must be complete. */
   take(): Uint8Array {
     const message = this.deframer.take();
-    this.#release();
+    this.#charge.release();
+    this.#charge.set(this.deframer.allocatedBytes);
     return message;
   }
 
   drop(): void {
     this.deframer.drop();
-    this.#release();
+    this.#charge.release();
   }
 
-  get #reservedBytes(): number {
-    return this.#reservation?.isGranted === true ? this.#reservation.bytes : 0;
-  }
-
-  #release(): void {
-    if (this.#reservation !== undefined) this.#account.release(this.#reservation);
-    this.#reservation = undefined;
-    this.#charge();
-  }
-
-  #charge(): void {
-    const bytes = Math.max(0, this.deframer.allocatedBytes - this.#reservedBytes);
-    if (bytes === this.#chargedBytes) return;
-    this.#account.changeBuffered(bytes - this.#chargedBytes);
-    this.#chargedBytes = bytes;
+  get #grantedBytes(): number {
+    return this.#charge.isGranted ? this.#charge.reservedBytes : 0;
   }
 }

@@ -18,6 +18,7 @@ export interface HeaderList {
  * Upper bound for integers in a header block. Lengths are bounded by the frames, and indices by the table.
  */
 const maxInteger = 0x0fffffff;
+const noBlock = Buffer.alloc(0);
 
 /**
  * The HPACK (RFC 7541) decoder of one connection. Blocks must be complete. After an HpackError the decoder is
@@ -26,7 +27,7 @@ const maxInteger = 0x0fffffff;
 export class HpackDecoder {
   readonly table: DynamicTable;
   readonly #maxListBytes: number;
-  #block: Buffer = Buffer.alloc(0);
+  #block: Buffer = noBlock;
   #at = 0;
   #end = 0;
 
@@ -67,6 +68,8 @@ export class HpackDecoder {
       if (sizeBytes > this.#maxListBytes) truncated = true;
       else fields.push(name, value);
     }
+    // The block is a view of a socket chunk, which an idle connection must not keep alive.
+    this.#block = noBlock;
     return { fields, sizeBytes, truncated };
   }
 

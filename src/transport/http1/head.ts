@@ -43,6 +43,13 @@ export interface ResponseHead {
   readonly body: BodyKind;
 }
 
+/** The approximate memory of a parsed request head. */
+export function headBytesOf({ target, headers }: RequestHead): number {
+  let bytes = 2 * target.length;
+  for (const [name, value] of headers) bytes += name.length + value.length + 96;
+  return bytes;
+}
+
 /** The body length in bytes (0 for none), `chunked` (-1), or `untilClose` (-2). */
 export type BodyKind = number;
 export const chunked = -1;

@@ -60,6 +60,13 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     return this.#state === "head" && this.#textBytes === 0 && this.#held.length === 0;
   }
 
+  /** The memory of an incomplete head and of unparsed input, each view of which keeps its entire socket chunk alive. */
+  get heldBytes(): number {
+    let bytes = this.#textBytes + this.#text.length * heldInputBytesMin;
+    for (const { buffer } of this.#held) bytes += Math.max(buffer.byteLength, heldInputBytesMin);
+    return bytes;
+  }
+
   /** Whether more than `bytes` of input wait for `resume`. */
   holdsMoreThan(bytes: number): boolean {
     let heldBytes = 0;
@@ -70,6 +77,13 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
   /** Whether the parser will pass this same object to `onHead` if the next head is identical. */
   remembers(head: Head): boolean {
     return this.#last?.head === head;
+  }
+
+  /** Frees all buffered input, because the connection is closing. */
+  discard(): void {
+    this.#text = [];
+    this.#held = [];
+    this.#stopped = true;
   }
 
   /** Buffers all unparsed and new input until `resume`. The caller should also pause the socket. */
@@ -161,6 +175,8 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
       if (to < bytes.length) throw new HttpError("head too large", 431);
       // A peer that sends one byte at a time must not create one array element per byte.
       if (this.#text.length > 64) this.#text = [Buffer.concat(this.#text)];
+      // A view would keep the preceding messages alive.
+      else if (from > 0) this.#text.push(new Uint8Array(this.#text.pop()!));
       return to;
     }
     // This copy does not keep the socket's chunk alive.

@@ -24,7 +24,7 @@ function withStoppedClock(run: (client: RawClient, host: FakeTimerHost) => Promi
     } finally {
       // With an open connection, the shutdown would wait for the stopped clock.
       client.destroy();
-      await waitFor("the connection to close", () => server.openConnections === 0);
+      await waitFor("the connection to close", () => server.counters.openHttp2Connections === 0);
     }
   };
   return withClient({}, test, { timers: new CoarseTimers(host) });

@@ -340,9 +340,10 @@ describe("HTTP/2 connection", () => {
         limits,
         async (client) => {
           client.send(Buffer.concat(new Array(1000).fill(frameBytes(2, 0, 1, Buffer.of(0, 0, 0, 3, 0)))));
-          await assertEnhanceYourCalm(client, "too many frames while the request budget is exhausted");
+          const reason = "the connection holds too much of the server's memory (see --memory-limit)";
+          await assertEnhanceYourCalm(client, reason);
         },
-        { requestMemoryBytes: 1000, limits: { ...testLimits, maxReceiveBytes: 500 } },
+        { admission: { requestBytes: 1000 }, limits: { ...testLimits, maxReceiveBytes: 500 } },
       ),
     );
 

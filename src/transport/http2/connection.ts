@@ -1,8 +1,8 @@
 import type { Socket } from "node:net";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
+import type { Account } from "../admission/account.ts";
+import { type ConnectionSendBudget, notReadingReason } from "../admission/send-budget.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
-import type { RequestAccount } from "../request-budget.ts";
-import type { ConnectionSendBudget } from "../send-budget.ts";
 import { BdpPing } from "./bdp-ping.ts";
 import { BlockCache } from "./block-cache.ts";
 import { Drain } from "./drain.ts";
@@ -52,7 +52,7 @@ export class Http2Connection {
   readonly peer: unknown;
   /** Budget for this connection's unread responses. */
   readonly sendBudget: ConnectionSendBudget;
-  readonly requests: RequestAccount;
+  readonly account: Account;
   readonly receiving: ReceiveWindow;
   readonly output: Output;
   readonly frames: FrameWriter;
@@ -87,17 +87,22 @@ export class Http2Connection {
   constructor(
     environment: Http2Environment<Http2Connection>,
     socket: Socket,
-    peer: { sendBudget: ConnectionSendBudget; requests: RequestAccount },
+    peer: { readonly account: Account },
   ) {
-    const { sendBudget, requests } = peer;
+    const { account } = peer;
+    const { sendBudget } = account;
     this.environment = environment;
     this.limits = environment.limits;
     this.socket = socket;
     this.peer = peer;
     this.sendBudget = sendBudget;
-    this.requests = requests;
+    this.account = account;
     this.receiving = new ReceiveWindow(this);
     sendBudget.shed = () => this.#shed();
+    sendBudget.spill = (isStalled) => {
+      for (const stream of this.streams.values()) stream.spill(isStalled);
+    };
+    account.onEvicted = (reason) => this.#evict(reason);
     const { limits, timers } = environment;
     this.input = new Input(this);
     this.output = new Output({
@@ -198,8 +203,18 @@ export class Http2Connection {
       this.environment.counters.streamsRefused++;
       throw new StreamError(id, ErrorCode.refusedStream, "too many streams");
     }
-    this.environment.counters.streamsOpened++;
-    const stream = this.environment.application.createStream(this, id, head);
+    const { application, counters } = this.environment;
+    const stream = application.createStream(this, id, head);
+    if (this.isClosing) return;
+    const bytes = head.sizeBytes + stream.overheadBytes;
+    this.account.spend(1, head.sizeBytes);
+    if (!this.account.mayHold(bytes) && !stream.isUrgent) {
+      counters.streamsRefused++;
+      this.frames.headers(id, application.overShareResponse(head), true);
+      throw new StreamError(id, ErrorCode.refusedStream, "the connection has used up its share of memory");
+    }
+    counters.streamsOpened++;
+    this.account.charge(bytes);
     this.streams.add(stream);
     stream.remoteClosed = isEnd;
     stream.onOpen();
@@ -244,9 +259,10 @@ export class Http2Connection {
 
   #removeStream(stream: Http2Stream): void {
     if (!this.streams.delete(stream)) return;
+    this.account.charge(-stream.head.sizeBytes - stream.overheadBytes);
     this.#ended.add(stream.id);
     this.#lingering.delete(stream);
-    if (stream.outgoing !== undefined) this.#dropOutput(stream.outgoing);
+    if (stream.outgoing !== undefined) this.dropOutput(stream.outgoing);
     if (this.streams.size === 0) this.#drainState.onIdle();
   }
 
@@ -258,10 +274,12 @@ export class Http2Connection {
   // ---- output ----
 
   addPending(bytes: number): void {
+    this.account.spend(0, bytes);
     this.sendBudget.changePending(bytes);
   }
 
-  #dropOutput(outgoing: SendBuffer): void {
+  /** Discards what a stream has queued. */
+  dropOutput(outgoing: SendBuffer): void {
     this.#setUnread(outgoing, 0);
     const dropped = outgoing.drop();
     if (dropped > 0) this.sendBudget.changePending(-dropped);
@@ -324,11 +342,6 @@ export class Http2Connection {
     if (this.sending.canPump) this.requestFlush();
   }
 
-  /** Whether new requests must wait because too much output is pending. Unread streams and one large response do not count. */
-  get isOverloaded(): boolean {
-    return this.sendBudget.exceeds(this.limits.maxPendingOutputBytes);
-  }
-
   /**
    * Frees memory for other connections by resetting streams with a large unread backlog. If there are none,
    * the unread bytes are in the socket or spread over many streams, and the connection is closed.
@@ -342,8 +355,7 @@ export class Http2Connection {
       this.resetStream(stream, ErrorCode.enhanceYourCalm);
       stream.onAborted(ErrorCode.enhanceYourCalm);
     }
-    if (unread.length === 0)
-      this.abandon("client is not reading responses and the server send budget is exhausted");
+    if (unread.length === 0) this.abandon(notReadingReason);
   }
 
   // ---- shutdown ----
@@ -405,7 +417,7 @@ export class Http2Connection {
     this.input.stop();
     this.#drainState.stop();
     this.#abortStreams();
-    this.requests.close();
+    this.account.close();
     this.socket.destroy();
     this.#unsent.count();
     this.environment.onClosed(this);
@@ -421,8 +433,17 @@ export class Http2Connection {
    * connection.
    */
   closeIdle(): void {
-    this.frames.goaway(this.lastStreamId, ErrorCode.noError, "too many connections");
-    this.flush();
+    this.#closeNow(ErrorCode.noError, "too many connections");
+  }
+
+  #evict(reason: string): void {
+    this.environment.onError(new ConnectionError(ErrorCode.enhanceYourCalm, reason), this);
+    this.#closeNow(ErrorCode.enhanceYourCalm, reason);
+  }
+
+  #closeNow(code: ErrorCode, reason: string): void {
+    if (!this.isClosing) this.frames.goaway(this.lastStreamId, code, reason);
+    this.output.send();
     this.destroy();
   }
 
@@ -432,7 +453,7 @@ export class Http2Connection {
     for (const stream of open) {
       stream.remoteClosed = true;
       stream.localClosed = true;
-      if (stream.outgoing !== undefined) this.#dropOutput(stream.outgoing);
+      if (stream.outgoing !== undefined) this.dropOutput(stream.outgoing);
     }
     // There may be very many streams to notify, so yield to the event loop in between.
     forEachYielding(open, this.environment.clock, (stream) => stream.onAborted(ErrorCode.cancel));

@@ -182,7 +182,7 @@ describe("receiving", () => {
   it(
     "shrinks the stream windows until buffered bytes are read",
     withClient(
-      { maxBufferedRequestBytes: 150_000 },
+      {},
       async (client) => {
         const initialWindows = () =>
           client.frames
@@ -200,10 +200,10 @@ describe("receiving", () => {
         for (const _ of [1, 2]) client.frame(4, 1, 0);
         for (const call of calls) call.resume();
         await client.sync();
-        assert.deepEqual(initialWindows(), [1024, 256 * 1024]);
+        assert.deepEqual(initialWindows(), [1024, 64 * 1024]);
         assert.ok(calls.every(({ cancelled }) => !cancelled));
       },
-      { routes },
+      { routes, admission: { requestBytes: 8 * 150_000 } },
     ),
   );
 });
@@ -315,7 +315,7 @@ describe("sending", () => {
   it(
     "defers requests while too much output is pending, exempting one large response",
     withClient(
-      { maxPendingOutputBytes: 100_000 },
+      {},
       async (client) => {
         client.settings([[4, 0]]);
         client.windowUpdate(0, MiB);
@@ -330,7 +330,7 @@ describe("sending", () => {
         client.windowUpdate(3, 100_000);
         assert.equal((await client.response(7)).body.length, 15);
       },
-      { sendLimits: { connectionBytes: 100_000 } },
+      { admission: { send: { connectionBytes: 100_000 } } },
     ),
   );
 });

@@ -44,6 +44,11 @@ export class FrameReader {
     this.#maxFrameBytes = maxFrameBytes;
   }
 
+  /** The memory of an incomplete frame. */
+  get heldBytes(): number {
+    return this.#partial?.length ?? 0;
+  }
+
   /**
    * Processes `chunk` from offset `at`. Returns the offset reached, which is less than the length if the sink
    * yielded.

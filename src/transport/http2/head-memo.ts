@@ -1,4 +1,4 @@
-import { parseRequestHead, type RequestHead } from "./request-head.ts";
+import { parseRequestHead, type RequestHead, rememberedHeadBytesMax } from "./request-head.ts";
 
 /** The only header whose value changes on every call from a client that sets deadlines. */
 const volatileName = "grpc-timeout";
@@ -20,7 +20,7 @@ export class HeadMemo {
     if (basis !== undefined && this.#matches(fields))
       return basis.withFields(fields.slice(basis.pseudoLength));
     const head = parseRequestHead(streamId, fields);
-    if (fields.includes(volatileName)) {
+    if (head.sizeBytes <= rememberedHeadBytesMax && fields.includes(volatileName)) {
       this.#fields = fields;
       this.#basis = head;
     }
@@ -34,7 +34,7 @@ export class HeadMemo {
       const name = fields[at]!;
       if (name !== known[at]) return false;
       if (fields[at + 1] === known[at + 1]) continue;
-      if (name !== volatileName || !/^[0-9A-Za-z]+$/.test(fields[at + 1]!)) return false;
+      if (name !== volatileName || !/^[0-9A-Za-z]{1,9}$/.test(fields[at + 1]!)) return false;
     }
     return true;
   }

@@ -1,19 +1,22 @@
 import type { Socket } from "node:net";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
-import type { RequestAccount } from "../request-budget.ts";
+import { pauseReading } from "../../runtime/direct-socket.ts";
+import type { Account } from "../admission/account.ts";
 import type { CoarseTimers, TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
 import type { FloodGuard } from "./flood-guard.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import type { Output } from "./output.ts";
 import { Preface, type PrefaceConnection } from "./preface.ts";
-import { ConnectionError, defaultMaxFrameBytes, ErrorCode } from "./protocol.ts";
+import { defaultMaxFrameBytes } from "./protocol.ts";
 
 interface InputConnection extends PrefaceConnection {
   readonly environment: { readonly timers: CoarseTimers; readonly clock: YieldClock };
   readonly socket: Socket;
   readonly guard: FloodGuard;
   readonly output: Output;
-  readonly requests: RequestAccount;
+  readonly account: Account;
+  /** An incomplete header block. */
+  readonly assembly: { readonly block: Buffer } | undefined;
   readonly isClosing: boolean;
   readonly onFrame: FrameSink["onFrame"];
 }
@@ -27,7 +30,7 @@ const maxIgnoredBytes = 64 * 1024;
 /**
  * Feeds socket data to the frame reader. When the time budget of the event-loop iteration is used up, the
  * socket is paused and the remaining frames wait for the next iteration. A connection over its `FloodGuard`
- * limit is paused for as long as the guard specifies.
+ * limit, or over its rate without an identity, is paused for longer. Unprocessed input is charged to the connection.
  */
 export class Input implements FrameSink, TimerTarget {
   readonly preface: Preface;
@@ -40,8 +43,9 @@ export class Input implements FrameSink, TimerTarget {
   /** Unprocessed chunks left over from the previous iteration or received since. */
   #backlog: Buffer[] | undefined = undefined;
   #timer: TimerEntry | undefined = undefined;
-  /** Bytes of `#backlog` that are charged to the request budget while `#timer` is armed. */
-  #heldBytes = 0;
+  #chargedBytes = 0;
+  /** Set while the account has paused the connection. */
+  #isOverRate = false;
 
   constructor(connection: InputConnection) {
     this.#connection = connection;
@@ -56,11 +60,21 @@ export class Input implements FrameSink, TimerTarget {
       return;
     }
     this.lastReadMs = this.#connection.environment.timers.now();
+    this.#connection.account.spend(1 / 4, chunk.length);
+    if (this.#backlog === undefined) this.#handle(chunk);
+    else this.#backlog.push(chunk);
+    this.#charge();
+  }
+
+  #charge(): void {
+    const { account, assembly, socket } = this.#connection;
+    let bytes = this.#reader.heldBytes + (assembly?.block.length ?? 0);
     if (this.#backlog !== undefined) {
-      this.#backlog.push(chunk);
-      return;
+      bytes += socket.readableLength;
+      for (const { buffer } of this.#backlog) bytes += buffer.byteLength;
     }
-    this.#handle(chunk);
+    if (bytes !== this.#chargedBytes) account.charge(bytes - this.#chargedBytes);
+    this.#chargedBytes = bytes;
   }
 
   /**
@@ -75,7 +89,6 @@ export class Input implements FrameSink, TimerTarget {
   stop(): void {
     this.preface.stop();
     this.#timer?.cancel();
-    this.#release();
     this.#backlog = undefined;
   }
 
@@ -94,7 +107,13 @@ export class Input implements FrameSink, TimerTarget {
   }
 
   shouldYield(): boolean {
-    if (this.#connection.isClosing) return true;
+    const { account, isClosing } = this.#connection;
+    if (isClosing) return true;
+    if (account.isAnonymous) {
+      account.spend(1 / 16, 0);
+      this.#isOverRate = account.mustPause && account.pause(() => this.onTimer());
+      if (this.#isOverRate) return true;
+    }
     if (--this.#framesLeft > 0) return false;
     this.#framesLeft = framesPerClockCheck;
     const { clock, timers } = this.#connection.environment;
@@ -108,44 +127,31 @@ export class Input implements FrameSink, TimerTarget {
   #yieldTurn(rest: Buffer): void {
     if (this.#backlog === undefined) {
       this.#backlog = [rest];
-      this.#connection.socket.pause();
+      pauseReading(this.#connection.socket);
     } else {
       this.#backlog.unshift(rest);
     }
-    const waitMs = this.#waitMs(this.#connection.environment.timers.now());
-    if (waitMs > 0) this.#waitFor(Math.max(waitMs, minWaitMs), rest.length);
-    else this.#connection.environment.clock.nextTurn(() => this.onTimer());
-  }
-
-  #waitFor(waitMs: number, bytes: number): void {
-    const { requests } = this.#connection;
-    if (requests.budget.usedBytes + bytes > requests.budget.maxBytes) {
-      throw new ConnectionError(
-        ErrorCode.enhanceYourCalm,
-        "too many frames while the request budget is exhausted",
-      );
-    }
-    requests.changeBuffered(bytes);
-    this.#heldBytes = bytes;
-    this.#timer = this.#connection.environment.timers.arm(waitMs, this);
-  }
-
-  #release(): void {
-    this.#connection.requests.changeBuffered(-this.#heldBytes);
-    this.#heldBytes = 0;
+    if (this.#isOverRate) return;
+    const { timers, clock } = this.#connection.environment;
+    const waitMs = this.#waitMs(timers.now());
+    if (waitMs > 0) this.#timer = timers.arm(Math.max(waitMs, minWaitMs), this);
+    else clock.nextTurn(() => this.onTimer());
   }
 
   /** Resumes processing the backlog. */
   onTimer(): void {
-    this.#release();
+    this.#isOverRate = false;
     const backlog = this.#backlog;
     if (backlog === undefined || this.#connection.isClosing) return;
     for (let chunk = backlog.shift(); chunk !== undefined; chunk = backlog.shift()) {
       const before = backlog.length;
       this.#handle(chunk);
-      if (this.#connection.isClosing || backlog.length > before) return;
+      if (this.#connection.isClosing || backlog.length > before) break;
     }
-    this.#backlog = undefined;
-    this.#connection.socket.resume();
+    if (backlog.length === 0) {
+      this.#backlog = undefined;
+      this.#connection.socket.resume();
+    }
+    this.#charge();
   }
 }

@@ -11,13 +11,11 @@ export interface ConnectionLimits {
   readonly maxConcurrentStreams: number;
   /**
    * SETTINGS_INITIAL_WINDOW_SIZE: bytes that a client may send on a stream before a reservation is granted (see
-   * ../request-budget.ts). A larger request costs a round trip.
+   * ../admission/request-budget.ts). A larger request costs a round trip.
    */
   readonly streamWindowBytes: number;
   /** The largest connection window. Bytes are credited on arrival, so that an unread stream never stops the others. */
   readonly connectionWindowBytes: number;
-  /** Unreserved bytes of incomplete or unread requests beyond which a connection's stream windows shrink. */
-  readonly maxBufferedRequestBytes: number;
   /** SETTINGS_MAX_HEADER_LIST_SIZE. A larger list resets its stream (FRAME_SIZE_ERROR, as grpc-go does). */
   readonly maxHeaderListBytes: number;
   /**
@@ -59,11 +57,6 @@ export interface ConnectionLimits {
   readonly maxPendingAcks: number;
   /** Once this many bytes are buffered in the socket, stream output stays queued instead of being encoded. */
   readonly socketHighWaterBytes: number;
-  /**
-   * Pending output (excluding the largest response) beyond which new requests are deferred, regardless of
-   * their handler.
-   */
-  readonly maxPendingOutputBytes: number;
   /** Time allowed to complete the connection preface once it has started. */
   readonly prefaceTimeoutMs: number;
   /** Maximum size of a cached header block, and the number of cache slots. */
@@ -80,7 +73,6 @@ export const defaultConnectionLimits: ConnectionLimits = {
   maxConcurrentStreams: 65_536,
   streamWindowBytes: 256 * KiB,
   connectionWindowBytes: 16 * MiB,
-  maxBufferedRequestBytes: 16 * MiB,
   maxHeaderListBytes: 64 * KiB,
   maxHeaderBlockBytes: 64 * KiB,
   maxContinuations: 32,
@@ -92,7 +84,6 @@ export const defaultConnectionLimits: ConnectionLimits = {
   sentBytesPerControlFrame: 1 * KiB,
   maxPendingAcks: 1_000,
   socketHighWaterBytes: 256 * KiB,
-  maxPendingOutputBytes: 64 * MiB,
   prefaceTimeoutMs: 20_000,
   blockCacheBytes: 256,
   blockCacheSlots: 32,

@@ -1,5 +1,5 @@
-import type { RequestAccount } from "../request-budget.ts";
-import { throttledBytesMax } from "../request-budget.ts";
+import type { RequestAccount } from "../admission/request-budget.ts";
+import { throttledBytesMax } from "../admission/request-budget.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import type { ConnectionLimits } from "./limits.ts";
 import { ConnectionError, defaultInitialWindow, ErrorCode, settingInitialWindowSize } from "./protocol.ts";
@@ -8,7 +8,7 @@ import type { StreamTable } from "./stream-table.ts";
 interface ReceiveConnection {
   readonly frames: FrameWriter;
   readonly limits: ConnectionLimits;
-  readonly requests: RequestAccount;
+  readonly account: RequestAccount;
   readonly streams: StreamTable;
 }
 
@@ -44,12 +44,10 @@ export class ReceiveWindow {
   /**
    * Bytes by which a stream may overrun its window because the client has not yet seen it shrink (RFC 9113,
    * section 6.9.3). Bun's client acknowledges a smaller window without applying it to its open streams, so withdrawn bytes
-   * are also accepted later, as long as the request budget can hold them.
+   * are also accepted later. The connection's share of the request budget still limits them.
    */
   get toleranceBytes(): number {
-    const { requests, limits } = this.#connection;
-    if (requests.budget.mayOverflow) return this.#withdrawnBytes;
-    return this.#isShrinking ? limits.streamWindowBytes : 0;
+    return this.#withdrawnBytes;
   }
 
   /**
@@ -71,9 +69,9 @@ export class ReceiveWindow {
 
   /** Applies the account's throttle state and refills the connection window. */
   update(): void {
-    const { requests, limits } = this.#connection;
-    if (requests.isThrottled !== this.#isThrottled && !this.#isShrinking)
-      this.#setThrottled(requests.isThrottled);
+    const { account, limits } = this.#connection;
+    const { isThrottled } = account;
+    if (isThrottled !== this.#isThrottled && !this.#isShrinking) this.#setThrottled(isThrottled);
     // Until the client acknowledges the smaller stream windows, only the connection window bounds what it sends.
     if (this.#availableBytes <= this.#sizeBytes / 2 && !this.#isShrinking)
       this.#refill(limits.connectionWindowBytes);
@@ -84,8 +82,8 @@ export class ReceiveWindow {
   }
 
   #refill(maxBytes: number): void {
-    const { requests, limits, frames } = this.#connection;
-    this.#sizeBytes = Math.min(maxBytes, limits.connectionWindowBytes, requests.budget.connectionWindowBytes);
+    const { account, limits, frames } = this.#connection;
+    this.#sizeBytes = Math.min(maxBytes, limits.connectionWindowBytes, account.budget.connectionWindowBytes);
     if (this.#sizeBytes <= this.#availableBytes) return;
     frames.windowUpdate(0, this.#sizeBytes - this.#availableBytes);
     this.#availableBytes = this.#sizeBytes;

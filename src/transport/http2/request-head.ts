@@ -14,6 +14,8 @@ export interface RequestHeadOptions {
   readonly fields: readonly string[];
   /** Number of strings that the pseudo-headers occupied in the original list. */
   readonly pseudoLength: number;
+  /** The approximate memory of the decoded list. */
+  readonly sizeBytes: number;
 }
 
 /**
@@ -29,6 +31,7 @@ export class RequestHead implements RequestHeadOptions {
   readonly contentType: string | undefined;
   readonly fields: readonly string[];
   readonly pseudoLength: number;
+  readonly sizeBytes: number;
   /** The application's cached routing result, so that a repeated head needs no further work. */
   plan: unknown = undefined;
   /** An earlier head that is identical except for its `grpc-timeout`. */
@@ -43,17 +46,33 @@ export class RequestHead implements RequestHeadOptions {
     this.contentType = options.contentType;
     this.fields = options.fields;
     this.pseudoLength = options.pseudoLength;
+    this.sizeBytes = options.sizeBytes;
   }
 
   /** Returns a copy with different regular fields, which may differ only in `grpc-timeout`. */
   withFields(fields: readonly string[]): RequestHead {
-    const { method, path, scheme, authority, contentLength, contentType, pseudoLength } = this;
-    const parts = { method, path, scheme, authority, contentLength, contentType, pseudoLength, fields };
+    const { method, path, scheme, authority, contentLength, contentType, pseudoLength, sizeBytes } = this;
+    const parts = {
+      method,
+      path,
+      scheme,
+      authority,
+      contentLength,
+      contentType,
+      pseudoLength,
+      sizeBytes,
+      fields,
+    };
     const head = new RequestHead(parts);
     head.basis = this;
     return head;
   }
 }
+
+const stringOverheadBytes = 32;
+
+/** A larger head is not kept for later requests, which bounds the memory of an idle connection. */
+export const rememberedHeadBytesMax = 3 * 1024;
 
 /** Connection-specific HTTP/1.1 headers, which HTTP/2 forbids (RFC 9113, 8.2.2). */
 const connectionFields: ReadonlySet<string> = new Set([
@@ -91,7 +110,8 @@ export function parseRequestHead(streamId: number, fields: readonly string[]): R
   if (path === undefined || path === "") throw malformed(streamId, "no :path");
   const authority = pseudo.get(":authority");
   const parts = { method, path, scheme, authority, contentLength, contentType };
-  return new RequestHead({ ...parts, fields: regular, pseudoLength: at });
+  const sizeBytes = fields.reduce((sum, { length }) => sum + length + stringOverheadBytes, 0);
+  return new RequestHead({ ...parts, fields: regular, pseudoLength: at, sizeBytes });
 }
 
 /** Validates trailers, which must not contain pseudo-headers (RFC 9113, 8.1). */

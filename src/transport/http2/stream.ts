@@ -1,4 +1,5 @@
-import type { ConnectionSendBudget } from "../send-budget.ts";
+import { overheadBytes } from "../admission/account.ts";
+import type { ConnectionSendBudget } from "../admission/send-budget.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import { type ErrorCode, maxWindow } from "./protocol.ts";
 import type { RequestHead } from "./request-head.ts";
@@ -54,6 +55,16 @@ export abstract class Http2Stream<Connection extends StreamConnection = StreamCo
     this.receiveWindow = connection.receiving.streamBytes;
   }
 
+  /** The memory of the stream's objects. It must not change. */
+  get overheadBytes(): number {
+    return overheadBytes.stream;
+  }
+
+  /** Whether the stream is opened even if its connection has used up its share of memory. */
+  get isUrgent(): boolean {
+    return false;
+  }
+
   /** Called once the connection has registered the stream. Responses may be sent from now on. */
   abstract onOpen(): void;
   /** Receives request body data in `bytes[start, end)`. The bytes may be retained. */
@@ -66,6 +77,8 @@ export abstract class Http2Stream<Connection extends StreamConnection = StreamCo
   onTrailers(_fields: readonly string[]): void {}
   /** Called after queued bytes have been sent. */
   onSent(): void {}
+  /** Frees queued output that can be produced again. `isStalled` means that the client has stopped reading. */
+  spill(_isStalled: boolean): void {}
 
   /** Returns the desired receive window. `baseBytes` is the window of a stream that buffers nothing. */
   protected wantedWindow(baseBytes: number): number {

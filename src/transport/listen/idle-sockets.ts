@@ -2,17 +2,15 @@ import type { Socket } from "node:net";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 
 /**
- * Connections that are waiting for their client to send, oldest first. They never time out. At the limit, the
- * oldest is closed.
+ * Connections that are waiting for their client to send, oldest first. They never time out, but `Admission` closes
+ * them at its connection limit.
  */
 export class IdleSockets {
-  readonly #max: number;
   readonly #timers: Pick<CoarseTimers, "now">;
   /** Maps each socket to the time it became idle. */
   readonly #sockets = new Map<Socket, number>();
 
-  constructor(max: number, timers: Pick<CoarseTimers, "now">) {
-    this.#max = max;
+  constructor(timers: Pick<CoarseTimers, "now">) {
     this.#timers = timers;
   }
 
@@ -26,7 +24,6 @@ export class IdleSockets {
   }
 
   add(socket: Socket): void {
-    if (this.#sockets.size >= this.#max) this.closeOldest();
     this.#sockets.set(socket, this.#timers.now());
   }
 

@@ -1,9 +1,9 @@
 import { createServer, type Server, type Socket } from "node:net";
 import type { TLSSocket, TlsOptions } from "node:tls";
 import { useDirectIo } from "../../runtime/direct-socket.ts";
+import type { Admission } from "../admission/admission.ts";
 import type { Peer } from "../grpc.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
-import type { Admission } from "./admission.ts";
 import { bind } from "./bind.ts";
 import { Handshakes } from "./handshakes.ts";
 import { IdleSockets } from "./idle-sockets.ts";
@@ -41,11 +41,6 @@ export interface ListenerOptions {
   readonly prefaceTimeoutMs?: number;
   /** Accepted connections are not served until this promise resolves. */
   readonly servesFrom?: Promise<void> | undefined;
-  /**
-   * Maximum number of connections whose protocol is still unknown. At the limit the oldest is closed, since a
-   * legitimate client passes this stage quickly.
-   */
-  readonly undecidedMax?: number;
   /** Enforces the process-wide connection limit. */
   readonly admission?: Pick<Admission, "admit">;
 }
@@ -54,7 +49,6 @@ export interface ListenerOptions {
 const tcpKeepAliveMs = 30_000;
 /** As in etcd. */
 const handshakeTimeoutMs = 10_000;
-const defaultUndecidedMax = 4096;
 
 const notTls = "tls: first record does not look like a TLS handshake";
 const badRequest =
@@ -79,7 +73,7 @@ export class Listener {
 
   private constructor(options: ListenerOptions) {
     this.#options = options;
-    this.undecided = new IdleSockets(options.undecidedMax ?? defaultUndecidedMax, options.timers);
+    this.undecided = new IdleSockets(options.timers);
     this.#isServing = options.servesFrom === undefined;
     void options.servesFrom?.then(() => {
       this.#isServing = true;

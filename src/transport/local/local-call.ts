@@ -6,9 +6,11 @@
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { goQuote } from "../../lib/go-quote.ts";
-import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer } from "../grpc.ts";
+import { overheadBytes, overShareError } from "../admission/account.ts";
+import { AdmittedRequest } from "../admission/backpressure.ts";
+import { largeResponseBytes, type PendingResponse } from "../admission/send-budget.ts";
+import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer, SingleRequestHandler } from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
-import { largeResponseBytes, type PendingResponse } from "../send-budget.ts";
 
 /** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
 export const localHighWaterBytes = 256 * 1024;
@@ -59,6 +61,7 @@ export class LocalCall implements GrpcCall {
   #response: MessageParts = [];
   #sink: StreamSink | undefined;
   #dispatched = false;
+  #admitted: AdmittedRequest | undefined;
 
   #responses: MessageParts[] = [];
   /**
@@ -96,6 +99,7 @@ export class LocalCall implements GrpcCall {
       // A call whose deadline has already expired never reaches the handler.
       if (timeoutMs <= minTimeoutMs) this.#expire();
     }
+    void this.peer.account?.identify(this);
     if (this.isOver) return;
     if (this.#handler.kind === "stream") {
       const { open } = this.#handler;
@@ -148,8 +152,31 @@ export class LocalCall implements GrpcCall {
     } else if (!this.#dispatched) {
       this.#dispatched = true;
       this.#request = message;
-      this.#guard(() => handler.onRequest(this, message));
+      this.#dispatch(handler, message);
     }
+  }
+
+  #dispatch(handler: SingleRequestHandler, message: Uint8Array): void {
+    const start = () => this.#guard(() => handler.onRequest(this, message));
+    const { account } = this.peer;
+    if (account === undefined || AdmittedRequest.isTrivial(account, message.length)) {
+      start();
+      if (account !== undefined && !this.isOver)
+        this.#admitted = AdmittedRequest.of(account, message.length, true);
+      return;
+    }
+    // An internal call belongs to a call that has been admitted, and may be needed to undo that call's effects.
+    const isUrgent = handler.isUrgent === true || this.parentPath !== undefined;
+    this.#admitted = AdmittedRequest.of(account, message.length, isUrgent);
+    if (this.#admitted === undefined) this.fail(overShareError());
+    else if (isUrgent || !account.sendBudget.callMustWait) start();
+    else this.#admitted.defer(account, start);
+  }
+
+  /** The handler has finished with the request. */
+  #releaseRequest(): void {
+    this.#admitted?.release();
+    this.#admitted = undefined;
   }
 
   /** Signals that no more request messages follow. */
@@ -224,6 +251,7 @@ export class LocalCall implements GrpcCall {
 
   #cancelWith(status: EtcdError): void {
     this.release();
+    this.#admitted?.onCancelled(this.#onCancel.length > 0, headBytesOf(this.metadata));
     this.#finish(status);
     this.#notifyCancelled();
   }
@@ -246,8 +274,12 @@ export class LocalCall implements GrpcCall {
   }
 
   onCancel(callback: () => void): void {
-    if (this.cancelled) callback();
-    else this.#onCancel.push(callback);
+    if (!this.cancelled) {
+      this.#onCancel.push(callback);
+      return;
+    }
+    this.#releaseRequest();
+    callback();
   }
 
   onDrain(callback: () => void): void {
@@ -259,6 +291,7 @@ export class LocalCall implements GrpcCall {
   }
 
   respondParts(parts: MessageParts): void {
+    this.#releaseRequest();
     if (this.isOver) return;
     this.#response = parts;
     this.#queue(parts);
@@ -297,10 +330,12 @@ export class LocalCall implements GrpcCall {
   }
 
   end(): void {
+    this.#releaseRequest();
     if (!this.isOver) this.#finish("ok");
   }
 
   fail(error: EtcdError): void {
+    this.#releaseRequest();
     if (this.isOver) return;
     this.#finish(error);
     // `fail` may be called by code other than the handler, so notify the handler.
@@ -381,6 +416,13 @@ export function joinParts(parts: MessageParts): Uint8Array {
 export function sizeOf(parts: MessageParts): number {
   let bytes = 0;
   for (const part of parts) bytes += part.length;
+  return bytes;
+}
+
+/** The memory of the HTTP request behind a call, without its body. */
+function headBytesOf(metadata: Metadata): number {
+  let bytes = overheadBytes.exchange;
+  for (const [name, value] of metadata.entries()) bytes += name.length + value.length;
   return bytes;
 }
 

@@ -93,8 +93,8 @@ const parts: GrpcHandler = {
   },
 };
 
-/** Never responds. */
-const hang: GrpcHandler = { kind: "single", onRequest() {} };
+/** Never responds, and holds nothing once its call is cancelled. */
+const hang: GrpcHandler = { kind: "single", onRequest: (call) => call.onCancel(() => {}) };
 
 /** Fails in the way that the request specifies. */
 const fail: GrpcHandler = {

@@ -25,7 +25,11 @@ const differences: readonly (readonly [call: RegExp, series: RegExp])[] = [
   ],
   [/^Maintenance\.Snapshot/, /^etcd_network_client_grpc_sent_bytes_total/],
   [/^Maintenance\.MoveLeader/, /^etcd_server_proposals_(applied|committed)_total|"LeaseCheckpoint"/],
-  [/^Auth\.AuthStatus/, /^etcd_server_apply_duration/],
+  // These are not proposed.
+  [
+    /^Auth\.AuthStatus|^KV\.Put \(without a token\)/,
+    /^etcd_server_(apply_duration|request_duration|proposals_)/,
+  ],
 ];
 
 export const nameOf = ({ method, variant }: Call): string =>

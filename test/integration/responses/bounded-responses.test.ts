@@ -4,11 +4,19 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
-import { create as createMessage, type MessageInitShape, toBinary, toJsonString } from "@bufbuild/protobuf";
 import {
+  create as createMessage,
+  fromBinary,
+  type MessageInitShape,
+  toBinary,
+  toJsonString,
+} from "@bufbuild/protobuf";
+import {
+  CompactionRequestSchema,
   RangeRequest_SortOrder,
   RangeRequest_SortTarget,
   RangeRequestSchema,
+  RangeResponseSchema,
   TxnRequestSchema,
   WatchRequestSchema,
 } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
@@ -57,14 +65,27 @@ describe("unread responses", () => {
   let bystander: RawClient;
   let nextId = 1;
 
-  /** Runs a range request on another connection and returns the response size in bytes. */
-  async function request(init: RangeInit): Promise<number> {
+  /** Runs a range request on another connection and returns the response body. */
+  async function bodyOf(init: RangeInit): Promise<Buffer> {
     const id = nextId;
     nextId += 2;
     bystander.unary(id, rangePath, rangeMessage(init));
     const { trailers, body } = await bystander.response(id);
     assert.equal(trailers["grpc-status"], "0");
-    return body.length;
+    return body;
+  }
+
+  const request = async (init: RangeInit) => (await bodyOf(init)).length;
+
+  /** Compacts past every read in progress, and expires them as compaction does to readers that hold it up for too long. */
+  async function compact(): Promise<void> {
+    const { store } = server.server;
+    await server.fill("b", 1);
+    const client = await server.readingClient();
+    const request = createMessage(CompactionRequestSchema, { revision: BigInt(store.revision) });
+    client.unary(1, "/etcdserverpb.KV/Compact", toBinary(CompactionRequestSchema, request));
+    await client.response(1);
+    store.expireReads(store.revision);
   }
 
   before(async () => {
@@ -132,14 +153,12 @@ describe("unread responses", () => {
   });
 
   it("do not block compaction", async () => {
-    const { store, scheduler } = server.server;
+    const { scheduler } = server.server;
     const client = await server.stalledClient();
     const calls = 20;
     for (let i = 0; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
     await waitFor("reads to block", () => scheduler.active > 0 && server.ports.sendBudget.waitingCalls > 0);
-    await server.fill("b", 1);
-    // Expire the blocked reads, as compaction does to readers that hold an old revision for too long.
-    store.expireReads(store.revision);
+    await compact();
     server.read(client);
     const codes = new Set<string | undefined>();
     for (let i = 0; i < calls; i++) codes.add((await client.response(2 * i + 1)).trailers["grpc-status"]);
@@ -207,19 +226,35 @@ describe("unread responses", () => {
     });
   }
 
-  it("are reset when other clients need the budget", async () => {
-    const greedy = [await server.stalledClient(), await server.stalledClient()];
-    for (const client of greedy) client.unary(1, rangePath, rangeMessage(all("l")));
-    await waitFor("both responses to be buffered", () => server.usedBytes > limits.serverBytes);
-    assert.ok((await request({ key: text("a000000") })) > 1000, "a small response is not blocked");
-    assert.ok(
-      (await request(all("l"))) > largeRows * largeValueBytes,
-      "a large response proceeds once budget is available",
-    );
-    const resets = () => greedy.flatMap(({ frames }) => frames.filter(({ type }) => type === 3));
-    await waitFor("a reset", () => resets().length > 0);
-    assert.equal(resets()[0]!.payload.readUInt32BE(0), enhanceYourCalm);
-    for (const client of greedy) client.destroy();
+  it("give their memory back at the limit, and are still delivered intact", async () => {
+    const slow = [await server.stalledClient(), await server.stalledClient()];
+    const message = rangeMessage(all("l"));
+    const expected = await bodyOf(all("l"));
+    // One client has received a part of its response, and the other not even the prefix.
+    for (const client of slow) client.unary(1, rangePath, message);
+    slow[0]!.windowUpdate(1, 50_000);
+    await waitFor("both responses", () => slow.every(({ frames }) => frames.some(({ type }) => type === 1)));
+    await server.fill("l", 1, 5);
+    await waitFor("the memory to be taken back", () => server.usedBytes < limits.serverBytes);
+    for (const client of slow) {
+      server.read(client);
+      assert.ok((await client.response(1)).body.equals(expected));
+    }
     await waitFor("all memory to be released", () => server.usedBytes === 0);
+  });
+
+  it("are never in memory as a whole if they exceed the budget, and end if their revision is compacted", async () => {
+    await server.fill("m", 300, largeValueBytes);
+    const both = { key: text("l"), rangeEnd: text("n"), limit: 490n };
+    const response = fromBinary(RangeResponseSchema, grpcMessages(await bodyOf(both))[0]!);
+    assert.deepEqual([response.kvs.length, response.count, response.more], [490, 500n, true]);
+    const client = await server.stalledClient();
+    client.unary(1, rangePath, rangeMessage(both));
+    client.windowUpdate(1, 1000);
+    await client.until("the first bytes", () => client.bodyOf(1).length === 1000 || undefined);
+    assert.ok(server.usedBytes < limits.serverBytes / 4, `${server.usedBytes} bytes`);
+    await compact();
+    server.read(client);
+    assert.equal(await client.resetCode(1), enhanceYourCalm);
   });
 });

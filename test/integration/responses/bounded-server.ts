@@ -3,12 +3,13 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { createHttpHandler } from "../../../src/http/app.ts";
 import { maxReceiveBytes, testHttpOptions } from "../../../src/http/testing/test-app.ts";
+import { createAuthenticator } from "../../../src/rpc/caller.ts";
 import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes } from "../../../src/rpc/services.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
+import type { SendLimits } from "../../../src/transport/admission/send-budget.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
-import type { SendLimits } from "../../../src/transport/send-budget.ts";
 import { RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { startTestServer } from "../../support/test-server.ts";
@@ -38,7 +39,10 @@ export class BoundedServer {
     this.port = port;
   }
 
-  static async start(sendLimits: SendLimits = limits): Promise<BoundedServer> {
+  static async start(
+    sendLimits: SendLimits = limits,
+    requestBytes = 256 * KiB * KiB,
+  ): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
     });
@@ -53,7 +57,8 @@ export class BoundedServer {
         keepaliveIntervalMs: 0,
         keepaliveTimeoutMs: 20_000,
       },
-      sendLimits,
+      admission: { send: sendLimits, requestBytes },
+      authenticator: createAuthenticator(server),
     });
     const { port } = await ports.listen("http://127.0.0.1:0");
     return new BoundedServer(server, ports, port!);

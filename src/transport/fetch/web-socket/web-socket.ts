@@ -28,6 +28,8 @@ export interface WebSocketOptions extends FetchService {
   readonly timers: CoarseTimers;
   /** Tracks the bytes buffered in `socket`. */
   readonly unsent: UnsentBytes;
+  /** Called when `heldBytes` or `isFull` has changed. */
+  readonly onBuffered: () => void;
 }
 
 /** The HTTP/1.1 connection that was upgraded passes on the events of its socket. */
@@ -37,7 +39,6 @@ export class WebSocketConnection implements FrameSink, BodySource {
   readonly #request: IncomingRequest;
   readonly #reader: ClientFrameReader;
   readonly #body: BodyQueue;
-  #heldBytes = 0;
   #isClosing = false;
   #closeTimer: TimerEntry | undefined;
   /** Payload of a pong that is deferred until the socket drains. */
@@ -78,8 +79,7 @@ export class WebSocketConnection implements FrameSink, BodySource {
     this.#isClosing = true;
     this.#socket.write(frame);
     this.#body.end();
-    // Keep reading, but only to receive the client's close frame.
-    this.#socket.resume();
+    this.#options.onBuffered();
     this.#closeTimer = this.#options.timers.arm(closeWaitMs, { onTimer: () => this.#socket.destroy() });
   }
 
@@ -96,18 +96,26 @@ export class WebSocketConnection implements FrameSink, BodySource {
       // The next frame boundary is unknown, so parsing cannot continue.
       this.#socket.end();
     }
+    this.#options.onBuffered();
   }
 
   onPayload(bytes: Uint8Array): void {
     if (this.#isClosing || !this.#body.isOpen) return;
-    this.#heldBytes += bytes.length;
     this.#body.push(bytes);
-    if (this.#heldBytes >= this.#options.limits.bodyHighWaterBytes) this.#socket.pause();
   }
 
-  onBodyRemoved(bytes: number): void {
-    this.#heldBytes -= bytes;
-    if (this.#heldBytes < this.#options.limits.bodyHighWaterBytes) this.#socket.resume();
+  onBodyRemoved(): void {
+    this.#options.onBuffered();
+  }
+
+  /** The memory of the client's messages that the handler has not read. */
+  get heldBytes(): number {
+    return this.#body.heldBytes;
+  }
+
+  /** Whether the socket must not be read. A closing one is read, to receive the client's close frame. */
+  get isFull(): boolean {
+    return !this.#isClosing && this.heldBytes >= this.#options.limits.bodyHighWaterBytes;
   }
 
   onMessageEnd(): void {
@@ -116,8 +124,9 @@ export class WebSocketConnection implements FrameSink, BodySource {
 
   onPing(payload: Buffer): void {
     if (this.#isClosing) return;
-    if (this.#isFull) this.#pendingPong = payload;
+    if (this.#isBackedUp) this.#pendingPong = payload;
     else this.#socket.write(encodeFrame(Opcode.pong, [payload]));
+    this.#options.unsent.count();
   }
 
   onClose(code: number | undefined): void {
@@ -128,7 +137,7 @@ export class WebSocketConnection implements FrameSink, BodySource {
 
   // ---- to the client ----
 
-  get #isFull(): boolean {
+  get #isBackedUp(): boolean {
     return this.#socket.writableLength >= this.#options.limits.bodyHighWaterBytes;
   }
 
@@ -166,7 +175,7 @@ export class WebSocketConnection implements FrameSink, BodySource {
       for (const frame of frames) if (!this.#isClosing) this.#socket.write(frame);
       this.#options.unsent.count();
       if (read === undefined || read.done) return;
-      if (this.#isFull && !this.#socket.destroyed) {
+      if (this.#isBackedUp && !this.#socket.destroyed) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });

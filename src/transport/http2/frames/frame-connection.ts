@@ -27,6 +27,7 @@ export interface HeaderAssembly {
 export interface FrameConnection {
   readonly environment: { readonly onFields: ((fields: readonly string[]) => void) | undefined };
   readonly limits: ConnectionLimits;
+  readonly account: { readonly isAnonymous: boolean };
   readonly frames: FrameWriter;
   readonly input: Input;
   readonly receiving: ReceiveWindow;

@@ -10,7 +10,7 @@ import {
   readUint32,
   StreamError,
 } from "../protocol.ts";
-import { checkTrailers, type RequestHead } from "../request-head.ts";
+import { checkTrailers, type RequestHead, rememberedHeadBytesMax } from "../request-head.ts";
 import type { FrameConnection } from "./frame-connection.ts";
 
 /** Cost of one CONTINUATION frame, in control frames. */
@@ -132,7 +132,9 @@ function readHead(
   const list = decode(connection, block, start, end);
   if (list.truncated) throw tooLarge(streamId);
   const head = connection.heads.read(streamId, list.fields);
-  if (table.generation === generation && !hasFieldsHook) cache.store(block, start, end, generation, head);
+  const isKept =
+    !hasFieldsHook && !connection.account.isAnonymous && head.sizeBytes <= rememberedHeadBytesMax;
+  if (isKept && table.generation === generation) cache.store(block, start, end, generation, head);
   return head;
 }
 

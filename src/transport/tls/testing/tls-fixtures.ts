@@ -106,7 +106,8 @@ export class TlsPort {
   ): Promise<TlsPort> {
     const { lines, logger } = recordingLogger();
     const identity = await TlsIdentity.open(settings, logger, options.resolver);
-    const listener = await Listener.open({
+    const { undecidedMax = Number.POSITIVE_INFINITY } = options;
+    const listener: Listener = await Listener.open({
       addresses: [parseListenUrl("https://127.0.0.1:0")],
       tls: identity,
       sink: {
@@ -116,7 +117,7 @@ export class TlsPort {
       },
       timers: new CoarseTimers(),
       prefaceTimeoutMs: options.timeoutMs ?? 5_000,
-      ...(options.undecidedMax !== undefined && { undecidedMax: options.undecidedMax }),
+      admission: { admit: () => listener.undecided.size < undecidedMax || listener.undecided.closeOldest() },
     });
     return new TlsPort(identity, lines, listener);
   }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { FakeClock } from "../lib/testing/fake-clock.ts";
+import { FakeClock } from "../../lib/testing/fake-clock.ts";
+import type { GrpcCall } from "../grpc.ts";
 import { runRead, runUnaryRead, type StepRunner } from "./backpressure.ts";
-import type { GrpcCall } from "./grpc.ts";
 import { ServerSendBudget } from "./send-budget.ts";
 
 /** A server that defers all steps to a later event-loop iteration, as a busy one does. */

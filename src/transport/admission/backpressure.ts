@@ -1,43 +1,58 @@
 /**
- * How handlers wait for the send budget: `deferCall` before a call starts, `runRead` and `runUnaryRead` while it reads from
- * the store, and `StreamBudget` before a message on an open stream. See "Memory for responses" in DESIGN.md.
+ * How handlers wait for the send budget: `AdmittedRequest` before a call starts, `runRead` and `runUnaryRead` while it reads from
+ * the store, and `StreamBudget` before a message on an open stream. docs/memory.md states the rules.
  */
-import type { EtcdError } from "../errors/etcd-error.ts";
-import { errors } from "../errors/table.ts";
-import type { DiskSteps, Steps } from "../lib/steps.ts";
-import type { GrpcCall } from "./grpc.ts";
+import type { EtcdError } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
+import type { DiskSteps, Steps } from "../../lib/steps.ts";
+import type { GrpcCall } from "../grpc.ts";
+import { type Account, overheadBytes } from "./account.ts";
+import { MessageCharge, throttledBytesMax } from "./request-budget.ts";
 import { ReadReservation } from "./send-budget.ts";
 
-/**
- * Runs `start` once the call's connection has capacity for another response, unless the call is cancelled first. Its
- * request counts against the request budget meanwhile, so a client that keeps sending is slowed down by flow control.
- * `failed` receives what `start` throws.
- */
-export function deferCall(
-  call: GrpcCall,
-  requestBytes: number,
-  start: () => void,
-  failed: (cause: unknown) => void,
-): void {
-  const { sendBudget, requests } = call.peer;
-  // Only pipelined HTTP/1.1 requests, which have no flow control, can reach this limit.
-  if (requests !== undefined && requests.reservedBytes > requests.budget.maxBytes * 0.75) {
-    call.fail(errors.tooManyRequests());
-    return;
+/** The message of a single-request call, from its arrival until the handler no longer holds it. */
+export class AdmittedRequest {
+  readonly #charge: MessageCharge;
+  /** Set while the handler has not started. */
+  #cancelWait: (() => void) | undefined = undefined;
+
+  private constructor(charge: MessageCharge) {
+    this.#charge = charge;
   }
-  const release = requests?.retain(requestBytes);
-  const cancelWait = sendBudget!.waitFor("call", () => {
-    release?.();
-    try {
+
+  /** Whether the handler may start at once, and the message be charged only if it is still running afterwards. Most gets are not. */
+  static isTrivial({ sendBudget }: Account, bytes: number): boolean {
+    return bytes <= throttledBytesMax && !sendBudget.callMustWait;
+  }
+
+  /** Charges a message of `bytes`. Returns undefined if the connection has used up its share and the call is not urgent. */
+  static of(account: Account, bytes: number, isUrgent: boolean): AdmittedRequest | undefined {
+    const charge = MessageCharge.forHandler(account, bytes + overheadBytes.handler, isUrgent);
+    return charge && new AdmittedRequest(charge);
+  }
+
+  /** Runs `start`, which must not throw, once the connection has capacity for another response. */
+  defer({ sendBudget }: Account, start: () => void): void {
+    this.#cancelWait = sendBudget.waitFor("call", () => {
+      this.#cancelWait = undefined;
       start();
-    } catch (cause) {
-      failed(cause);
-    }
-  });
-  call.onCancel(() => {
-    release?.();
-    cancelWait();
-  });
+    });
+  }
+
+  /**
+   * The call was cancelled. A handler that does not listen for that still holds the request, and the `headBytes` of its
+   * call, until it responds. Otherwise a client could make the server hold any amount by cancelling its calls.
+   */
+  onCancelled(isHandlerListening: boolean, headBytes: number): void {
+    if (isHandlerListening || this.#cancelWait !== undefined) this.release();
+    else this.#charge.abandon(headBytes);
+  }
+
+  /** Idempotent. */
+  release(): void {
+    this.#cancelWait?.();
+    this.#charge.release();
+  }
 }
 
 /** Runs reads in time slices, and pauses one while its reservation cannot proceed. */
@@ -90,36 +105,38 @@ function charge(call: GrpcCall, reservation: ReadReservation): void {
 export interface UnaryRead<T> extends Omit<Read<T>, "reservation" | "steps" | "done"> {
   /** Size of the request. */
   readonly requestBytes: number;
+  /** Set if the read is known not to be small. */
+  readonly isLarge?: boolean;
   /** May be called more than once; each call restarts the read. */
   readonly steps: (reservation: ReadReservation) => Steps<T>;
   readonly done: (value: T, reservation: ReadReservation) => unknown;
 }
 
-/** A read counts as small if it stays within this many bytes and steps. */
-const smallReadBytes = 64 * 1024;
-const smallReadSteps = 4;
-
 /**
  * Runs a read within the send budget, letting small reads overtake large ones that are waiting. To find out
- * whether a read is small, it is run for a few steps; if it is not, the partial result is discarded and the
+ * whether a read is small, it is run until it exceeds `smallReadBytes`; then the partial result is discarded and the
  * read restarts.
  */
 export function runUnaryRead<T>(server: StepRunner, read: UnaryRead<T>): void {
   const { call, requestBytes, failed } = read;
   const { sendBudget } = call.peer;
+  if (call.cancelled) {
+    failed(errors.contextCanceled());
+    return;
+  }
   const run = () => {
     const reservation = new ReadReservation(sendBudget, requestBytes);
     if (sendBudget?.readMustWait === true) charge(call, reservation);
     const done = (value: T) => read.done(value, reservation);
     runRead(server, { call, reservation, steps: read.steps(reservation), done, failed });
   };
-  if (sendBudget?.readMustWait !== true || sendBudget.callMustWait) {
+  if (sendBudget?.readMustWait !== true || sendBudget.callMustWait || read.isLarge === true) {
     run();
     return;
   }
   const reservation = new ReadReservation(sendBudget, requestBytes);
   server.runSteps(
-    trySmallRead(read.steps(reservation), reservation, requestBytes + smallReadBytes),
+    trySmallRead(read.steps(reservation), reservation, requestBytes + sendBudget.smallReadBytes),
     (small) => {
       if (small === undefined) return run();
       // The remaining work for a small response must not wait for budget either, even in a later event-loop
@@ -138,12 +155,13 @@ function* trySmallRead<T>(
   maxBytes: number,
 ): Steps<{ readonly value: T } | undefined> {
   try {
-    for (let count = 0; count < smallReadSteps && reservation.bytes <= maxBytes; count++) {
+    for (;;) {
       const step = steps.next();
-      if (step.done && reservation.bytes <= maxBytes) return { value: step.value };
+      // These bytes are not charged, so they must not outlive the step.
+      if (reservation.bytes > maxBytes) return undefined;
+      if (step.done) return { value: step.value };
       yield undefined;
     }
-    return undefined;
   } finally {
     steps.return(undefined as T);
   }
@@ -160,11 +178,10 @@ export class StreamBudget {
   /** Removes the stream from the wait queue. Set while it waits. */
   #cancelWait: (() => void) | undefined;
   #hasWaited = false;
+  /** Set while the stream's next message may come from the store instead of from a new change. */
+  isReplaying = false;
 
-  /**
-   * With `hasSmallResponses`, the stream continues whenever a unary call could start, even at the server's
-   * limit.
-   */
+  /** With `hasSmallResponses`, the stream continues at every limit as long as its own responses leave. */
   constructor(call: GrpcCall, onCapacity: () => void, { hasSmallResponses = false } = {}) {
     this.#hasSmallResponses = hasSmallResponses;
     this.#call = call;
@@ -174,9 +191,10 @@ export class StreamBudget {
   get hasCapacity(): boolean {
     const { sendBudget } = this.#call.peer;
     if (this.#cancelWait !== undefined || this.#call.waitIfUnread?.() === true) return false;
-    if (sendBudget?.streamMustWait !== true || (this.#hasSmallResponses && !sendBudget.callMustWait))
+    const kind = this.isReplaying ? "replay" : "stream";
+    if (sendBudget?.mustWait(kind) !== true || (this.#hasSmallResponses && this.#call.pendingBytes === 0))
       return true;
-    this.#cancelWait = sendBudget.waitFor("stream", () => {
+    this.#cancelWait = sendBudget.waitFor(kind, () => {
       this.#cancelWait = undefined;
       this.#onCapacity();
     });

@@ -1,13 +1,13 @@
 /** Clients that send more than the server may buffer must wait, without delaying other clients. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FakeClock } from "../lib/testing/fake-clock.ts";
-import type { GrpcHandler } from "./grpc.ts";
-import { ErrorCode } from "./http2/protocol.ts";
-import { RequestAccount, RequestBudget } from "./request-budget.ts";
-import { grpcMessage, grpcMessages, RawClient } from "./testing/raw-client.ts";
-import { testLimits, testRoutes } from "./testing/test-server.ts";
-import { assertServes, withClient } from "./testing/with-client.ts";
+import { FakeClock } from "../../lib/testing/fake-clock.ts";
+import type { GrpcHandler } from "../grpc.ts";
+import { ErrorCode } from "../http2/protocol.ts";
+import { grpcMessage, grpcMessages, RawClient } from "../testing/raw-client.ts";
+import { testLimits, testRoutes } from "../testing/test-server.ts";
+import { assertServes, withClient } from "../testing/with-client.ts";
+import { MessageCharge, RequestAccount, RequestBudget } from "./request-budget.ts";
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -18,7 +18,7 @@ const size: GrpcHandler = {
 };
 const options = {
   routes: new Map([...testRoutes, [sizePath, size]]),
-  requestMemoryBytes: 4 * MiB,
+  admission: { requestBytes: 4 * MiB },
   limits: { ...testLimits, maxReceiveBytes: MiB, maxConcurrentStreams: 1000 },
 };
 
@@ -48,7 +48,7 @@ describe("requests beyond the budget", () => {
           for (const id of bodies.keys()) {
             assert.deepEqual(grpcMessages((await client.response(id)).body).map(String), [String(bytes)]);
           }
-          assert.ok(peakBytes > 0 && peakBytes <= options.requestMemoryBytes, `${peakBytes} bytes`);
+          assert.ok(peakBytes > 0 && peakBytes <= options.admission.requestBytes, `${peakBytes} bytes`);
           assert.equal(server.heldRequestBytes, 0);
         },
         options,
@@ -111,15 +111,13 @@ describe("a client that does not shrink the windows of its open streams", () => 
     return ids;
   }
 
-  const resets = (client: RawClient) => client.frames.filter(({ type }) => type === 3);
-
   it(
     "keeps its calls while the budget can hold their initial windows",
     withClient(
       {},
       async (client) => {
         await fillWindows(client, 32);
-        assert.deepEqual(resets(client), []);
+        assert.ok(client.frames.every(({ type }) => type !== 1 && type !== 3));
       },
       options,
     ),
@@ -131,36 +129,92 @@ describe("a client that does not shrink the windows of its open streams", () => 
       {},
       async (client, { server }) => {
         const ids = await fillWindows(client, 80);
-        const codes = resets(client).map(({ payload }) => payload.readUInt32BE(0));
-        assert.deepEqual(new Set(codes), new Set([ErrorCode.flowControlError]));
-        assert.ok(codes.length <= ids.length - 32, `${codes.length} calls were reset`);
-        assert.ok(server.heldRequestBytes <= options.requestMemoryBytes, `${server.heldRequestBytes} bytes`);
+        const failed = client.frames.filter(({ type }) => type === 1).map((frame) => client.fieldsOf(frame));
+        assert.deepEqual(new Set(failed.map((fields) => fields["grpc-status"])), new Set(["8"]));
+        assert.ok(failed.length <= ids.length - 32, `${failed.length} calls failed`);
+        assert.equal(client.isClosed, false);
+        assert.ok(
+          server.heldRequestBytes <= options.admission.requestBytes,
+          `${server.heldRequestBytes} bytes`,
+        );
       },
       options,
     ),
   );
 });
 
-describe("a stalled reservation", () => {
-  it("is evicted only for a connection that holds nothing, and only if it makes no progress", async () => {
+describe("a slow reservation", () => {
+  function setUp() {
     const clock = new FakeClock();
     const budget = new RequestBudget(4 * MiB, clock);
     const events: string[] = [];
-    const reserve = (name: string, account = new RequestAccount(budget, MiB)) =>
-      account.reserve(MiB, {
-        onGranted: () => events.push(`${name} granted`),
-        onEvicted: () => events.push(`${name} evicted`),
-      });
-    const account = new RequestAccount(budget, MiB);
-    const slow = reserve("slow", account);
-    reserve("stalled");
-    reserve("second", account);
+    const reserve = (name: string, account = new RequestAccount(budget)) => {
+      const charge = new MessageCharge(account, () =>
+        events.push(`${name} ${charge.isGranted ? "granted" : "revoked"}`),
+      );
+      charge.reserve(MiB);
+      return charge;
+    };
+    return { clock, budget, events, reserve };
+  }
+
+  it("is revoked only for a connection that has none, and keeps its bytes", async () => {
+    const { clock, budget, events, reserve } = setUp();
+    const fast = reserve("fast");
+    reserve("slow").set(100);
+    reserve("second", fast.account);
     await clock.advance(30_000);
     assert.deepEqual(events, []);
-    reserve("starving");
-    slow.receivedBytes += 100 * KiB;
-    await clock.advance(1_000);
+    fast.receivedBytes += 200 * KiB;
+    await clock.advance(250);
+    reserve("new");
     clock.turn();
-    assert.deepEqual(events, ["stalled evicted", "starving granted"]);
+    assert.deepEqual(events, ["slow revoked", "new granted"]);
+    assert.equal(budget.heldBytes, 100);
+  });
+
+  it("gives way to another slow one only after ten seconds without progress", async () => {
+    const { clock, events, reserve } = setUp();
+    for (const name of ["a", "b", "c"]) reserve(name);
+    await clock.advance(9_000);
+    assert.deepEqual(events, ["b revoked", "c granted"]);
+    await clock.advance(1_100);
+    assert.deepEqual(events.slice(2), ["a revoked", "b granted"]);
+  });
+
+  it("of a handler is revoked unless the request waits to be proposed", async () => {
+    const { clock, budget, events, reserve } = setUp();
+    const account = new RequestAccount(budget);
+    MessageCharge.forHandler(account, 2 * MiB, false);
+    account.waitingRequests = 1;
+    reserve("new");
+    await clock.advance(30_000);
+    assert.deepEqual(events, []);
+    account.waitingRequests = 0;
+    await clock.advance(1_500);
+    assert.deepEqual(events, ["new granted"]);
+    assert.equal(account.heldBytes, 2 * MiB);
+  });
+});
+
+describe("a full budget", () => {
+  it("admits a connection below its share, and closes the one that has held the most for the longest", async () => {
+    const clock = new FakeClock();
+    const budget = new RequestBudget(8 * MiB, clock);
+    const closed: string[] = [];
+    const hold = (name: string, bytes: number) => {
+      const account = new RequestAccount(budget);
+      account.onEvicted = () => closed.push(name);
+      account.charge(bytes);
+      clock.turn();
+      return account;
+    };
+    const largest = hold("largest", 5 * MiB);
+    const small = hold("small", MiB + 1);
+    assert.deepEqual([largest.mayHold(1), small.mayHold(1), closed], [false, true, []]);
+    hold("old", 3 * MiB);
+    await clock.advance(1_000);
+    hold("passing", 5 * MiB);
+    assert.deepEqual(closed, ["largest", "old"]);
   });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { FakeClock } from "../lib/testing/fake-clock.ts";
+import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { type ConnectionSendBudget, ReadReservation, ServerSendBudget } from "./send-budget.ts";
 
 const limits = { connectionBytes: 100, serverBytes: 1000, largeBytes: 20, stallTimeoutMs: 1000 };
@@ -89,7 +89,7 @@ describe("ConnectionSendBudget", () => {
 
   it("reserves capacity for calls and streams", () => {
     const budget = setUp().memory.open();
-    const saturation = () => [budget.readMustWait, budget.callMustWait, budget.streamMustWait];
+    const saturation = () => [budget.readMustWait, budget.callMustWait, budget.mustWait("stream")];
     budget.changePending(50);
     assert.deepEqual(saturation(), [false, false, false]);
     budget.changePending(25);
@@ -218,34 +218,43 @@ describe("ServerSendBudget", () => {
     };
   }
 
-  it("drops the responses of stalled clients when calls are waiting, longest stalled first", async () => {
-    const { clock, memory: server, turns } = setUp({ serverBytes: 2000 });
+  /** Starts a read that is too large for a fair share, and returns a function that reports whether it may proceed. */
+  function largeRead(server: ServerSendBudget): () => boolean {
+    const log: string[] = [];
+    proceed(reserve(server.open(), 900), log, "read");
+    return () => log.length > 0;
+  }
+
+  it("does not count one slow client against the others, and drops the response of a second one", async () => {
+    const { clock, memory: server, turns } = setUp();
     const shed: string[] = [];
     const open = readers(server, shed);
-    const idle = open("idle", 700);
-    open("idler", 900);
-    const slow = open("slow", 2000);
-    idle.send(1);
+    open("first", 5000);
     await clock.advance(5000);
-    assert.deepEqual(shed, [], "no call is waiting");
-    const log: string[] = [];
-    const [first, second] = [reserve(server.open(), 0), reserve(server.open(), 0)];
-    for (const reservation of [first, second]) {
-      reservation.add(600);
-      proceed(reservation, log, "read");
+    const second = open("second", 3000);
+    for (let checks = 0; checks < 5; checks++) {
+      second.send(100);
+      await clock.advance(250);
     }
+    assert.deepEqual(shed, ["second"]);
+    const mayProceed = largeRead(server);
     turns();
-    for (let seconds = 0; seconds < 2; seconds++) {
-      slow.send(300);
-      await clock.advance(1000);
-      turns();
+    assert.ok(mayProceed());
+    assert.ok(!server.isOverLimit);
+  });
+
+  it("never drops the response of a client that reads, however recently it was queued", async () => {
+    const { clock, memory: server } = setUp();
+    const shed: string[] = [];
+    const open = readers(server, shed);
+    open("stalled", 5000);
+    for (let count = 0; count < 20; count++) {
+      const response = open("reading", 3000);
+      largeRead(server);
+      await clock.advance(700);
+      response.send(3000);
     }
-    assert.deepEqual(shed, ["idler", "idle"]);
-    assert.deepEqual(log, ["read", "read"]);
-    slow.send(1400);
-    first.end();
-    second.end();
-    assert.equal(server.usedBytes, 0);
+    assert.deepEqual(shed, []);
   });
 
   it("allows indefinite stalls up to the limit, plus one connection beyond it", async () => {
@@ -254,11 +263,10 @@ describe("ServerSendBudget", () => {
     const open = readers(server, shed);
     for (let count = 0; count < 10; count++) open(`${count}`, 50);
     open("huge", 5000);
-    await clock.advance(3_600_000);
+    await clock.advance(60_000);
     assert.deepEqual(shed, []);
-    for (const name of ["a", "b", "c"]) open(name, 600);
-    await clock.advance(3_600_000);
-    assert.deepEqual(shed, ["huge", "a", "b"]);
-    assert.equal(server.usedBytes, 1100);
+    for (const name of ["a", "b", "c"]) open(name, 400);
+    await clock.advance(60_000);
+    assert.deepEqual(shed, ["a", "b"]);
   });
 });

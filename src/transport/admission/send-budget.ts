@@ -1,14 +1,17 @@
 /**
  * The send budget: counts the response bytes that clients have not read yet, and decides which producers may
- * add more. "Memory for responses" in DESIGN.md explains the rules. backpressure.ts applies them to calls.
+ * add more. docs/memory.md states the rules. backpressure.ts applies them to calls.
  */
-import type { Clock } from "../lib/clock.ts";
-import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { forEachYielding, type YieldClock } from "../../lib/yielding-queue.ts";
 
 const MiB = 1024 * 1024;
 
 /** Responses up to this size are never exempt from the connection limit. */
 export const largeResponseBytes = MiB;
+
+/** Why a connection is closed when it is shed. */
+export const notReadingReason = "client is not reading responses and the server send budget is exhausted";
 
 export interface SendLimits {
   /** Maximum bytes buffered per connection, not counting its exempt response. */
@@ -20,7 +23,7 @@ export interface SendLimits {
    * also counts when deciding whether it may proceed.
    */
   readonly largeBytes: number;
-  /** Over the server limit, each client must read `minReadFraction` of its pending bytes within this time. */
+  /** Over the server limit, a client above its fair share must make progress within this time (see `ReadPace`). */
   readonly stallTimeoutMs: number;
 }
 
@@ -28,10 +31,27 @@ const defaultLimits: SendLimits = {
   connectionBytes: 16 * MiB,
   serverBytes: 256 * MiB,
   largeBytes: largeResponseBytes,
-  stallTimeoutMs: 10_000,
+  stallTimeoutMs: 5_000,
 };
 
-const minReadFraction = 1 / 8;
+/** Clients are checked at this interval while the server limit is exceeded. */
+const checkIntervalMs = 50;
+/** A client that takes this many checks to read half of its pending bytes is slow. Reading a response again costs CPU time. */
+const slowChecksMin = { normal: 10, crowded: 2 };
+/** While more connections than this wait, each slow one must delay them as little as possible. */
+const crowdedAbove = 8;
+/** A client that makes no progress in this many checks has probably stopped reading. */
+const stoppedChecksMin = 20;
+/**
+ * Fair shares shrink as connections arrive, so together they can exceed the server limit. Beyond these multiples of the limit, producers
+ * whose next message can be large wait regardless of their share: a watcher that replays history, a read other than the exempt
+ * one, and the next batch of a response that is being sent.
+ */
+const overLimitFactors = { replay: 1, read: 1.25, batch: 1.75 };
+/** What a connection holds in its socket while it is sending as fast as its client reads. */
+const inFlightBytes = MiB / 2;
+/** A read is small if it stays within this many bytes: normally, and while the server limit is exceeded. */
+const smallReadBytes = { normal: 64 * 1024, overLimit: 16 * 1024 };
 
 /** Fraction of the connection limit above which each kind of producer waits. */
 const thresholds = { read: 1 / 2, call: 3 / 4, stream: 1 };
@@ -42,8 +62,34 @@ export interface PendingResponse {
   readonly pendingBytes: number;
 }
 
-type Waiters = Set<{ readonly run: () => void }>;
+/** The next message of an open stream: a new event or another small message, replayed history, or a batch of a large response. */
+type StreamKind = "stream" | "replay" | "batch";
+type Waiters = Set<{ readonly run: () => void; readonly kind: "call" | StreamKind }>;
+let readsEnded = 0;
+const inTurn = (budgets: Iterable<ConnectionSendBudget>) =>
+  [...budgets].sort((a, b) => a.lastRead - b.lastRead);
+
 type BudgetClock = YieldClock & Pick<Clock, "after">;
+
+/** Counts the checks since a client last read a given part of its pending bytes. */
+class ReadPace {
+  checks = 0;
+  readonly #ratio: number;
+  #drainedBytes = 0;
+
+  /** Progress means that the bytes read are at least `ratio` times the bytes that are still pending. */
+  constructor(ratio: number) {
+    this.#ratio = ratio;
+  }
+
+  check({ pendingBytes, drainedBytes }: ConnectionSendBudget): void {
+    if (this.checks === 0 || drainedBytes - this.#drainedBytes >= pendingBytes * this.#ratio) {
+      this.#drainedBytes = drainedBytes;
+      this.checks = 0;
+    }
+    this.checks++;
+  }
+}
 
 /** The memory that one read holds until its response is queued. It counts against the budget from `charge` to `end`. */
 export class ReadReservation {
@@ -106,6 +152,7 @@ export class ReadReservation {
     this.#charged = undefined;
     this.isEnded = true;
     budget?.reads.delete(this);
+    if (this.bytes > smallReadBytes.normal && this.budget !== undefined) this.budget.lastRead = ++readsEnded;
     budget?.changeReserved(-this.bytes);
     this.resume();
   }
@@ -119,8 +166,13 @@ export class ConnectionSendBudget {
   unreadBytes = 0;
   /** Total bytes sent or dropped so far. */
   drainedBytes = 0;
-  /** Value of `drainedBytes` at the start of the current stall check interval. */
-  drainedBytesAtCheck = 0;
+  /** For how long the client has not read half of its pending bytes, and not even a sixteenth. */
+  readonly slow = new ReadPace(1);
+  readonly stalled = new ReadPace(1 / 16);
+  /** When the connection opened or last completed a read that was not small, as a sequence number. The lowest is served first. */
+  lastRead = readsEnded;
+  /** Frees the queued responses that can be read from the store again. Set by the connection. */
+  spill: (isStalled: boolean) => void = () => {};
   /** Resets the streams that the client does not read. Set by the connection. */
   shed: () => void = () => {};
   /** Charged reads, oldest first. They add and remove themselves. */
@@ -132,6 +184,7 @@ export class ConnectionSendBudget {
   readonly #calls: Waiters = new Set();
   readonly #streams: Waiters = new Set();
   #large: PendingResponse[] = [];
+  #payer: ((bytes: number) => void) | undefined = undefined;
 
   constructor(server: ServerSendBudget) {
     this.#server = server;
@@ -153,12 +206,35 @@ export class ConnectionSendBudget {
 
   /** Whether a new call must wait, for capacity or behind waiting calls. */
   get callMustWait(): boolean {
-    return this.#calls.size > 0 || !this.allows(thresholds.call);
+    // A connection that holds nothing is within every limit.
+    return this.#calls.size > 0 || (this.heldBytes > 0 && !this.allows(thresholds.call));
   }
 
   /** Whether a message on an open stream must wait. */
-  get streamMustWait(): boolean {
-    return !this.allows(thresholds.stream);
+  mustWait(kind: StreamKind): boolean {
+    return !this.allows(thresholds.stream) || this.#server.blocks(kind);
+  }
+
+  /** A response above this size is not kept in memory if it can be read again instead. */
+  get keptBytesMax(): number {
+    return this.#server.limits.serverBytes;
+  }
+
+  get isServerOverLimit(): boolean {
+    return this.#server.isOverLimit;
+  }
+
+  /** A read up to this size does not wait behind larger ones. */
+  get smallReadBytes(): number {
+    return this.#server.isOverLimit ? smallReadBytes.overLimit : smallReadBytes.normal;
+  }
+
+  /** Charges pending bytes to `payer` instead of the server's total, or to that total again if it is undefined. */
+  chargeTo(payer: ((bytes: number) => void) | undefined): void {
+    const { pendingBytes } = this;
+    this.changePending(-pendingBytes);
+    this.#payer = payer;
+    this.changePending(pendingBytes);
   }
 
   /** Whether so little of both limits is in use that a stream may queue more than its high-water mark. */
@@ -176,7 +252,13 @@ export class ConnectionSendBudget {
   changePending(bytes: number): void {
     this.pendingBytes += bytes;
     if (bytes < 0) this.drainedBytes -= bytes;
-    this.#server.changed(this, bytes);
+    if (this.#payer === undefined) {
+      this.#server.pendingBytes += bytes;
+      this.#server.changed(this, bytes);
+    } else {
+      this.#payer(bytes);
+      if (bytes < 0 && this.waitingCalls > 0) this.#server.notifyWaiting(this);
+    }
   }
 
   changeReserved(bytes: number): void {
@@ -195,9 +277,9 @@ export class ConnectionSendBudget {
   }
 
   /** Runs `run` once there is capacity and the waiters before it have run. The returned function cancels the wait. */
-  waitFor(kind: "call" | "stream", run: () => void): () => void {
+  waitFor(kind: "call" | StreamKind, run: () => void): () => void {
     const waiters = kind === "call" ? this.#calls : this.#streams;
-    const waiter = { run };
+    const waiter = { run, kind };
     waiters.add(waiter);
     this.#server.notifyWaiting(this);
     return () => waiters.delete(waiter);
@@ -209,6 +291,7 @@ export class ConnectionSendBudget {
       const waiters = kind === "call" ? this.#calls : this.#streams;
       for (const waiter of waiters) {
         if (!this.allows(thresholds[kind])) break;
+        if (this.#server.blocks(waiter.kind)) continue;
         waiters.delete(waiter);
         waiter.run();
         if (isLate()) return;
@@ -233,25 +316,23 @@ export class ConnectionSendBudget {
   allows(threshold: number, read?: ReadReservation): boolean {
     if (!this.#connectionAllows(threshold, read)) return false;
     const { largeBytes, serverBytes } = this.#server.limits;
-    if (read !== undefined && read.bytes > largeBytes) return this.#server.allows(this.heldBytes, read);
+    if (threshold === thresholds.read && this.#server.blocks("read")) return this.#server.isExempt(read);
+    if (read !== undefined && read.bytes > largeBytes) return this.#server.allows(this, this.heldBytes, read);
     // At the server limit, unread streams block reads and other streams. They block new calls only once they
     // exceed 1.5 times that limit.
     const ignoresUnread = threshold === thresholds.call && this.unreadBytes <= 1.5 * serverBytes;
-    return this.#server.allows(this.#countedBytes + (ignoresUnread ? 0 : this.unreadBytes), read);
+    return this.#server.allows(this, this.#countedBytes + (ignoresUnread ? 0 : this.unreadBytes), read);
   }
 
   #connectionAllows(threshold: number, read: ReadReservation | undefined): boolean {
     const { connectionBytes } = this.#server.limits;
-    if (!this.exceeds(connectionBytes * threshold)) return true;
+    const limitBytes = connectionBytes * threshold;
+    if (this.heldBytes <= limitBytes || this.#countedBytes <= limitBytes) return true;
     const isExempt = read !== undefined && read === this.#exempt;
     return isExempt && this.pendingBytes - this.unreadBytes <= connectionBytes;
   }
 
-  /** Whether the connection holds more than `bytes`, not counting unread streams and its exempt response. */
-  exceeds(bytes: number): boolean {
-    return this.heldBytes > bytes && this.#countedBytes > bytes;
-  }
-
+  /** The held bytes, not counting unread streams and the exempt response. */
   get #countedBytes(): number {
     const exempt = this.#exempt;
     const exemptBytes = exempt instanceof ReadReservation ? exempt.bytes : (exempt?.pendingBytes ?? 0);
@@ -269,25 +350,27 @@ export class ConnectionSendBudget {
 }
 
 /**
- * The server-wide total of all connections' send budgets. It wakes waiting connections round-robin, and sheds
- * stalled ones while over its limit.
+ * The server-wide total of all connections' send budgets. It wakes waiting connections in turn, and takes memory back
+ * from slow clients while over its limit.
  */
 export class ServerSendBudget {
   readonly limits: SendLimits;
   usedBytes = 0;
+  /** The part of `usedBytes` that waits for clients to read it. */
+  pendingBytes = 0;
   readonly #clock: BudgetClock;
-  /** Connections that hold responses, mapped to their `drainedBytes`. The longest-stalled connection is first. */
-  readonly #connections = new Map<ConnectionSendBudget, number>();
-  /** The most recently added key of `#connections`. */
-  #lastConnection: ConnectionSendBudget | undefined;
-  /** Connections with waiting calls, in the order in which they are served. */
+  /** Connections that hold any bytes. */
+  readonly #holders = new Set<ConnectionSendBudget>();
+  /** Connections with waiting calls. */
   readonly #waiting = new Set<ConnectionSendBudget>();
   /** Waiting connections that may have capacity again. */
   #ready = new Set<ConnectionSendBudget>();
   /** The one read that may continue above its connection's fair share while the server limit is exceeded. */
   #exempt: ReadReservation | undefined;
+  /** The one slow connection whose pending bytes do not count against the others, because a response can be of any size. */
+  #excused: ConnectionSendBudget | undefined;
   #isServeScheduled = false;
-  #isStallCheckScheduled = false;
+  #isCheckScheduled = false;
 
   constructor(clock: BudgetClock, limits: Partial<SendLimits> = {}) {
     this.#clock = clock;
@@ -301,34 +384,59 @@ export class ServerSendBudget {
     return count;
   }
 
-  get #isOverLimit(): boolean {
-    return this.usedBytes > this.limits.serverBytes;
+  get #excusedBytes(): number {
+    return this.#excused?.pendingBytes ?? 0;
+  }
+
+  get isOverLimit(): boolean {
+    return this.usedBytes - this.#excusedBytes > this.limits.serverBytes;
+  }
+
+  /** Whether producers of this kind wait regardless of their share. Paused reads block only other reads. */
+  blocks(kind: "call" | "read" | StreamKind): boolean {
+    const { serverBytes } = this.limits;
+    if (this.usedBytes <= serverBytes || kind === "call" || kind === "stream") return false;
+    const part = kind === "read" ? "heldBytes" : "pendingBytes";
+    const exempt = this.#exempt?.budget;
+    const exemptBytes = exempt === undefined || exempt === this.#excused ? 0 : exempt[part];
+    const totalBytes = kind === "read" ? this.usedBytes : this.pendingBytes;
+    return totalBytes - this.#excusedBytes - exemptBytes > serverBytes * overLimitFactors[kind];
   }
 
   /** Bytes that each connection may hold while the server limit is exceeded. */
   get #fairShare(): number {
-    return this.limits.serverBytes / Math.max(1, this.#connections.size);
+    return this.limits.serverBytes / Math.max(1, this.#holders.size);
   }
 
   open(): ConnectionSendBudget {
     return new ConnectionSendBudget(this);
   }
 
-  /** Whether a connection that holds `heldBytes` may buffer more, for `read` if that is set. */
-  allows(heldBytes: number, read: ReadReservation | undefined): boolean {
-    return (
-      !this.#isOverLimit || heldBytes <= this.#fairShare || (read !== undefined && read === this.#exempt)
-    );
+  isExempt(read: ReadReservation | undefined): boolean {
+    return read !== undefined && read === this.#exempt;
+  }
+
+  /** Whether `budget`, of which `heldBytes` count, may buffer more, for `read` if that is set. */
+  allows(budget: ConnectionSendBudget, heldBytes: number, read: ReadReservation | undefined): boolean {
+    const isOver = budget === this.#excused ? this.usedBytes > this.limits.serverBytes : this.isOverLimit;
+    return !isOver || heldBytes <= this.#fairShare || this.isExempt(read);
   }
 
   /** Records that the held bytes of `budget` changed by `bytes`. */
   changed(budget: ConnectionSendBudget, bytes: number): void {
-    const wasOverLimit = this.#isOverLimit;
+    const { serverBytes } = this.limits;
     this.usedBytes += bytes;
-    this.#sortByStall(budget);
-    if (this.#isOverLimit) this.#scheduleStallCheck();
+    if (budget.heldBytes === 0) {
+      this.#holders.delete(budget);
+      budget.slow.checks = 0;
+      budget.stalled.checks = 0;
+    } else if (bytes > 0) this.#holders.add(budget);
+    if (budget === this.#excused && budget.pendingBytes <= this.#fairShare) this.#excused = undefined;
+    if (this.isOverLimit) this.#checkLater();
     if (bytes >= 0 || this.#waiting.size === 0) return;
-    if (wasOverLimit && !this.#isOverLimit) this.#serveLater(this.#waiting);
+    const countedBytes = this.usedBytes - this.#excusedBytes;
+    const crossed = (limitBytes: number) => countedBytes <= limitBytes && countedBytes - bytes > limitBytes;
+    if (crossed(serverBytes) || crossed(serverBytes * overLimitFactors.read)) this.#serveLater(this.#waiting);
     else if (this.#waiting.has(budget)) this.#serveLater([budget]);
     else if (budget === this.#exempt?.budget) this.#serveLater([]);
   }
@@ -338,7 +446,6 @@ export class ServerSendBudget {
     this.#waiting.add(budget);
     // Capacity may be available once this event-loop iteration's output has been written.
     this.#serveLater([budget]);
-    this.#scheduleStallCheck();
   }
 
   #serveLater(budgets: Iterable<ConnectionSendBudget>): void {
@@ -351,14 +458,13 @@ export class ServerSendBudget {
   #serve(): void {
     this.#isServeScheduled = false;
     const isLate = () => this.#clock.turnBudget.isOver();
-    this.#exempt = this.#isOverLimit ? this.#chooseExempt() : undefined;
-    const ready = this.#ready;
+    this.#exempt = this.usedBytes > this.limits.serverBytes ? this.#chooseExempt() : undefined;
+    const ready = new Set(inTurn(this.#ready));
     this.#ready = new Set();
     for (const budget of ready) {
       ready.delete(budget);
       budget.serve(isLate);
-      this.#waiting.delete(budget);
-      if (budget.waitingCalls > 0) this.#waiting.add(budget);
+      if (budget.waitingCalls === 0) this.#waiting.delete(budget);
       if (!isLate()) continue;
       this.#serveLater(budget.waitingCalls > 0 ? [budget, ...ready] : ready);
       return;
@@ -366,9 +472,9 @@ export class ServerSendBudget {
   }
 
   /**
-   * The exemption passes to another read once the current one has ended and its response has drained to the
-   * fair share. While the current one is paused, it passes to the oldest paused read of the same connection,
-   * which resumes first and would otherwise wait for the exemption forever.
+   * The exemption passes to another read once the current one is no longer running and its bytes have left. While the
+   * current one is paused, it passes to the oldest paused read of the same connection, which resumes first and would
+   * otherwise wait for the exemption forever.
    */
   #chooseExempt(): ReadReservation | undefined {
     const current = this.#exempt;
@@ -377,9 +483,9 @@ export class ServerSendBudget {
       this.#ready.add(older.budget!);
       return older;
     }
-    if (current && (!current.isEnded || current.budget!.pendingBytes > this.#fairShare)) return current;
-    for (const budget of this.#waiting) {
-      const read = budget.nextRead;
+    if (current !== undefined && !this.#hasLeft(current)) return current;
+    for (const budget of inTurn(this.#waiting)) {
+      const read = budget === this.#excused ? undefined : budget.nextRead;
       if (read === undefined) continue;
       this.#ready.add(budget);
       return read;
@@ -387,50 +493,58 @@ export class ServerSendBudget {
     return undefined;
   }
 
-  #sortByStall(budget: ConnectionSendBudget): void {
-    const { heldBytes, drainedBytes } = budget;
-    if (heldBytes === 0) {
-      this.#connections.delete(budget);
-      return;
-    }
-    if (this.#connections.get(budget) === drainedBytes) return;
-    // This runs for every frame, and moving an entry to the end of a Map is slow.
-    if (budget !== this.#lastConnection) this.#connections.delete(budget);
-    this.#connections.set(budget, drainedBytes);
-    this.#lastConnection = budget;
+  #hasLeft({ budget, bytes, isEnded, isIdle, isPaused }: ReadReservation): boolean {
+    if (!isEnded && !isIdle && !isPaused) return false;
+    if (budget === this.#excused || budget!.slow.checks >= this.#stallChecks) return true;
+    const { serverBytes } = this.limits;
+    const isBelow = this.pendingBytes - this.#excusedBytes <= serverBytes * overLimitFactors.batch;
+    if (isEnded && isBelow && this.#waiting.size > crowdedAbove) return true;
+    const leftBytes = budget!.pendingBytes + (isEnded ? 0 : bytes);
+    return leftBytes <= Math.max(this.#fairShare, Math.min(inFlightBytes, serverBytes / 8));
   }
 
-  #scheduleStallCheck(): void {
-    if (this.#isStallCheckScheduled) return;
-    this.#isStallCheckScheduled = true;
-    for (const budget of this.#connections.keys()) budget.drainedBytesAtCheck = budget.drainedBytes;
-    this.#clock.after(this.limits.stallTimeoutMs, () => {
-      this.#isStallCheckScheduled = false;
-      this.#shedStalled();
-      if (this.#waiting.size > 0 || this.#isOverLimit) this.#scheduleStallCheck();
+  get #stallChecks(): number {
+    return this.limits.stallTimeoutMs / checkIntervalMs;
+  }
+
+  #checkLater(): void {
+    if (this.#isCheckScheduled) return;
+    this.#isCheckScheduled = true;
+    this.#clock.after(checkIntervalMs, () => {
+      this.#isCheckScheduled = false;
+      const isOver = this.isOverLimit;
+      for (const budget of this.#holders) {
+        for (const pace of [budget.slow, budget.stalled]) {
+          if (isOver) pace.check(budget);
+          else pace.checks = 0;
+        }
+      }
+      if (isOver) this.#reclaim();
+      if (isOver) this.#checkLater();
+      this.#serveLater(this.#waiting);
     });
   }
 
-  #shedStalled(): void {
-    // While no call is waiting, the largest connection is exempt, because a range response can be of any size.
-    let exemptBytes = 0;
-    if (this.#waiting.size === 0) {
-      for (const budget of this.#connections.keys())
-        exemptBytes = Math.max(exemptBytes, budget.heldBytes - budget.unreadBytes);
-    }
-    let excessBytes = this.usedBytes - this.limits.serverBytes - exemptBytes;
-    if (excessBytes <= 0) return;
+  /** Takes memory back from slow clients, by the mildest means that suffices. */
+  #reclaim(): void {
+    const { serverBytes } = this.limits;
+    const checksMin = slowChecksMin[this.#waiting.size > crowdedAbove ? "crowded" : "normal"];
+    const slow = [...this.#holders].filter(
+      ({ slow: { checks }, pendingBytes }) => checks >= checksMin && pendingBytes > this.#fairShare,
+    );
+    for (const budget of slow) budget.spill(budget.stalled.checks >= stoppedChecksMin);
+    const [largest] = slow.sort((a, b) => b.pendingBytes - a.pendingBytes);
+    if ((largest?.pendingBytes ?? 0) > serverBytes / 2) this.#excused ??= largest;
+    let excessBytes = this.pendingBytes - this.#excusedBytes - serverBytes;
     const stalled: ConnectionSendBudget[] = [];
-    for (const budget of this.#connections.keys()) {
-      const { pendingBytes, drainedBytes, drainedBytesAtCheck } = budget;
-      const isReading = drainedBytes - drainedBytesAtCheck >= pendingBytes * minReadFraction;
-      if (isReading || pendingBytes <= this.#fairShare) continue;
+    for (const budget of slow) {
+      // A slow client keeps a response of ordinary size for as long as it reads.
+      const { checks } = budget.pendingBytes > serverBytes / 2 ? budget.slow : budget.stalled;
+      if (excessBytes <= 0 || budget === this.#excused || checks < this.#stallChecks) continue;
       stalled.push(budget);
       // Some of these bytes may not be released immediately.
-      excessBytes -= pendingBytes;
-      if (excessBytes <= 0) break;
+      excessBytes -= budget.pendingBytes;
     }
     forEachYielding(stalled, this.#clock, (budget) => budget.shed());
-    this.#serveLater(this.#waiting);
   }
 }

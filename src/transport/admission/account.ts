@@ -1,0 +1,142 @@
+/** What the admission policy knows of one connection: whether it has an identity, its memory and its rate. */
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { noteGarbage } from "../../runtime/memory-pressure.ts";
+import type { Credentials } from "./credentials.ts";
+import { RequestAccount, type RequestBudget } from "./request-budget.ts";
+import type { ConnectionSendBudget, ServerSendBudget } from "./send-budget.ts";
+
+const KiB = 1024;
+
+/** Measured memory of the objects behind a request, in addition to its head and its message. */
+export const overheadBytes = {
+  chunk: KiB / 4,
+  stream: KiB / 2,
+  handler: KiB / 2,
+  streamingCall: 4 * KiB,
+  exchange: 8 * KiB,
+};
+
+/** Connections without an identity together get one unit of work per millisecond: a request, or this many bytes. */
+const bytesPerUnit = 8 * KiB;
+/** Units that such a connection may use before it is made to wait. A health check or a login needs fewer. */
+const unitsPerCheck = 16;
+
+/** Undefined if the caller has an identity. */
+export type Denial = EtcdError | undefined;
+
+/** Checks the credentials of calls. */
+export interface Authenticator {
+  /** Returns the error for a caller without an identity. While authentication is disabled, every caller has one. Never throws. */
+  check(call: Credentials): Denial | Promise<Denial>;
+  /** Reports a call that was rejected with an error from `check`. */
+  onDenied(call: Credentials, error: EtcdError): void;
+}
+
+/** What the accounts of one `Admission` share. */
+export interface AccountHost {
+  readonly requests: RequestBudget;
+  readonly anonymous: RequestBudget;
+  readonly responses: ServerSendBudget;
+  readonly clock: Pick<Clock, "monotonicMs" | "after">;
+  /** The number of connections that `Account.pause` has paused. */
+  pausedConnections: number;
+  /** Returns whether another connection may have an identity, closing an idle one if necessary. */
+  admitIdentified(): boolean;
+}
+
+/** The error of a request that exceeds its connection's share. */
+export const overShareError = (): EtcdError =>
+  new EtcdError(GrpcCode.resourceExhausted, errors.tooManyRequests.text, { reason: "tooManyRequests" });
+
+export class Account extends RequestAccount {
+  readonly sendBudget: ConnectionSendBudget;
+  readonly openedMs: number;
+  /** True until a request on the connection has shown an identity. */
+  isAnonymous: boolean;
+  readonly #host: AccountHost;
+  readonly #authenticator: Authenticator | undefined;
+  #units = 0;
+  #checkedMs: number;
+  #endPause: (() => void) | undefined = undefined;
+
+  constructor(host: AccountHost, isAnonymous: boolean, authenticator?: Authenticator) {
+    super(isAnonymous ? host.anonymous : host.requests);
+    this.#host = host;
+    this.#authenticator = authenticator;
+    this.isAnonymous = isAnonymous;
+    this.openedMs = host.clock.monotonicMs();
+    this.#checkedMs = this.openedMs;
+    this.sendBudget = host.responses.open();
+    if (isAnonymous) this.sendBudget.chargeTo((bytes) => this.charge(bytes));
+  }
+
+  /** Gives the connection an identity if `call` has one. Returns the error that denies a large message otherwise. */
+  identify(call: Credentials): Denial | Promise<Denial> {
+    if (!this.isAnonymous) return undefined;
+    const denial = this.#authenticator!.check(call);
+    return denial instanceof Promise
+      ? denial.then((later) => later ?? this.trust())
+      : (denial ?? this.trust());
+  }
+
+  /** Like `identify`, for a call that fails with the result because it is sending a large message. */
+  require(call: Credentials): Denial | Promise<Denial> {
+    const report = (denial: Denial) => {
+      if (denial !== undefined) this.#authenticator!.onDenied(call, denial);
+      return denial;
+    };
+    const denial = this.identify(call);
+    return denial instanceof Promise ? denial.then(report) : report(denial);
+  }
+
+  /** Gives the connection an identity. Closes it instead if too many connections have one and all are busy. */
+  trust(): undefined {
+    if (!this.isAnonymous || this.isClosed) return;
+    if (!this.#host.admitIdentified()) {
+      this.evict("too many connections (see --memory-limit and the open file limit)");
+      return;
+    }
+    this.isAnonymous = false;
+    this.sendBudget.chargeTo(undefined);
+    this.moveTo(this.#host.requests);
+  }
+
+  /** Counts requests, and bytes received or sent. Only a connection without an identity is limited by them. */
+  spend(requests: number, bytes: number): void {
+    if (bytes > bytesPerUnit) noteGarbage(bytes);
+    if (this.isAnonymous) this.#units += requests + bytes / bytesPerUnit;
+  }
+
+  /** Whether the connection should call `pause` before it processes more input. */
+  get mustPause(): boolean {
+    return this.isAnonymous && this.#units >= unitsPerCheck;
+  }
+
+  /** Calls `resume` once the connection is back within its share of the rate. Returns false instead if it is within it now. */
+  pause(resume: () => void): boolean {
+    const host = this.#host;
+    const nowMs = host.clock.monotonicMs();
+    const waitMs = this.#checkedMs + this.#units * (host.pausedConnections + 1) - nowMs;
+    this.#units = 0;
+    this.#checkedMs = nowMs + Math.max(0, waitMs);
+    if (waitMs <= 0) return false;
+    host.pausedConnections++;
+    const timer = host.clock.after(waitMs, () => {
+      this.#endPause?.();
+      resume();
+    });
+    this.#endPause = () => {
+      timer.cancel();
+      host.pausedConnections--;
+      this.#endPause = undefined;
+    };
+    return true;
+  }
+
+  override close(): void {
+    this.#endPause?.();
+    super.close();
+  }
+}

@@ -1,0 +1,138 @@
+/** The admission policy of a group of listeners: its connection limit and its budgets. docs/memory.md states the rules. */
+
+import type { YieldClock } from "../../lib/yielding-queue.ts";
+import { systemClock } from "../../runtime/system-clock.ts";
+import { CoarseTimers } from "../timers/coarse-timers.ts";
+import { Account, type AccountHost, type Authenticator } from "./account.ts";
+import { RequestBudget } from "./request-budget.ts";
+import { type SendLimits, ServerSendBudget } from "./send-budget.ts";
+
+/** File descriptors reserved for the WAL, the database and peer connections, as in etcd. */
+const reservedFiles = 150;
+/** Assumed open file limit if the system does not report one. */
+const defaultOpenFiles = 10_000;
+
+/** The part of `reservedFiles` that is set aside for connections to the peer port. */
+const reservedPeerFiles = 64;
+
+/** Returns the peer port's connection limit (64 to 1,024), given the open file limit (NaN if unknown). */
+export function peerConnectionsMaxFor(openFilesMax: number): number {
+  const files = openFilesMax > 0 ? openFilesMax : defaultOpenFiles;
+  return Math.max(reservedPeerFiles, Math.min(1024, Math.floor((files - 1024) / 8)));
+}
+
+/**
+ * Returns the client connection limit, given the open file limit (NaN if unknown) and the peer port's
+ * connection limit.
+ */
+export function connectionsMaxFor(openFilesMax: number, peerConnections = 0): number {
+  const files = openFilesMax > 0 ? openFilesMax : defaultOpenFiles;
+  return files - Math.min(reservedFiles, files >> 1) - Math.max(0, peerConnections - reservedPeerFiles);
+}
+
+/**
+ * At the limit, connections that are at least this old are closed first. A newer one may be about to send a
+ * request, since clients often connect in bursts.
+ */
+const idleGraceMs = 1_000;
+/** A burst of this many new connections is never a flood. */
+const burstConnections = 64;
+/** The fraction of the connections that may have an identity. The rest keeps health checks and logins possible. */
+const identifiedShare = 15 / 16;
+
+export interface AdmissionLimits {
+  readonly connectionsMax: number;
+  /** Memory for the requests, streams and watchers of connections with an identity. */
+  readonly requestBytes: number;
+  /** Memory for everything that connections without an identity hold, including their responses. */
+  readonly anonymousBytes: number;
+  readonly send: Partial<SendLimits>;
+}
+
+const defaultLimits: AdmissionLimits = {
+  connectionsMax: 16_384,
+  requestBytes: 256 * 1024 * 1024,
+  anonymousBytes: 32 * 1024 * 1024,
+  send: {},
+};
+
+/** A server whose connections count toward the limit. */
+export interface AdmittingServer {
+  /** Connections whose protocol is still unknown, which have no account yet. */
+  readonly undecidedConnections: number;
+  /** Closes the oldest of those. Returns false if none is at least `minAgeMs` old. */
+  closeOldestUndecided(minAgeMs: number): boolean;
+  /** Closes the connection with an identity that has been idle longest. Returns false if none has been idle for `minAgeMs`. */
+  closeOldestIdle(minAgeMs: number): boolean;
+}
+
+export class Admission implements AccountHost {
+  readonly requests: RequestBudget;
+  readonly anonymous: RequestBudget;
+  readonly responses: ServerSendBudget;
+  readonly clock: AccountHost["clock"];
+  pausedConnections = 0;
+  readonly #connectionsMax: number;
+  readonly #servers: AdmittingServer[] = [];
+
+  constructor(
+    limits: Partial<AdmissionLimits> = {},
+    timers = new CoarseTimers(),
+    base: YieldClock = systemClock,
+  ) {
+    const { connectionsMax, requestBytes, anonymousBytes, send } = { ...defaultLimits, ...limits };
+    const clock = {
+      ...base,
+      monotonicMs: () => timers.now(),
+      after: (delayMs: number, callback: () => void) => timers.arm(delayMs, { onTimer: callback }),
+    };
+    this.clock = clock;
+    this.#connectionsMax = connectionsMax;
+    this.requests = new RequestBudget(requestBytes, clock);
+    this.anonymous = new RequestBudget(anonymousBytes, clock);
+    this.responses = new ServerSendBudget(clock, send);
+  }
+
+  join(server: AdmittingServer): void {
+    this.#servers.push(server);
+  }
+
+  /** Opens the account of a new connection. An anonymous one gets its identity from `Account.identify` or `Account.trust`. */
+  open(isAnonymous: boolean, authenticator?: Authenticator): Account {
+    return new Account(this, isAnonymous, authenticator);
+  }
+
+  /** Returns whether a new connection may be accepted, closing another one if necessary. */
+  admit(): boolean {
+    let open = this.requests.accounts.size + this.anonymous.accounts.size;
+    for (const server of this.#servers) open += server.undecidedConnections;
+    if (open < this.#connectionsMax) return true;
+    // A flood of new connections may displace idle ones, but only until it has half of the limit.
+    const mayCloseIdle =
+      open - this.requests.accounts.size < Math.max(burstConnections, this.#connectionsMax / 2);
+    return (
+      this.#closeAnonymous(idleGraceMs) ||
+      (mayCloseIdle && this.#closeIdle(idleGraceMs)) ||
+      this.#closeAnonymous(0) ||
+      this.#closeIdle(0)
+    );
+  }
+
+  admitIdentified(): boolean {
+    return this.requests.accounts.size < this.#connectionsMax * identifiedShare || this.#closeIdle(0);
+  }
+
+  /** Closes the oldest connection without an identity. Returns false if none is at least `minAgeMs` old. */
+  #closeAnonymous(minAgeMs: number): boolean {
+    const oldest = this.anonymous.accounts.values().next().value as Account | undefined;
+    const ageMs = oldest === undefined ? 0 : this.clock.monotonicMs() - oldest.openedMs;
+    if (this.#servers.some((server) => server.closeOldestUndecided(Math.max(ageMs, minAgeMs)))) return true;
+    if (oldest === undefined || ageMs < minAgeMs) return false;
+    oldest.evict("too many connections");
+    return true;
+  }
+
+  #closeIdle(minAgeMs: number): boolean {
+    return this.#servers.some((server) => server.closeOldestIdle(minAgeMs));
+  }
+}

@@ -1,0 +1,24 @@
+/** What identifies the caller of a call. It is known before the request message has arrived. */
+export interface Credentials {
+  /** `/package.Service/Method`. */
+  readonly path: string;
+  readonly metadata: Metadata;
+  readonly peer: RemoteEnd;
+}
+
+/** Request metadata. Names are lower case. */
+export interface Metadata {
+  get(name: string): string | undefined;
+  entries(): Iterable<readonly [string, string]>;
+}
+
+export interface RemoteEnd {
+  /** `ip:port`, or the path of a unix socket. */
+  readonly address: string;
+  readonly secure: boolean;
+  /**
+   * Subject common name of the verified client certificate. Undefined without such a certificate; empty if it
+   * has no common name.
+   */
+  readonly certificateCommonName?: string | undefined;
+}

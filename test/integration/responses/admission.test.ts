@@ -1,0 +1,115 @@
+/** What a member admits from callers without an identity, and from a connection that has used up its share. */
+import assert from "node:assert/strict";
+import { connect } from "node:net";
+import { after, before, describe, it } from "node:test";
+import { decode, encode } from "../../../src/codec/messages.ts";
+import {
+  AuthStatusResponseSchema,
+  AuthUserAddRequestSchema,
+  AuthUserGrantRoleRequestSchema,
+  PutRequestSchema,
+  TxnRequestSchema,
+  WatchRequestSchema,
+  WatchResponseSchema,
+} from "../../../src/gen/tables/etcdserverpb/rpc.ts";
+import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
+import { waitFor } from "../../../src/transport/testing/wait-for.ts";
+import { BoundedServer, limits } from "./bounded-server.ts";
+
+const key = Buffer.from("k");
+const none = new Uint8Array(0);
+const putPath = "/etcdserverpb.KV/Put";
+const put = encode(PutRequestSchema, { key });
+let nextId = 1;
+
+async function call(client: RawClient, path: string, message: Uint8Array) {
+  nextId += 2;
+  client.unary(nextId, path, message);
+  const { headers, trailers, body } = await client.response(nextId);
+  return { error: { ...headers, ...trailers }["grpc-message"] ?? "", message: grpcMessages(body)[0] };
+}
+
+describe("a caller without an identity", () => {
+  let server: BoundedServer;
+  before(async () => {
+    server = await BoundedServer.start();
+    const root = await server.readingClient();
+    const auth = (name: string, message: Uint8Array) => call(root, `/etcdserverpb.Auth/${name}`, message);
+    await auth("UserAdd", encode(AuthUserAddRequestSchema, { name: "root", options: { no_password: true } }));
+    await auth("UserGrantRole", encode(AuthUserGrantRoleRequestSchema, { user: "root", role: "root" }));
+    assert.equal((await auth("AuthEnable", none)).error, "");
+  });
+  after(() => server?.stop());
+
+  it("adds nothing to the log", async () => {
+    const client = await server.readingClient();
+    const { commitIndex } = server.server.raftStatus();
+    const txn = encode(TxnRequestSchema, { success: [{ request_put: { key } }] });
+    for (const [path, message] of [
+      [putPath, put],
+      ["/etcdserverpb.KV/DeleteRange", put],
+      ["/etcdserverpb.KV/Txn", txn],
+      ["/etcdserverpb.Auth/UserList", none],
+      ["/etcdserverpb.Auth/AuthDisable", none],
+    ] as const) {
+      assert.match((await call(client, path, message)).error, /user name is empty/, path);
+    }
+    const { message } = await call(client, "/etcdserverpb.Auth/AuthStatus", none);
+    assert.equal(decode(AuthStatusResponseSchema, message!).enabled, true);
+    assert.equal(server.server.raftStatus().commitIndex, commitIndex);
+  });
+
+  it("is rejected at the start of a large message: gRPC", async () => {
+    const client = await server.readingClient();
+    client.call(1, putPath);
+    client.data(1, grpcMessage(Buffer.alloc(1_000_000)).subarray(0, 10), false);
+    assert.match(client.fieldsOf(await client.frameOf(1, 1))["grpc-message"]!, /user name is empty/);
+  });
+
+  for (const [name, path, type] of [
+    ["JSON", "/v3/kv/put", "application/json"],
+    ["Connect", putPath, "application/json"],
+    ["gRPC-web", putPath, "application/grpc-web+proto"],
+  ]) {
+    it(`is rejected before the body of a large request: ${name}`, async () => {
+      const socket = connect({ port: server.port, host: "127.0.0.1" });
+      let response = "";
+      socket.on("data", (chunk) => {
+        response += chunk;
+      });
+      socket.write(
+        `POST ${path} HTTP/1.1\r\nHost: a\r\nContent-Type: ${type}\r\nContent-Length: 1000000\r\n\r\n`,
+      );
+      await waitFor("the rejection", () => /user(%20| )name(%20| )is(%20| )empty/.test(response));
+      socket.destroy();
+    });
+  }
+});
+
+describe("a connection with too many watchers", () => {
+  it("gets no more of them until it cancels one, while it and others are still served", async () => {
+    const server = await BoundedServer.start(limits, 1024 * 1024);
+    after(() => server.stop());
+    const [greedy, other] = [await server.readingClient(), await server.readingClient()];
+    const watchPath = "/etcdserverpb.Watch/Watch";
+    const create = grpcMessage(
+      encode(WatchRequestSchema, { create_request: { key: Buffer.alloc(9_000, 1) } }),
+    );
+    const reasonOf = async (client: RawClient, count: number) => {
+      const message = await client.until("a response", () => grpcMessages(client.bodyOf(1))[count - 1]);
+      return decode(WatchResponseSchema, message).cancel_reason;
+    };
+    for (const client of [greedy, other]) client.call(1, watchPath);
+    for (let count = 0; count < 100; count++) greedy.data(1, create, false);
+    assert.match(await reasonOf(greedy, 100), /too many watchers/);
+    other.data(1, create, false);
+    assert.equal(await reasonOf(other, 1), "");
+    assert.equal((await call(greedy, putPath, put)).error, "");
+    for (const watch_id of [0n, 1n, 2n])
+      greedy.data(1, grpcMessage(encode(WatchRequestSchema, { cancel_request: { watch_id } })), false);
+    greedy.data(1, create, false);
+    assert.equal(await reasonOf(greedy, 104), "");
+    for (const client of [greedy, other]) client.reset(1);
+    await waitFor("all memory to be released", () => server.ports.heldRequestBytes === 0);
+  });
+});
