@@ -5,7 +5,7 @@
 # Durations are strings such as '10s' or '1h30m', or integers in nanoseconds (the only form that etcd accepts). Lists
 # can also be comma-separated strings. A key without a value keeps its default. An unknown key is a startup error.
 #
-# See docs/configuration.md for the full reference.
+# See docs/reference/configuration.md for the full reference.
 
 # -------- Member --------
 
@@ -336,7 +336,7 @@ peer-transport-security:
 # -------- Auth --------
 
 # Auth token type: 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or a pre-shared token (see
-# docs/tokens.md).
+# docs/operations/authentication.md).
 auth-token: 'simple'
 
 # bcrypt cost factor for password hashes, from 4 to 31. Each increment doubles the hashing time.
@@ -346,11 +346,11 @@ bcrypt-cost: 10
 auth-token-ttl: 300
 
 # Keep auth tokens valid across restarts and changes to roles or other users. Requires --auth-token=jwt,...
-# (docs/tokens.md). (etclite only)
+# (docs/operations/authentication.md). (etclite only)
 auth-token-persistent: false
 
 # Enable authentication at startup. A generated root password is printed once or written to a file (see
-# docs/tokens.md). (etclite only)
+# docs/operations/authentication.md). (etclite only)
 enable-authorization: false
 
 # File containing the password for the root user that --enable-authorization creates. (etclite only)

@@ -1,5 +1,5 @@
 /**
- * Generates docs/api.md from the npm package's type declarations: `npm run api-reference`. TypeDoc needs the
+ * Generates docs/reference/api.md from the npm package's type declarations: `npm run api-reference`. TypeDoc needs the
  * JavaScript API of TypeScript 5, so both are installed on demand and are not dependencies.
  */
 import { execFileSync } from "node:child_process";
@@ -14,9 +14,9 @@ const run = (command: string, ...args: string[]) =>
 
 const introduction = `# API reference
 
-\`npm run api-reference\` generates this page from the type declarations of the npm package. [TypeScript client](client.md) and
-[Embedding](library.md) are the guides. \`connect\` and the client's classes are exported by \`etclite/client\`. \`etclite\` exports the same
-classes and the embedded server. The server describes its RPCs through [OpenAPI and gRPC reflection](browsers.md).
+\`npm run api-reference\` generates this page from the type declarations of the npm package. [TypeScript client](../clients/typescript.md) and
+[Embedding](../clients/embedding.md) are the guides. \`connect\` and the client's classes are exported by \`etclite/client\`. \`etclite\` exports the same
+classes and the embedded server. The server describes its RPCs through [OpenAPI and gRPC reflection](../clients/http-api.md).
 `;
 
 mkdirSync(dir, { recursive: true });
@@ -67,4 +67,4 @@ const contents = reference
     );
     return `- **${section.slice(0, section.indexOf("\n"))}:** ${names.join(", ")}\n`;
   });
-writeFileSync(join(root, "docs", "api.md"), `${introduction}\n${contents.join("")}\n${reference}`);
+writeFileSync(join(root, "docs/reference/api.md"), `${introduction}\n${contents.join("")}\n${reference}`);

@@ -14,15 +14,15 @@ groups:
       - alert: SplitBrain
         expr: etclite_split_brain == 1
         labels: { severity: critical }
-        annotations: { summary: "Split brain: {{ $labels.instance }} and one of its peers serve separate clusters. See docs/clusters.md." }
+        annotations: { summary: "Split brain: {{ $labels.instance }} and one of its peers serve separate clusters. See docs/operations/clustering.md." }
       - alert: BackendCorrupt
         expr: etclite_backend_corrupt == 1
         labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} has detected corruption in its database. See docs/corruption.md." }
+        annotations: { summary: "Member {{ $labels.instance }} has detected corruption in its database. See docs/operations/corruption.md." }
       - alert: DiskLostWrites
         expr: etclite_wal_losses_total > 0
         labels: { severity: warning }
-        annotations: { summary: "The disk of member {{ $labels.instance }} has lost synced writes. See docs/corruption.md." }
+        annotations: { summary: "The disk of member {{ $labels.instance }} has lost synced writes. See docs/operations/corruption.md." }
       - alert: HighNumberOfLeaderChanges
         expr: increase(etcd_server_leader_changes_seen_total[15m]) >= 4
         labels: { severity: warning }
@@ -50,7 +50,7 @@ groups:
       - alert: DiskFull
         expr: etclite_disk_full == 1 or etclite_snapshot_missing_disk_bytes > 0
         labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} rejects writes or cannot catch up because its disk is full. See docs/full-disk.md." }
+        annotations: { summary: "Member {{ $labels.instance }} rejects writes or cannot catch up because its disk is full. See docs/operations/full-disk.md." }
       - alert: CertificateExpiringSoon
         expr: etclite_certificate_days_left < 30
         labels: { severity: warning }
@@ -79,7 +79,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "The latest recovery point is {{ $value | humanizeDuration }} old. Later writes are not backed up." }
-  # These fire only for members with --shared-log. See docs/shared-log.md.
+  # These fire only for members with --shared-log. See docs/operations/shared-log.md.
   - name: etclite-shared-log
     rules:
       - alert: SharedLogUnavailable

@@ -13,7 +13,12 @@ const text = (path: string): string => readFileSync(join(root, path), "utf8");
  * @throws Error if the documentation does not cover `version`.
  */
 export const notesOf = (version: string, key: SigningKey | undefined): string =>
-  releaseNotes({ version, changelog: text("CHANGELOG.md"), upgrading: text("docs/upgrading.md"), key });
+  releaseNotes({
+    version,
+    changelog: text("CHANGELOG.md"),
+    upgrading: text("docs/operations/upgrading.md"),
+    key,
+  });
 
 /** Must be called after all other files are in `dir`. */
 export function finishRelease(dir: string, notes: string, key: SigningKey | undefined): void {

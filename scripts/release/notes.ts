@@ -1,5 +1,5 @@
 /**
- * Generates the release notes: download verification, upgrade paths (from docs/upgrading.md) and changes
+ * Generates the release notes: download verification, upgrade paths (from docs/operations/upgrading.md) and changes
  * (from CHANGELOG.md).
  */
 import { namespace, type SigningKey, signer, signersName } from "./sign.ts";
@@ -11,7 +11,7 @@ export interface NotesSources {
   readonly version: string;
   /** The text of CHANGELOG.md. */
   readonly changelog: string;
-  /** The text of docs/upgrading.md. */
+  /** The text of docs/operations/upgrading.md. */
   readonly upgrading: string;
   /** Undefined if the release is not signed. */
   readonly key: SigningKey | undefined;
@@ -28,7 +28,7 @@ ${key ? signed(key) : unsigned}
 ## Installing
 
 Unpack an archive (\`tar -xzf FILE\`) and add its directory to the start of your \`PATH\`; or \`apt install ./FILE.deb\`, or
-\`docker load -i FILE\`. \`docs/deployment.md\` in each archive has details, and \`docs/getting-started.md\` has the first steps.
+\`docker load -i FILE\`. \`docs/operations/installation.md\` in each archive has details, and \`docs/getting-started.md\` has the first steps.
 
 ## Upgrading
 
@@ -36,7 +36,7 @@ Unpack an archive (\`tar -xzf FILE\`) and add its directory to the start of your
 - From etcd: ${fromEtcd}.
 - Rollback: ${back}.
 
-\`docs/upgrading.md\` and \`docs/moving.md\`, included in each archive, describe the procedure. Save a snapshot first, and check afterwards that
+\`docs/operations/upgrading.md\` and \`docs/operations/migrating-from-etcd.md\`, included in each archive, describe the procedure. Save a snapshot first, and check afterwards that
 every member is healthy, at the same raft index, and has the same hash:
 
 \`\`\`
@@ -81,7 +81,8 @@ ${macOsNote}
 /** Returns the cells that follow the version in its table row. */
 function upgradeRow(upgrading: string, version: string): string[] {
   const row = upgrading.split("\n").find((line) => line.startsWith(`| ${version} `));
-  if (row === undefined) throw new Error(`docs/upgrading.md has no upgrade table row for ${version}`);
+  if (row === undefined)
+    throw new Error(`docs/operations/upgrading.md has no upgrade table row for ${version}`);
   return row
     .split("|")
     .slice(2, -1)

@@ -1,5 +1,5 @@
 /**
- * Checks that docs/configuration.md and etcd-config.example.yml match the option tables. WRITE_TABLES=1
+ * Checks that docs/reference/configuration.md and etcd-config.example.yml match the option tables. WRITE_TABLES=1
  * regenerates them.
  */
 import assert from "node:assert/strict";
@@ -10,7 +10,7 @@ import { exampleFile, settingsTables } from "./generate-docs.ts";
 import { helpText } from "./help.ts";
 
 const example = new URL("../../etcd-config.example.yml", import.meta.url);
-const docs = new URL("../../docs/configuration.md", import.meta.url);
+const docs = new URL("../../docs/reference/configuration.md", import.meta.url);
 const begin = "<!-- tables: begin -->\n";
 const end = "<!-- tables: end -->\n";
 const rewrite = process.env["WRITE_TABLES"] === "1";
@@ -22,7 +22,7 @@ describe("etcd-config.example.yml", () => {
   });
 });
 
-describe("docs/configuration.md", () => {
+describe("docs/reference/configuration.md", () => {
   it("is up to date", () => {
     const text = readFileSync(docs, "utf8");
     const from = text.indexOf(begin) + begin.length;

@@ -1,5 +1,5 @@
 /**
- * Generates the tables in docs/configuration.md and etcd-config.example.yml from the option tables. A test
+ * Generates the tables in docs/reference/configuration.md and etcd-config.example.yml from the option tables. A test
  * checks that both are up to date, and regenerates them when WRITE_TABLES=1.
  */
 import { optionSections } from "./config.ts";
@@ -102,7 +102,7 @@ const exampleHead = `# Example etclite configuration file, listing every key wit
 # Durations are strings such as '10s' or '1h30m', or integers in nanoseconds (the only form that etcd accepts). Lists
 # can also be comma-separated strings. A key without a value keeps its default. An unknown key is a startup error.
 #
-# See docs/configuration.md for the full reference.
+# See docs/reference/configuration.md for the full reference.
 `;
 
 /** Formats one section: its own keys first, then its subsections. */

@@ -1,4 +1,4 @@
-/** Divides `--memory-limit` among the caches, queues and buffers of a member. docs/memory.md has the table. */
+/** Divides `--memory-limit` among the caches, queues and buffers of a member. docs/operations/memory.md has the table. */
 import type { Settings } from "./config.ts";
 
 const MiB = 1024 * 1024;

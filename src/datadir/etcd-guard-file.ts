@@ -17,7 +17,7 @@ To migrate the current data to etcd, stop etclite and export it:
     etclite utl export --to-etcd NEW-DIRECTORY --data-dir THIS-DIRECTORY
 
 Add --wal-dir if the server was started with it. Then start etcd on the new directory, without --wal-dir. For etcd versions
-before 3.7, first read "Back to etcd (rollback)" in etclite's docs/moving.md.
+before 3.7, first read "Back to etcd (rollback)" in etclite's docs/operations/migrating-from-etcd.md.
 
 If this directory was migrated from etcd, the original database is db.etcd, next to this file, and etcd's WAL is unchanged.
 They contain no writes made after the migration. Never revert a member of a multi-member cluster to them: it would lose

@@ -29,7 +29,7 @@ const recreateRootHint =
   "which recreates root with a password";
 const passwordMismatchWarning =
   "the password in --root-password-file does not match the existing root user, which was left unchanged. " +
-  "See docs/tokens.md for how to act as root without its password";
+  "See docs/operations/authentication.md for how to act as root without its password";
 
 export interface RootPasswordOptions {
   /** Whether stderr is a terminal. */

@@ -1,4 +1,4 @@
-/** Reads and writes the fuzzing table in docs/reliability.md, which also records results across hosts. */
+/** Reads and writes the fuzzing table in docs/reference/reliability.md, which also records results across hosts. */
 import type { Progress } from "./progress.ts";
 
 export const heading = "## Fuzzing\n";

@@ -31,7 +31,7 @@ it("writes no log fields that etclite 0.1.0 and etcd 3.7.4 do not know", () => {
     [],
     "etclite 0.1.0 members would ignore the fields listed here and diverge from their peers, and etcd 3.7.4 may " +
       "crash. Give a new request a `since` version (src/requests/request-kind.ts). Reject a request with a new field until the cluster " +
-      "version supports it, then add the field to `gatedFields`. See docs/where-things-go.md.",
+      "version supports it, then add the field to `gatedFields`. See docs/internals/extending.md.",
   );
 });
 

@@ -1,4 +1,4 @@
-/** Runs the commands of "Backups and restores" in docs/shared-log.md against a test server. */
+/** Runs the commands of "Backups and restores" in docs/operations/shared-log.md against a test server. */
 import { CodeBlocks } from "./document-session.ts";
 import { mustExec } from "./exec.ts";
 import { type PostgresServer, postgresBinDir } from "./postgres.ts";
@@ -17,7 +17,7 @@ export async function runRestoreStep(
   step: "pg_dump" | "pg_restore" | "utl mark-restored",
   { server, schema, binary, dir }: RestoreSite,
 ): Promise<void> {
-  const block = new CodeBlocks("docs/shared-log.md")
+  const block = new CodeBlocks("docs/operations/shared-log.md")
     .take(step)
     .replace("db.example.com", "127.0.0.1")
     .replace("--schema etclite", `--schema ${schema}`);

@@ -1,5 +1,5 @@
 /**
- * The layering of src/: a directory may import only from lower layers, not from its own. docs/architecture.md
+ * The layering of src/: a directory may import only from lower layers, not from its own. docs/internals/architecture.md
  * shows and explains the same table, and a test compares the two.
  */
 

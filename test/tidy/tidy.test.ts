@@ -30,8 +30,8 @@ describe("tidy", () => {
 
   it("mentions only existing files in documents", () => none(missingFiles(sources)));
 
-  it("keeps the TypeScript sample in docs/browsers.md equal to its type-checked copy", () => {
-    const page = readFileSync(join(repository, "docs", "browsers.md"), "utf8");
+  it("keeps the TypeScript sample in docs/clients/http-api.md equal to its type-checked copy", () => {
+    const page = readFileSync(join(repository, "docs/clients/http-api.md"), "utf8");
     const copy = readFileSync(join(import.meta.dirname, "browser-example.ts"), "utf8");
     const expected = copy.replace(/^.*\n/, "").replace(/"\.\.\/\.\.\/src\/(.*)\.ts"/, '"etclite/$1"');
     assert.equal(/^```ts\n([\s\S]*?)^```$/m.exec(page)?.[1], expected);
@@ -44,8 +44,8 @@ describe("tidy", () => {
     assert.deepEqual(dirs.toSorted(), [...pureDirs].toSorted());
   });
 
-  it("shows the enforced layers in docs/architecture.md", () => {
-    const text = readFileSync(join(repository, "docs", "architecture.md"), "utf8");
+  it("shows the enforced layers in docs/internals/architecture.md", () => {
+    const text = readFileSync(join(repository, "docs/internals/architecture.md"), "utf8");
     const blocks = [...text.matchAll(/```\w*\n([\s\S]*?)```/g)].map((match) => match[1] as string);
     const block = blocks.find((b) => /^library\b/.test(b.trim()));
     assert.ok(block, "no code block that starts with library");

@@ -1,7 +1,7 @@
 # All values with their defaults. The table in README.md and the descriptions in values.schema.json are generated from this file.
 
 image:
-  # Required. Repository that holds a release image (see docs/deployment.md).
+  # Required. Repository that holds a release image (see docs/operations/installation.md).
   repository: null
   # Image tag. Defaults to the chart's appVersion.
   tag: ""

@@ -296,7 +296,7 @@ export const AuditLinesRequestSchema: GenMessage<AuditLinesRequest> = /*@__PURE_
  */
 export type AuditLinesResponse = Message<"etclitepb.AuditLinesResponse"> & {
   /**
-   * JSON records, as described in docs/audit-log.md.
+   * JSON records, as described in docs/operations/audit-log.md.
    *
    * @generated from field: repeated string lines = 1;
    */

@@ -1,6 +1,6 @@
 /**
  * Decides how a member continues when its WAL and its database disagree, for the server and the offline tools alike.
- * docs/corruption.md has the table of cases.
+ * docs/operations/corruption.md has the table of cases.
  */
 import type { Backend, BackendPosition } from "../../backend/backend.ts";
 import { decodeLogMetadata, encodeLogMetadata } from "../../codec/log-metadata.ts";

@@ -1,4 +1,4 @@
-/** The metrics of a member with `--shared-log`. See docs/metrics.md. */
+/** The metrics of a member with `--shared-log`. See docs/reference/metrics.md. */
 import { exponentialBounds, type Metrics } from "../../lib/metrics.ts";
 
 export type SharedLogMetrics = ReturnType<typeof createSharedLogMetrics>;

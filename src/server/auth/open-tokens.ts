@@ -47,7 +47,7 @@ export async function openTokens(options: OpenTokensOptions): Promise<TokenProvi
 
 const needsKey =
   "--auth-token-persistent needs tokens signed with a key shared by all members, for example " +
-  "--auth-token=jwt,sign-method=HS256,priv-key=FILE (docs/tokens.md)";
+  "--auth-token=jwt,sign-method=HS256,priv-key=FILE (docs/operations/authentication.md)";
 
 /** With an empty `--auth-token`, no tokens are issued. */
 const noTokens: TokenProvider = {

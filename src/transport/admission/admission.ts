@@ -1,4 +1,4 @@
-/** The admission policy of a group of listeners: its connection limit and its budgets. docs/memory.md states the rules. */
+/** The admission policy of a group of listeners: its connection limit and its budgets. docs/operations/memory.md states the rules. */
 
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 import { systemClock } from "../../runtime/system-clock.ts";

@@ -1,5 +1,5 @@
 /**
- * Counts the memory that connections make the server hold, other than responses, and divides it fairly. docs/memory.md
+ * Counts the memory that connections make the server hold, other than responses, and divides it fairly. docs/operations/memory.md
  * states the rules.
  *
  * Bytes that have arrived are *held*. Beyond a small allowance, a message is read only once it has a *reservation* of its

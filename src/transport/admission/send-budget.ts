@@ -1,6 +1,6 @@
 /**
  * The send budget: counts the response bytes that clients have not read yet, and decides which producers may
- * add more. docs/memory.md states the rules. backpressure.ts applies them to calls.
+ * add more. docs/operations/memory.md states the rules. backpressure.ts applies them to calls.
  */
 import type { Clock } from "../../lib/clock.ts";
 import { forEachYielding, type YieldClock } from "../../lib/yielding-queue.ts";

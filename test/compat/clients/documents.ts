@@ -17,7 +17,7 @@ export interface DocumentSuite {
 
 /** The expected output of each document, in order. */
 const expected: Readonly<Record<string, readonly RegExp[]>> = {
-  "docs/recipes.md": [
+  "docs/clients/recipes.md": [
     /^services\/web\/10\.0\.0\.7:8080$/m,
     /^DELETE\nservices\/web\/10\.0\.0\.7:8080$/m,
     /^lock acquired$/m,

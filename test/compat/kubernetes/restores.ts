@@ -1,4 +1,4 @@
-/** Restores the database of a shared log under a running API server, as docs/shared-log.md describes. */
+/** Restores the database of a shared log under a running API server, as docs/operations/shared-log.md describes. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { basename, dirname, join } from "node:path";

@@ -43,9 +43,9 @@ export async function checkPackage({ binary, dir, report }: ToolingSuite): Promi
   );
 
   await report.check(
-    "the example in docs/browsers.md and all generated types compile under --strict, and it runs",
+    "the example in docs/clients/http-api.md and all generated types compile under --strict, and it runs",
     async () => {
-      const page = readFileSync(join(repository, "docs", "browsers.md"), "utf8");
+      const page = readFileSync(join(repository, "docs/clients/http-api.md"), "utf8");
       const example = /^```ts\n([\s\S]*?)^```$/m.exec(page)![1]!;
       writeFileSync(join(cwd, "example.ts"), example.replace("http://localhost:2379", server.url));
       const modules = protoFiles.map(

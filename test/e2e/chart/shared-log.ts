@@ -122,7 +122,7 @@ export async function sharedLogPodChecks(
       await release.render({ initialClusterState: "existing" });
       const site = { server: postgres, schema: "etclite", binary, dir };
       const run = async (excerpt: string) => {
-        for (const line of new CodeBlocks("docs/shared-log.md").take(excerpt).trim().split("\n"))
+        for (const line of new CodeBlocks("docs/operations/shared-log.md").take(excerpt).trim().split("\n"))
           await release.command(line);
       };
       await runRestoreStep("pg_dump", site);

@@ -99,14 +99,14 @@ await measure("with Node and npm, from a clone", async () => {
 await measure("from the release archive", async () => {
   const debian = await freshSystem("archive");
   copyFileSync(archive, join(debian.root, home, basename(archive)));
-  const commands = sessionOf("docs/deployment.md", "The archives") + firstSteps;
+  const commands = sessionOf("docs/operations/installation.md", "The archives") + firstSteps;
   return seconds(await firstPut(debian, `/${home}`, commands));
 });
 
 await measure("with Node and npm, using npx and a registry", async () => {
   const debian = await freshSystemWithNode("npx");
   const registry = await startRegistry(dir);
-  const commands = sessionOf("docs/library.md", "Command line");
+  const commands = sessionOf("docs/clients/embedding.md", "Command line");
   return seconds(await firstPut(debian, `/${home}`, commands, registry));
 });
 

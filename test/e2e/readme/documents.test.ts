@@ -9,12 +9,12 @@ import { documents } from "./documents.ts";
 
 /** Pages whose commands this suite does not run, each with the reason. */
 const otherPages: Readonly<Record<string, string>> = {
-  "docs/deployment.md":
+  "docs/operations/installation.md":
     "the newcomer suite runs the archive commands; the rest needs systemd, Docker or a registry",
-  "docs/disaster-recovery.md": "the deb suite runs it",
-  "docs/kubernetes.md": "its only command needs k3s",
-  "docs/recipes.md": "the clients suite runs it",
-  "docs/test-runners.md": "the package suite runs it",
+  "docs/operations/disaster-recovery.md": "the deb suite runs it",
+  "docs/operations/kubernetes-datastore.md": "its only command needs k3s",
+  "docs/clients/recipes.md": "the clients suite runs it",
+  "docs/clients/test-runners.md": "the package suite runs it",
 };
 
 it("lists every page that has shell commands", () => {

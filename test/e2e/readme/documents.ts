@@ -52,7 +52,7 @@ export const documents: readonly Document[] = [
     },
   },
   {
-    path: "docs/clients.md",
+    path: "docs/clients/other-languages.md",
     workDir: "empty",
     hasServer: true,
     expected: {
@@ -62,7 +62,7 @@ export const documents: readonly Document[] = [
     },
   },
   {
-    path: "docs/clusters.md",
+    path: "docs/operations/clustering.md",
     workDir: "empty",
     expected: {
       "a learner is added": /^Member \w+ added as learner to cluster/m,
@@ -71,7 +71,7 @@ export const documents: readonly Document[] = [
     },
   },
   {
-    path: "docs/backup.md",
+    path: "docs/operations/backup.md",
     workDir: "clone",
     expected: {
       "the backup lists recovery points": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
@@ -85,7 +85,7 @@ export const documents: readonly Document[] = [
     },
   },
   {
-    path: "docs/maintenance.md",
+    path: "docs/operations/maintenance.md",
     workDir: "empty",
     expected: {
       "compaction removes the old version and keeps the current one":
@@ -97,7 +97,7 @@ export const documents: readonly Document[] = [
     },
   },
   {
-    path: "docs/full-disk.md",
+    path: "docs/operations/full-disk.md",
     workDir: "empty",
     expected: {
       "the quota is exceeded":
@@ -107,7 +107,7 @@ export const documents: readonly Document[] = [
     },
   },
   {
-    path: "docs/library.md",
+    path: "docs/clients/embedding.md",
     workDir: "clone",
     needsNewNode: true,
     expected: {

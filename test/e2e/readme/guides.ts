@@ -53,7 +53,7 @@ cat host*/var/log/etclite/audit.log`;
 }
 
 function tls(page: CodeBlocks): string {
-  const script = `${certificates(new CodeBlocks("docs/production.md"))}
+  const script = `${certificates(new CodeBlocks("docs/operations/production-deployment.md"))}
 for name in server member; do cp node1.crt $name.crt; cp node1.key $name.key; done
 ${page.take("--cert-file").trimEnd()} 2> server.log &
 export ETCDCTL_ENDPOINTS=https://etcd.example:2379 ETCDCTL_CACERT=ca.crt
@@ -152,7 +152,9 @@ cat events messages`;
 }
 
 function testing(page: CodeBlocks): string {
-  const install = new CodeBlocks("docs/library.md").take("npm pack").replaceAll("my-app", "my-tests");
+  const install = new CodeBlocks("docs/clients/embedding.md")
+    .take("npm pack")
+    .replaceAll("my-app", "my-tests");
   return `${install}${page.write("greeting.test.mjs", "node:test")}${page.take("node --test")}
 ${page.write("keys.yml", "/config/port")}${page.take("--seed keys.yml", "dev kill leader")}
 mkdir go python java
@@ -180,7 +182,7 @@ ETCDCTL_ENDPOINTS=127.0.0.1:32379 etclite ctl get greeting --print-value-only | 
 
 export const guides: readonly Document[] = [
   {
-    path: "docs/shared-log.md",
+    path: "docs/operations/shared-log.md",
     workDir: "empty",
     hasPostgres: true,
     script: sharedLog,
@@ -194,7 +196,7 @@ export const guides: readonly Document[] = [
     },
   },
   {
-    path: "docs/production.md",
+    path: "docs/operations/production-deployment.md",
     workDir: "empty",
     script: production,
     notRun: {
@@ -213,13 +215,13 @@ export const guides: readonly Document[] = [
     },
   },
   {
-    path: "docs/tls.md",
+    path: "docs/operations/tls.md",
     workDir: "empty",
     script: tls,
     expected: { "only a client with a certificate is served": /^OK$[\s\S]*^rejected$/m },
   },
   {
-    path: "docs/tokens.md",
+    path: "docs/operations/authentication.md",
     workDir: "empty",
     script: tokens,
     expected: {
@@ -228,7 +230,7 @@ export const guides: readonly Document[] = [
     },
   },
   {
-    path: "docs/audit-log.md",
+    path: "docs/operations/audit-log.md",
     workDir: "empty",
     script: auditLog,
     expected: {
@@ -237,7 +239,7 @@ export const guides: readonly Document[] = [
     },
   },
   {
-    path: "docs/upgrading.md",
+    path: "docs/operations/upgrading.md",
     workDir: "empty",
     hasServer: true,
     script: (page) => page.take("snapshot save", "endpoint status", "endpoint hashkv"),
@@ -247,7 +249,7 @@ export const guides: readonly Document[] = [
     },
   },
   {
-    path: "docs/moving.md",
+    path: "docs/operations/migrating-from-etcd.md",
     workDir: "empty",
     script: moving,
     expected: {
@@ -256,7 +258,7 @@ export const guides: readonly Document[] = [
     },
   },
   {
-    path: "docs/kine.md",
+    path: "docs/operations/migrating-from-kine.md",
     workDir: "empty",
     script: kine,
     notRun: {
@@ -266,21 +268,21 @@ export const guides: readonly Document[] = [
     expected: { "a key keeps its revision": /^"ModRevision" : 42\n"Version" : 1\n"Value" : "hello"$/m },
   },
   {
-    path: "docs/corruption.md",
+    path: "docs/operations/corruption.md",
     workDir: "empty",
     script: (page) =>
       `${serverFunctions}start\netclite ctl put a 1\nstop\n${page.take("utl repair").replace("/var/lib/etclite/", "")}`,
     expected: { "the database is rebuilt": /^no data was lost$/m },
   },
   {
-    path: "docs/grpc-proxy.md",
+    path: "docs/operations/grpc-proxy.md",
     workDir: "empty",
     hasServer: true,
     script: grpcProxy,
     expected: { "a watch receives events through the proxy": /^PUT\n\/config\/a\n1$/m },
   },
   {
-    path: "docs/browsers.md",
+    path: "docs/clients/http-api.md",
     workDir: "empty",
     hasServer: true,
     needsNewNode: true,
@@ -295,7 +297,7 @@ export const guides: readonly Document[] = [
     },
   },
   {
-    path: "docs/testing.md",
+    path: "docs/clients/testing.md",
     workDir: "clone",
     needsNewNode: true,
     script: testing,

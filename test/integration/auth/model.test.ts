@@ -1,5 +1,5 @@
 /**
- * Checks authorization against its specification in docs/tokens.md, with random permissions and requests.
+ * Checks authorization against its specification in docs/operations/authentication.md, with random permissions and requests.
  *
  * Two servers hold the same readable keys, and differ in all the others. A user sends both the same requests. The responses
  * must be equal, apart from the documented exceptions, and no key may change that the user may not write. A failure prints its

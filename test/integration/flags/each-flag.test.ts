@@ -1,5 +1,5 @@
 /**
- * Tests each flag in isolation: it is accepted, it is ignored only if docs/configuration.md says so, and the
+ * Tests each flag in isolation: it is accepted, it is ignored only if docs/reference/configuration.md says so, and the
  * server starts with it.
  */
 import assert from "node:assert/strict";

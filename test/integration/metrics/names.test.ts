@@ -1,7 +1,7 @@
 /**
  * Compares etclite's metrics with etcd's. `etcd-3.7.4.txt` lists the name, type and labels of every metric
  * that etcd 3.7.4 exposed under load, standalone and in a cluster. Each must exist with the same type and
- * labels, or be listed in docs/metrics.md with the reason for its absence.
+ * labels, or be listed in docs/reference/metrics.md with the reason for its absence.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -100,7 +100,7 @@ describe("/metrics", () => {
       const family = actual.get(expected.name);
       const isDocumentedAbsent = absent.some((name) => matches(name, expected.name));
       if (family && isDocumentedAbsent)
-        problems.push(`${expected.name} is exposed, but docs/metrics.md lists it as absent`);
+        problems.push(`${expected.name} is exposed, but docs/reference/metrics.md lists it as absent`);
       else if (!family && !isDocumentedAbsent && !onlyAfter.has(expected.name))
         problems.push(`${line}: missing`);
       else if (family && String(family) !== String(expected)) problems.push(`${line}: got ${family}`);
@@ -154,9 +154,9 @@ describe("/metrics", () => {
   });
 });
 
-/** Returns the names in the table of absent metrics in docs/metrics.md. */
+/** Returns the names in the table of absent metrics in docs/reference/metrics.md. */
 function absentNames(): string[] {
-  const docs = read("../../../docs/metrics.md");
+  const docs = read("../../../docs/reference/metrics.md");
   const table = docs.slice(docs.indexOf("<!-- absent: begin -->"), docs.indexOf("<!-- absent: end -->"));
   return [...table.matchAll(/^\| `([^`]+)` \| \S/gm)].map(([, name]) => name as string);
 }

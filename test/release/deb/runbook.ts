@@ -1,4 +1,4 @@
-/** Executes the commands of docs/disaster-recovery.md against the installed package, after several kinds of data loss. */
+/** Executes the commands of docs/operations/disaster-recovery.md against the installed package, after several kinds of data loss. */
 import assert from "node:assert/strict";
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -77,7 +77,7 @@ export async function checkRunbook(debian: Debian, report: Report, endpoint: str
   for (const { name, source, loss } of scenarios) {
     await report.check(`the runbook recovers when ${name}`, async () => {
       const runbook = ["Prepare", source, "Verify and start"].map((section) =>
-        sessionOf("docs/disaster-recovery.md", section),
+        sessionOf("docs/operations/disaster-recovery.md", section),
       );
       const output = await run(
         `rm -r ${backups}; cp -a ${backups}.original ${backups}`,

@@ -11,7 +11,7 @@ import { fetchBinary, node } from "../../support/runtimes.ts";
 import { Service } from "./examples.ts";
 
 /** The first has only declarations, and test/tidy checks the sample of the second. */
-const otherPages = ["docs/api.md", "docs/browsers.md"];
+const otherPages = ["docs/reference/api.md", "docs/clients/http-api.md"];
 
 /** What a block that is not a complete module may use without declaring it. */
 const context = `import * as api from "etclite/client";
@@ -50,7 +50,7 @@ export async function checkGuides(project: string, report: Report): Promise<void
   const cwd = join(project, "guides");
   mkdirSync(cwd);
   writeFileSync(join(cwd, "context.ts"), context);
-  const guides = readdirSync(join(repository, "docs")).map((name) => `docs/${name}`);
+  const guides = readdirSync(join(repository, "docs"), { recursive: true }).map((name) => `docs/${name}`);
   const blocks = ["README.md", ...guides]
     .filter((page) => page.endsWith(".md") && !otherPages.includes(page))
     .flatMap((page) =>

@@ -1,5 +1,5 @@
 /**
- * Three hosts on one network, set up according to docs/clusters.md, docs/tls.md and docs/backup.md and then
+ * Three hosts on one network, set up according to docs/operations/clustering.md, docs/operations/tls.md and docs/operations/backup.md and then
  * left unattended.
  */
 import { writeFileSync } from "node:fs";

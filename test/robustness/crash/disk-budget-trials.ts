@@ -1,4 +1,4 @@
-/** Runs members on small ext4 loop devices, and checks the formula for disk space in docs/scale.md. Requires root on Linux. */
+/** Runs members on small ext4 loop devices, and checks the formula for disk space in docs/operations/sizing.md. Requires root on Linux. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync, statfsSync, writeFileSync } from "node:fs";

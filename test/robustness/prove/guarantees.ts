@@ -1,4 +1,4 @@
-/** A guarantee in docs/reliability.md and the command that tests it. */
+/** A guarantee in docs/reference/reliability.md and the command that tests it. */
 
 export interface Guarantee {
   readonly statement: string;

@@ -43,8 +43,8 @@ describe("the table of guarantees", () => {
     );
   });
 
-  it("is in docs/reliability.md, with all guarantees", () => {
-    const document = readFileSync(join(repository, "docs", "reliability.md"), "utf8");
+  it("is in docs/reference/reliability.md, with all guarantees", () => {
+    const document = readFileSync(join(repository, "docs/reference/reliability.md"), "utf8");
     const table = tableOf(guarantees, new Map(), () => false);
     assert.ok(withTable(document, table).includes(table));
     for (const { statement, method, command } of guarantees)

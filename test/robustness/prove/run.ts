@@ -1,5 +1,5 @@
 /**
- * `npm run prove`: tests each guarantee in docs/reliability.md and writes the results there. A full run takes
+ * `npm run prove`: tests each guarantee in docs/reference/reliability.md and writes the results there. A full run takes
  * hours. It can be interrupted and resumed, even on another host, because a recorded result stays valid until
  * the product sources change.
  */
@@ -24,7 +24,7 @@ if (values.help) {
   console.log(`usage: npm run prove -- [options]
   --only TEXT     run only commands that contain TEXT
   --again         rerun commands that have passed with these sources; fuzzing is repeated only for changed code
-  --page          regenerate docs/reliability.md without running anything`);
+  --page          regenerate docs/reference/reliability.md without running anything`);
   process.exit(0);
 }
 
@@ -36,7 +36,7 @@ if (haveChanges(withoutTests)) {
   process.exit(2);
 }
 
-const page = join(repository, "docs", "reliability.md");
+const page = join(repository, "docs/reference/reliability.md");
 const commit = lastCommit();
 const results = new Map(
   guarantees.map((guarantee) => [guarantee, recordedResult(readFileSync(page, "utf8"), guarantee)]),

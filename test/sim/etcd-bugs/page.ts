@@ -1,4 +1,4 @@
-/** The table of etcd's bugs in docs/reliability.md. */
+/** The table of etcd's bugs in docs/reference/reliability.md. */
 import type { EtcdBug, Found } from "./etcd-bug.ts";
 
 export const heading = "## Detecting etcd's past bugs\n";

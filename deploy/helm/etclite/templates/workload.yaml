@@ -6,10 +6,10 @@
 {{- $isShared := ne .Values.sharedLog.url "" }}
 {{- $hasVolumeClaims := and .Values.persistence.enabled (not $isShared) }}
 {{- if lookup "apps/v1" (ternary "StatefulSet" "Deployment" $isShared) (include "etclite.namespace" .) $name }}
-{{- fail "sharedLog.url cannot be added or removed after installation, because the data would not move; see docs/shared-log.md" }}
+{{- fail "sharedLog.url cannot be added or removed after installation, because the data would not move; see docs/operations/shared-log.md" }}
 {{- end }}
 {{- if and $isShared .Values.restore.enabled }}
-{{- fail "restore.enabled cannot be combined with sharedLog.url; load the data into the database first (see docs/shared-log.md)" }}
+{{- fail "restore.enabled cannot be combined with sharedLog.url; load the data into the database first (see docs/operations/shared-log.md)" }}
 {{- end }}
 {{- if and (not $isShared) (or .Values.sharedLog.passwordSecret .Values.sharedLog.caSecret) }}
 {{- fail "sharedLog.passwordSecret and sharedLog.caSecret require sharedLog.url" }}
