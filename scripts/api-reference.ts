@@ -3,22 +3,41 @@
  * JavaScript API of TypeScript 5, so both are installed on demand and are not dependencies.
  */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { root } from "./release/paths.ts";
 
-const packages = ["typedoc@0.28.14", "typedoc-plugin-markdown@4.9.0", "typescript@5.9.3"];
-const dir = join(root, ".scratch", "api-reference");
-const run = (command: string, ...args: string[]) =>
-  execFileSync(command, args, { cwd: dir, stdio: "inherit" });
+/** The parts of TypeDoc's model that the page uses. */
+interface Reflection {
+  readonly name: string;
+  readonly kind: number;
+  readonly flags: Readonly<Record<"isOptional" | "isRest" | "isStatic", boolean>>;
+  readonly comment?: { summary: Text; blockTags: { tag: string; content: Text }[] };
+  /** Its string form is the type in TypeScript's syntax. */
+  readonly type?: { readonly declaration?: Reflection };
+  readonly children?: Reflection[];
+  readonly signatures?: Reflection[];
+  readonly getSignature?: Reflection;
+  readonly parameters?: Reflection[];
+  readonly typeParameters?: Reflection[];
+  readonly extendedTypes?: { readonly name: string }[];
+  /** `name` has the form `Base.member`. */
+  readonly inheritedFrom?: { readonly name: string };
+  readonly groups?: { title: string; children: Reflection[] }[];
+}
+type Text = readonly { readonly text: string }[];
 
 const introduction = `# API reference
 
-\`npm run api-reference\` generates this page from the type declarations of the npm package. [TypeScript client](../clients/typescript.md) and
-[Embedding](../clients/embedding.md) are the guides. \`connect\` and the client's classes are exported by \`etclite/client\`. \`etclite\` exports the same
-classes and the embedded server. The server describes its RPCs through [OpenAPI and gRPC reflection](../clients/http-api.md).
+[TypeScript client](../clients/typescript.md) and [Embedding](../clients/embedding.md) are the guides to this API. \`etclite/client\` exports
+\`connect\` and the client's classes. \`etclite\` exports the same classes and the embedded server. The server describes its RPCs through
+[OpenAPI and gRPC reflection](../clients/http-api.md).
+
+<!-- Generated from the type declarations of the npm package. Update with: npm run api-reference -->
 `;
 
+const dir = join(root, ".scratch", "api-reference");
 mkdirSync(dir, { recursive: true });
 const library = "../../dist/npm/types/src/library";
 writeFileSync(
@@ -27,44 +46,89 @@ writeFileSync(
 );
 writeFileSync(join(dir, "package.json"), JSON.stringify({ name: "etclite", type: "module", private: true }));
 const compilerOptions = { strict: true, skipLibCheck: true, target: "ES2024", module: "NodeNext", types: [] };
-const typedocOptions = {
-  entryPoints: ["api.d.ts"],
-  plugin: ["typedoc-plugin-markdown"],
-  out: "out",
-  readme: "none",
-  router: "module",
+writeFileSync(join(dir, "tsconfig.json"), JSON.stringify({ compilerOptions, files: ["api.d.ts"] }));
+const install =
+  "install --prefer-offline --no-audit --no-fund --loglevel=error typedoc@0.28.14 typescript@5.9.3";
+execFileSync("npm", install.split(" "), { cwd: dir, stdio: "inherit" });
+
+const { Application, ReflectionKind } = await import(
+  createRequire(join(dir, "package.json")).resolve("typedoc")
+);
+const typedoc = await Application.bootstrap({
+  entryPoints: [join(dir, "api.d.ts")],
+  tsconfig: join(dir, "tsconfig.json"),
   groupOrder: ["Functions", "Classes", "Variables", "*"],
   sort: ["source-order"],
   disableSources: true,
   excludeExternals: true,
   excludeInternal: true,
   excludePrivate: true,
-  hidePageHeader: true,
-  hidePageTitle: true,
-  useCodeBlocks: true,
-  parametersFormat: "table",
-  interfacePropertiesFormat: "table",
-  classPropertiesFormat: "table",
-  typeDeclarationFormat: "table",
-  tableColumnSettings: { hideInherited: true, hideModifiers: true, hideOverrides: true },
-  validation: { notExported: false },
-};
-writeFileSync(
-  join(dir, "tsconfig.json"),
-  JSON.stringify({ compilerOptions, files: ["api.d.ts"], typedocOptions }),
-);
-run("npm", "install", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error", ...packages);
-run("npx", "typedoc");
-const reference = readFileSync(join(dir, "out", "README.md"), "utf8")
-  // Applications get every object from a method, so the constructors are not part of the API.
-  .replaceAll(/^#### Constructors\n[\s\S]*?(?=^#{2,4} )/gm, "");
-const contents = reference
-  .split(/^## /m)
-  .slice(1)
-  .map((section) => {
-    const names = [...section.matchAll(/^### (\w+)/gm)].map(
-      ([, name]) => `[${name}](#${name!.toLowerCase()})`,
-    );
-    return `- **${section.slice(0, section.indexOf("\n"))}:** ${names.join(", ")}\n`;
+});
+const { groups = [] }: Reflection = await typedoc.convert();
+const exported = new Map(groups.flatMap(({ children }) => children.map((one) => [one.name, one])));
+const contents = groups.map(({ title, children }) => `- **${title}:** ${children.map(linkTo).join(", ")}`);
+const sections = groups.flatMap(({ title, children }) => [`## ${title}`, ...children.map(sectionOf)]);
+const page = [`${introduction}\n${contents.join("\n")}`, ...sections].join("\n\n");
+writeFileSync(join(root, "docs/reference/api.md"), `${page}\n`);
+
+/** An export with its members, except those that the section of a base type lists. */
+function sectionOf(item: Reflection): string {
+  const { name, children, type, signatures, extendedTypes = [] } = item;
+  const bases = extendedTypes.flatMap((base) => exported.get(base.name) ?? []);
+  const inherited = bases.flatMap((base) => base.children ?? []).map((member) => member.name);
+  const members = (children ?? type?.declaration?.children ?? []).filter(
+    // Applications get every object from a method, so the constructors are not part of the API.
+    (member) => member.name !== "constructor" && !(member.inheritedFrom && inherited.includes(member.name)),
+  );
+  // The configuration reference describes the server settings, so their names are enough.
+  const settings = members.filter(
+    (member) => /^(Omit|SettingsInput)\./.test(member.inheritedFrom?.name ?? "") && name.startsWith("Etcd"),
+  );
+  const entries = members.filter((member) => !settings.includes(member)).flatMap(entriesOf);
+  const isDeclaration = members.length === 0 && (signatures ?? type) !== undefined;
+  return [
+    `### ${name}`,
+    ...(isDeclaration ? entriesOf(item) : [textOf(item)]).filter((text) => !bases.map(textOf).includes(text)),
+    bases.length > 0 && `Extends ${bases.map(linkTo).join(" and ")}.`,
+    entries.map((entry) => `- ${entry.replaceAll(/\n(?=.)/g, "\n  ")}`).join("\n"),
+    name === "EtcdOptions" &&
+      `The [server settings](configuration.md#all-settings): ${settings.map((one) => `\`${one.name}\``).join(", ")}.`,
+  ]
+    .filter(Boolean)
+    .join("\n\n");
+}
+
+function linkTo({ name }: Reflection): string {
+  return `[${name}](#${name.toLowerCase()})`;
+}
+
+/** The declaration and description of a property, or of each overload of a method. */
+function entriesOf(member: Reflection): string[] {
+  const { signatures = [member.getSignature ?? member], flags } = member;
+  return signatures.map((signature) => {
+    const declaration = `${flags.isStatic ? "static " : ""}${declarationOf(signature)}`;
+    return [`\`${declaration}\``, textOf(signature)].filter(Boolean).join(": ");
   });
-writeFileSync(join(root, "docs/reference/api.md"), `${introduction}\n${contents.join("")}\n${reference}`);
+}
+
+function declarationOf({ name, flags, type, parameters, typeParameters, kind }: Reflection): string {
+  const isCall = kind === ReflectionKind.CallSignature;
+  const generics = typeParameters?.length ? `<${typeParameters.map((one) => one.name).join(", ")}>` : "";
+  const call = isCall ? `(${(parameters ?? []).map(declarationOf).join(", ")})` : "";
+  // The compiler expands the types of protobuf messages and of setting names, to thousands of characters.
+  const short = `${type}`.replace(/\{.{200,}\}/, "{ … }").replace(/\(("\w+" \| ){20,}"\w+"\)/, "string");
+  return `${flags.isRest ? "..." : ""}${name}${flags.isOptional ? "?" : ""}${generics}${call}: ${short}`;
+}
+
+/** The doc comment, followed by its tags (`@throws X` becomes "Throws X") and the comments of the parameters. */
+function textOf({ comment, parameters = [] }: Reflection): string {
+  const plain = (parts: Text = []) => parts.map(({ text }) => text).join("");
+  const notes = [
+    ...parameters.flatMap((one) => (one.comment ? [`\`${one.name}\`: ${textOf(one)}`] : [])),
+    ...(comment?.blockTags ?? []).map(
+      ({ tag, content }) => `${tag[1]!.toUpperCase()}${tag.slice(2)} ${plain(content)}`,
+    ),
+  ];
+  const summary = plain(comment?.summary);
+  return [summary, notes.join("\n")].join(summary.includes("\n\n") ? "\n\n" : "\n").trim();
+}
