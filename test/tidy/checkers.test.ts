@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { banViolations, genericDirNames } from "./bans.ts";
-import { missingFiles } from "./documents.ts";
+import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
 import type { Source } from "./sources.ts";
@@ -17,6 +17,14 @@ const assertOneProblem = (problems: readonly string[], pattern: RegExp): void =>
 it("documents must not mention a missing file", () => {
   const files = repo({ "docs/a.md": "see\n`lib/b.ts`, `lib/c.ts`", "src/lib/b.ts": "" });
   assertOneProblem(missingFiles(files), /docs\/a\.md:2: file lib\/c\.ts does not exist/);
+});
+
+it("documents must not link to a missing page or heading", () => {
+  const linking = (link: string) =>
+    brokenLinks(
+      repo({ "docs/a/b.md": `[1](../c.md#tls-and-ca) [2](${link})`, "docs/c.md": "## TLS, and `CA`" }),
+    );
+  for (const link of ["c.md", "../c.md#tls", "#tls-and-ca"]) assertOneProblem(linking(link), /has no target/);
 });
 
 describe("imports", () => {

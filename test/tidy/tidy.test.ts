@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { repository } from "../support/paths.ts";
 import { banViolations, genericDirNames } from "./bans.ts";
-import { missingFiles } from "./documents.ts";
+import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
 import { layers, pureDirs } from "./layers.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
@@ -29,6 +29,7 @@ describe("tidy", () => {
   it("has no generic directory names", () => none(genericDirNames(sources)));
 
   it("mentions only existing files in documents", () => none(missingFiles(sources)));
+  it("links only to existing pages and headings", () => none(brokenLinks(sources)));
 
   it("keeps the TypeScript sample in docs/clients/http-api.md equal to its type-checked copy", () => {
     const page = readFileSync(join(repository, "docs/clients/http-api.md"), "utf8");

@@ -201,7 +201,8 @@ export const guides: readonly Document[] = [
     script: production,
     notRun: {
       "apt install": "needs a host with systemd; the deb suite installs the package",
-      "root.p12": "the browser suite runs it",
+      "openssl pkcs12": "the browser suite runs it",
+      pk12util: "the browser suite runs it",
     },
     expected: {
       "three members are healthy": /(?:^https:\S+ is healthy.*\n){3}/m,
