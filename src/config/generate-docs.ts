@@ -3,7 +3,7 @@
  * checks that both are up to date, and regenerates them when WRITE_TABLES=1.
  */
 import { optionSections } from "./config.ts";
-import { type Gate, gateEntries } from "./feature-gates.ts";
+import { gateEntries } from "./feature-gates.ts";
 import { typeName } from "./kind-descriptions.ts";
 import type { Option, Status } from "./option.ts";
 import {
@@ -21,22 +21,16 @@ type Table = Readonly<Record<string, Option>>;
 export function settingsTables(): string {
   const parts = Object.entries<Table>(optionSections).map(([title, table]) => {
     const rows = Object.values(table).map(settingRow);
-    return `### ${title}\n\n${markdownTable(["Flag", "YAML key", "Type", "Default", "Description", "Status"], rows)}`;
+    return `### ${title}\n\n${markdownTable(["Flag", "Type", "Default", "Description"], rows)}`;
   });
   const gates = gateEntries.map(([name, gate]) => [
     `\`${name}\``,
     gate.stage.toLowerCase(),
     String(gate.default),
-    gate.help,
-    gateState(gate),
+    gate.accepted === undefined ? gate.help : `${gate.help} **No effect:** ${gate.accepted}.`,
   ]);
-  parts.push(
-    `### Feature gates\n\n${markdownTable(["Gate", "Stage", "Default", "Description", "Status"], gates)}`,
-  );
-  const removed = Object.keys(removedFlags).map((flag) => [`\`--${flag}\``, ...migrationCells(flag)]);
-  parts.push(
-    `### Removed and renamed flags\n\n${markdownTable(["Flag", "Migration", "Current behaviour"], removed)}`,
-  );
+  parts.push(`### Feature gates\n\n${markdownTable(["Gate", "Stage", "Default", "Description"], gates)}`);
+  parts.push(`### Removed and renamed flags\n\n${removedFlagTables()}`);
   const keys = Object.entries(ignoredKeys).map(([key, why]) => [`\`${key}\``, why]);
   parts.push(`### Ignored keys and flags\n\n${markdownTable(["Key", "Reason"], keys)}`);
   const silent = ignoredFlags.map((flag) => `\`--${flag}\``).join(", ");
@@ -44,14 +38,17 @@ export function settingsTables(): string {
   return parts.join("\n");
 }
 
-function settingRow(option: Option): string[] {
-  const key =
-    option.yaml === undefined
-      ? "none"
-      : `\`${option.yaml}\`${option.yamlIsExtension ? " (etclite only)" : ""}`;
-  const displayed = option.defaultText === "" ? "empty" : `\`${option.defaultText}\``;
-  const help = option.isExtension ? `${option.help} (etclite only)` : option.help;
-  return [`\`--${option.flag}\``, key, typeName(option.kind), displayed, help, stateOf(option.status)];
+function settingRow({ flag, yaml, kind, defaultText, help, status, ...option }: Option): string[] {
+  const key = yaml === undefined ? "No YAML key." : `YAML: \`${yaml}\`.`;
+  const notes = [
+    option.isExtension && "(etclite only)",
+    yaml !== flag && key,
+    option.yamlIsExtension && "The YAML key is etclite only.",
+    status.is === "accepted" && `**No effect:** ${status.why}.`,
+    status.is === "deprecated" && "**Deprecated, no effect.**",
+  ];
+  const displayed = defaultText === "" ? "" : `\`${defaultText}\``;
+  return [`\`--${flag}\``, typeName(kind), displayed, [help, ...notes].filter(Boolean).join(" ")];
 }
 
 function stateOf(status: Status): string {
@@ -65,15 +62,26 @@ function stateOf(status: Status): string {
   }
 }
 
-function gateState(gate: Gate): string {
-  return gate.accepted === undefined ? "supported" : `no effect: ${gate.accepted}`;
-}
+function removedFlagTables(): string {
+  const renamed: string[][] = [];
+  const graduated: string[] = [];
+  const rejected = new Map<string, string[]>();
+  for (const flag of Object.keys(removedFlags)) {
+    const [name, replacement, advice] = [`\`--${flag}\``, replacementOf(flag), adviceFor(flag) ?? ""];
+    const current = replacement && currentForm(replacement, true);
+    if (!current) rejected.set(advice, [...(rejected.get(advice) ?? []), name]);
+    else if (current === `--${flag.replace("experimental-", "")}`) graduated.push(name);
+    else renamed.push([name, `\`${current}\``]);
+  }
+  const rows = [...rejected].map(([advice, names]) => [names.join(", "), advice]);
+  return `These flags are rejected:
 
-/** Returns the "Migration" and "Current behaviour" cells for a removed flag. */
-function migrationCells(flag: string): string[] {
-  const replacement = replacementOf(flag);
-  if (!replacement) return [adviceFor(flag) ?? "", "rejected"];
-  return [`use ${currentForm(replacement, true)}`, "accepted with a warning"];
+${markdownTable(["Flag", "Migration"], rows)}
+These flags are accepted with a warning:
+
+${markdownTable(["Flag", "Replacement"], renamed)}
+So are these, whose replacement has the same name without \`experimental-\`: ${graduated.join(", ")}.
+`;
 }
 
 function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
