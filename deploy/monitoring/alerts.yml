@@ -50,7 +50,7 @@ groups:
       - alert: DiskFull
         expr: etclite_disk_full == 1 or etclite_snapshot_missing_disk_bytes > 0
         labels: { severity: critical }
-        annotations: { summary: "Member {{ $labels.instance }} rejects writes or cannot catch up because its disk is full. See docs/operations/full-disk.md." }
+        annotations: { summary: "Member {{ $labels.instance }} rejects writes or cannot catch up because its disk is full. See docs/operations/maintenance.md." }
       - alert: CertificateExpiringSoon
         expr: etclite_certificate_days_left < 30
         labels: { severity: warning }

@@ -91,21 +91,16 @@ export const documents: readonly Document[] = [
       "compaction removes the old version and keeps the current one":
         /^compacted revision 3\nError: etcdserver: mvcc: required revision has been compacted\ncolor\ngreen$/m,
       "the member is defragmented": /^Finished defragmenting etcd member/m,
-      "a snapshot is saved": /^Snapshot saved at snapshot\.db$/m,
-      "the snapshot has the member's hash": /^http:\S+, (\d+), 3\n\1, 3, 3$/m,
-      "the data directory is intact": /^no problems found$/m,
-    },
-  },
-  {
-    path: "docs/operations/full-disk.md",
-    workDir: "empty",
-    expected: {
       "the quota is exceeded":
         /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
       "writes are accepted again":
         /^compacted revision \d+\nFinished defragmenting.*\nmemberID:\d+ alarm:NOSPACE\nOK$/m,
+      "a snapshot is saved": /^Snapshot saved at snapshot\.db$/m,
+      "the snapshot has the member's hash": /^http:\S+, (\d+), (\d+)$[\s\S]*^\1, \2, \2$/m,
+      "the data directory is intact": /^no problems found$/m,
     },
   },
+
   {
     path: "docs/clients/embedding.md",
     workDir: "clone",
