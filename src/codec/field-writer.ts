@@ -36,6 +36,13 @@ export class FieldWriter {
     this.#length = at + value.length;
   }
 
+  /** Appends fields that are already encoded. */
+  fields(encoded: Uint8Array): void {
+    this.#reserve(encoded.length);
+    this.#buffer.set(encoded, this.#length);
+    this.#length += encoded.length;
+  }
+
   /** Starts a nested message, which extends to the matching `end`. */
   begin(field: number): void {
     this.#open.push(this.#offsets.push(this.#length) - 1);

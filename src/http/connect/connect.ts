@@ -1,6 +1,6 @@
 /**
  * Connect and gRPC-web as a framing layer over the gRPC handlers. Protobuf messages pass through as bytes; JSON is
- * transcoded in steps by the gateway's parser and writer.
+ * converted in steps, as in the gateway.
  *
  * Request streams (Watch, LeaseKeepAlive) work over both HTTP versions. A browser can send only one request and then read,
  * so it calls them as server-streaming methods, which is identical on the wire.
@@ -13,9 +13,9 @@ import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
 import { CompleteResponse, type HttpRequest, type HttpResponse } from "../../transport/http.ts";
 import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/local-call.ts";
-import { parseCommon } from "../json/parse-common.ts";
-import { jsonBytesMax, parseDocument } from "../json/parse-message.ts";
-import { messageJson, singleStepBytesMax, writeMessage } from "../json/write-message.ts";
+import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
+import { messageJson, singleStepBytesMax, writeMessage } from "../json/responses.ts";
+import { schemaOf } from "../json/schemas.ts";
 import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
@@ -106,7 +106,7 @@ function commonMessage(exchange: Exchange, body: Uint8Array | undefined): Uint8A
     message = isOneMessage ? body.subarray(messagePrefixBytes) : undefined;
   }
   if (message !== undefined && protocol.isJson) {
-    message = parseCommon(method.input, message);
+    message = parseIfSmall(schemaOf(method.input), message);
   }
   return message !== undefined && message.length <= options.maxReceiveBytes ? message : undefined;
 }
@@ -169,7 +169,9 @@ const cardinalityError = (count: string) =>
   new EtcdError(GrpcCode.unimplemented, `protocol error: expected one request message, got ${count}`);
 
 async function toProtobuf({ method, options }: Exchange, json: Uint8Array): Promise<Uint8Array> {
-  const message = parseCommon(method.input, json) ?? (await runSteps(parseDocument(method.input, json)));
+  const message = await runSteps(
+    parseDocument(schemaOf(method.input), json, jsonBytesMax(options.maxReceiveBytes)),
+  );
   if (message.length > options.maxReceiveBytes)
     throw messageTooLarge(message.length, options.maxReceiveBytes);
   return message;
@@ -180,7 +182,7 @@ function respond(exchange: Exchange, first: MessageParts | undefined): HttpRespo
   const { call, method, protocol } = exchange;
   if (method.kind === "unary" && first !== undefined && sizeOf(first) <= singleStepBytesMax) {
     call.release();
-    const parts = protocol.isJson ? [messageJson(method.output, first, jsonOptions)] : first;
+    const parts = protocol.isJson ? [messageJson(schemaOf(method.output), first, jsonOptions)] : first;
     if (protocol.trailer === undefined) return new CompleteResponse(protocol.head, parts);
     return completeResponse(protocol, [
       envelopePrefix(0, sizeOf(parts)),
@@ -220,7 +222,7 @@ async function* responseChunks(
 /** One response message in the protocol's encoding, with its envelope prefix if the protocol has one. */
 async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Iterable<Uint8Array>> {
   if (!protocol.isJson) return protocol.trailer ? prefixed(sizeOf(message), message) : message;
-  const json = () => writeMessage(method.output, message, jsonOptions);
+  const json = () => writeMessage(schemaOf(method.output), message, jsonOptions);
   if (protocol.trailer === undefined) return json();
   const { length, parts } = await runSteps(measure(json()));
   return prefixed(length, parts ?? json());

@@ -140,7 +140,7 @@ describe("JSON gateway", () => {
   it("reports errors with an HTTP status, a gRPC code and a message", async () => {
     assert.deepEqual(await request("/v3/kv/range", '{"key":5}'), {
       status: 400,
-      json: { code: 3, message: "proto: (line 1:8): invalid value for bytes field key: 5" },
+      json: { code: 3, message: "invalid JSON request: invalid value for bytes field key: 5" },
     });
     assert.deepEqual(await request("/v3/kv/nothing", {}), {
       status: 404,

@@ -24,17 +24,11 @@ import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/loca
 import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { bufferingHeader, joinChunks, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
-import { parseCommon } from "./parse-common.ts";
-import { fromBase64, jsonBytesMax, parseMessage } from "./parse-message.ts";
 import { gatewayPaths } from "./paths.ts";
+import { type BytesOf, fromBase64, jsonBytesMax, parseIfSmall, parseMessage } from "./requests.ts";
+import { escapeHtml, messageJson, singleStepBytesMax, type WriteOptions, writeMessage } from "./responses.ts";
+import { schemaOf } from "./schemas.ts";
 import { ValueSplitter } from "./value-splitter.ts";
-import {
-  escapeHtml,
-  messageJson,
-  singleStepBytesMax,
-  type WriteOptions,
-  writeMessage,
-} from "./write-message.ts";
 
 export interface GatewayOptions {
   readonly services: readonly ServiceTable[];
@@ -102,7 +96,10 @@ class Exchange {
     }
     const { body } = this.#request;
     const json = body.peek();
-    const message = json && !needsIdentity(this.#peer, json) ? this.#parseCommon(json) : undefined;
+    const message =
+      json && !needsIdentity(this.#peer, json)
+        ? parseIfSmall(schemaOf(this.#method.input), json, this.#bytesOf)
+        : undefined;
     if (message !== undefined) {
       body.cancel();
       return this.#respondTo(message);
@@ -170,28 +167,23 @@ class Exchange {
     const options = { call, messageBytesMax, partialBytes: () => splitter.partialBytes };
     for await (const chunk of readBody(this.#request, options)) {
       if (chunk === undefined) break;
-      for (const value of splitter.pushInSteps(chunk)) {
-        if (value === undefined) await yieldIfOverBudget();
-        else yield this.#parseCommon(value) ?? this.#parse(value);
+      for (const text of splitter.push(chunk)) {
+        if (text === undefined) await yieldIfOverBudget();
+        else yield await runSteps(parseMessage(schemaOf(this.#method.input), text, this.#bytesOf));
       }
     }
-    const last = splitter.end();
-    if (last !== undefined) yield this.#parse(last);
+    splitter.end();
   }
 
-  #parseCommon(value: Uint8Array): Uint8Array | undefined {
-    return this.#isPlain ? undefined : parseCommon(this.#method.input, value);
-  }
-
-  #parse(value: Uint8Array): Promise<Uint8Array> {
-    return runSteps(parseMessage(this.#method.input, value, this.#isPlain ? bytesOfPlainText : fromBase64));
+  get #bytesOf(): BytesOf {
+    return this.#isPlain ? bytesOfPlainText : fromBase64;
   }
 
   // ---- response ----
 
   #unaryResponse(call: LocalCall, outcome: MessageParts | EtcdError): HttpResponse {
     if (outcome instanceof EtcdError) return errorResponse(outcome);
-    const { output } = this.#method;
+    const output = schemaOf(this.#method.output);
     if (sizeOf(outcome) <= singleStepBytesMax) {
       call.release();
       return new CompleteResponse(okHead, [messageJson(output, outcome, this.#writeOptions)]);
@@ -241,7 +233,7 @@ class Exchange {
   }
 
   #line(message: MessageParts): Uint8Array | Promise<Uint8Array> {
-    const { output } = this.#method;
+    const output = schemaOf(this.#method.output);
     const options = { ...this.#writeOptions, escapeHtml: true };
     if (sizeOf(message) <= singleStepBytesMax) {
       return Buffer.concat([lineStart, messageJson(output, message, options), lineEnd]);

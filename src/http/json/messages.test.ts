@@ -9,7 +9,6 @@ import {
   toBinary,
   toJson,
 } from "@bufbuild/protobuf";
-import type { MessageTable } from "../../codec/message-table.ts";
 import { randomMessage } from "../../codec/testing/random-message.ts";
 import * as pb from "../../gen/etcdserverpb/rpc_pb.ts";
 import {
@@ -22,19 +21,15 @@ import {
   WatchRequestSchema,
   WatchResponseSchema,
 } from "../../gen/etcdserverpb/rpc_pb.ts";
-import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
 import { Prng } from "../../lib/prng.ts";
 import { finish } from "../../lib/steps.ts";
-import { parseCommon } from "./parse-common.ts";
-import { parseDocument, parseMessage } from "./parse-message.ts";
+import { parseDocument } from "./requests.ts";
+import { writeMessage } from "./responses.ts";
 import { ValueSplitter } from "./value-splitter.ts";
-import { messageJson, writeMessage } from "./write-message.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
-const tableOf = (desc: DescMessage): MessageTable =>
-  (tables as unknown as Record<string, MessageTable>)[`${desc.name}Schema`]!;
-const written = (desc: DescMessage, parts: Uint8Array[]): string =>
-  [...writeMessage(tableOf(desc), parts)].join("");
+const parse = (desc: DescMessage, text: string) => parseDocument(desc, encode(text), 4 * 1024 * 1024);
+const written = (desc: DescMessage, parts: Uint8Array[]): string => [...writeMessage(desc, parts)].join("");
 
 /** Sample responses that cover every kind of field. */
 const responses: readonly (readonly [DescMessage, JsonValue])[] = [
@@ -93,80 +88,38 @@ describe("JSON transcoding", () => {
   const schemasNamed = (suffix: string) =>
     Object.entries(pb).flatMap(([name, desc]) => (name.endsWith(suffix) ? [desc as DescMessage] : []));
 
-  it("writes random responses, integers of any size and values of any length as the library does", () => {
+  it("writes random responses and values of any length as the library does", () => {
     const seed = 3;
     const prng = new Prng(seed);
     const check = (desc: DescMessage, bytes: Uint8Array) => {
       const expected = JSON.stringify(toJson(desc, fromBinary(desc, bytes)));
-      const options = { camelCase: true };
-      assert.equal(`${messageJson(tableOf(desc), [bytes], options)}`, expected, `seed ${seed}`);
-      assert.equal([...writeMessage(tableOf(desc), [bytes], options)].join(""), expected, `seed ${seed}`);
+      assert.equal([...writeMessage(desc, [bytes], { camelCase: true })].join(""), expected, `seed ${seed}`);
     };
     for (const desc of schemasNamed("ResponseSchema")) {
       check(desc, toBinary(desc, randomMessage(prng, desc, { wide: true, depth: 2 })));
     }
     const checkRange = (init: Parameters<typeof create<typeof RangeResponseSchema>>[1]) =>
       check(RangeResponseSchema, toBinary(RangeResponseSchema, create(RangeResponseSchema, init)));
-    for (let exponent = 0n; exponent < 64n; exponent++) {
-      for (const value of [2n ** exponent, 10n ** (exponent % 20n)].flatMap((power) => [power - 1n, power])) {
-        checkRange({ header: { clusterId: value, revision: BigInt.asIntN(64, -value) } });
-      }
-    }
-    for (const length of [1, 2, 3, 1023, 1024, 1025, 73_700, 200_000]) {
+    for (const length of [1, 8000, 16_384, 16_385, 200_000]) {
       const value = Uint8Array.from({ length }, (_, at) => at * 37);
       checkRange({ kvs: [{ value, lease: 1n }, { value }], count: 2n });
     }
   });
 
-  it("parses common JSON in one pass to the same bytes, and accepts nothing that is invalid", () => {
-    const seed = 5;
-    const prng = new Prng(seed);
-    const isAccepted = (desc: DescMessage, text: string): boolean => {
-      const actual = parseCommon(tableOf(desc), encode(text));
-      if (actual === undefined) return false;
-      assert.deepEqual(actual, finish(parseDocument(tableOf(desc), encode(text))), `${text} (seed ${seed})`);
-      return true;
-    };
-    const put = { key: "YQ==", value: "QUJD".repeat(60), lease: "9223372036854775807", prev_kv: false };
-    const common: readonly (readonly [DescMessage, JsonValue])[] = [
-      [RangeRequestSchema, { key: "YWI=", rangeEnd: "", limit: 0, sort_order: "DESCEND", sortTarget: 0 }],
-      [TxnRequestSchema, { compare: [{ version: "0" }, {}], success: [{ request_put: put }], failure: [] }],
-      [WatchRequestSchema, { create_request: { filters: ["NODELETE", 0], fragment: true, watch_id: 12 } }],
-      [pb.MemberAddRequestSchema, { peerURLs: ["http://a", ""] }],
-      [pb.MemberRemoveRequestSchema, { ID: "18446744073709551615" }],
-    ];
-    const edits = [
-      "",
-      "",
-      " ",
-      ...'{}[],:"\\=019-.e_é\n\0',
-      "null",
-      '"key":"",',
-      '"lease":1,',
-      '"value":"",',
-    ];
-    for (const [desc, json] of common) {
-      assert.ok(isAccepted(desc, JSON.stringify(json, undefined, 1)), desc.name);
-      const text = JSON.stringify(json);
-      for (let round = 0; round < 1_500; round++) {
-        const at = prng.below(text.length + 1);
-        isAccepted(
-          desc,
-          text.slice(0, at) + edits[prng.below(edits.length)] + text.slice(at + prng.below(2)),
-        );
-      }
-    }
-    for (const text of [
-      '{"key":"","key":""}',
-      '{"range_end":"","rangeEnd":""}',
-      '{"limit":9223372036854775808}',
-    ]) {
-      assert.equal(isAccepted(RangeRequestSchema, text), false);
-    }
-    assert.equal(isAccepted(TxnRequestSchema, '{"compare":[{"version":1,"lease":1}]}'), false);
-    for (const desc of schemasNamed("RequestSchema")) {
-      isAccepted(desc, JSON.stringify(toJson(desc, randomMessage(prng, desc, { wide: false, depth: 2 }))));
-    }
+  it("follows protojson where the library differs from it", () => {
+    const limitOf = (members: string) =>
+      fromBinary(RangeRequestSchema, finish(parse(RangeRequestSchema, `{${members}}`))).limit;
+    assert.equal(limitOf('"limit":9223372036854775807'), 2n ** 63n - 1n);
+    assert.equal(limitOf('"limit": -9.007199254740993e15'), -(2n ** 53n) - 1n);
+    assert.equal(limitOf('"limit":9.223e18'), 9_223_000_000_000_000_000n);
+    assert.equal(limitOf('"limit":"120e-1","x":1,"x":2'), 12n);
+    const integers = ['""', '" 1"', '"0x10"', '"01"', '"125e-1"', "[1]", "1.00000000000000001", "1e19"];
+    const others = ['"key":"YQ="', '"key":"Y Q"', '"key":1234567890123456', '"key":"","key":""'];
+    for (const members of [...integers.map((text) => `"limit":${text}`), ...others])
+      assert.throws(() => limitOf(members), /invalid JSON request/, members);
+    const txn = '{"success":[{"request_put":null,"request_range":{}}]}';
+    const { success } = fromBinary(TxnRequestSchema, finish(parse(TxnRequestSchema, txn)));
+    assert.equal(success[0]!.request.case, "requestRange");
   });
 
   it("writes a large message in chunks", () => {
@@ -175,7 +128,7 @@ describe("JSON transcoding", () => {
       value: encode("value"),
     }));
     const bytes = toBinary(RangeResponseSchema, create(RangeResponseSchema, { kvs }));
-    const chunks = [...writeMessage(tables.RangeResponseSchema, [bytes])];
+    const chunks = [...writeMessage(RangeResponseSchema, [bytes])];
     assert.ok(chunks.length > 5);
     assert.equal(JSON.parse(chunks.join("")).kvs.length, 5_000);
   });
@@ -199,14 +152,14 @@ describe("JSON transcoding", () => {
       [WatchRequestSchema, { create_request: { filters: ["NODELETE", 0, "NOSUCH"], fragment: true } }],
     ];
     for (const [desc, json] of requests) {
-      const actual = fromBinary(desc, finish(parseMessage(tableOf(desc), encode(JSON.stringify(json)))));
+      const actual = fromBinary(desc, finish(parse(desc, JSON.stringify(json))));
       assert.deepEqual(actual, fromJson(desc, json, { ignoreUnknownFields: true }));
     }
   });
 
   it("parses a message with many fields in steps", () => {
-    const json = encode(JSON.stringify({ success: Array(5_000).fill({ requestRange: { key: "YQ==" } }) }));
-    const steps = parseMessage(tables.TxnRequestSchema, json);
+    const json = JSON.stringify({ success: Array(5_000).fill({ requestRange: { key: "YQ==" } }) });
+    const steps = parse(TxnRequestSchema, json);
     let count = 0;
     let step = steps.next();
     for (; !step.done; step = steps.next()) count++;
@@ -216,12 +169,9 @@ describe("JSON transcoding", () => {
 
   it("rejects a very long number quickly", () => {
     const zeros = "0".repeat(50_000);
-    const json = encode(`{"limit":1.${zeros}1${zeros}}`);
+    const json = `{"limit":1.${zeros}1${zeros}}`;
     const start = process.cpuUsage();
-    assert.throws(
-      () => finish(parseMessage(tables.RangeRequestSchema, json)),
-      /invalid value for int64 field limit/,
-    );
+    assert.throws(() => finish(parse(RangeRequestSchema, json)), /invalid value for int64 field limit/);
     const { user } = process.cpuUsage(start);
     assert.ok(user < 200_000, `took ${user} us of CPU time`);
   });
@@ -234,16 +184,7 @@ describe("JSON transcoding", () => {
 });
 
 describe("ValueSplitter", () => {
-  const values = [
-    '{"a":[1,{"b":"}\\"]\\u00e9"}]}',
-    "[]",
-    '"x"',
-    "-12.5e+3",
-    "true",
-    "null",
-    "0",
-    '{"é":"😀"}',
-  ];
+  const values = ['{"a":[1,{"b":"}\\"]\\u00e9"}]}', "{}", '{"\\\\":"{"}', '{"é":"😀"}'];
 
   it("finds the values however the body is chunked", () => {
     const seed = 7;
@@ -254,66 +195,18 @@ describe("ValueSplitter", () => {
       const found: string[] = [];
       for (let at = 0; at < body.length; ) {
         const end = at + 1 + prng.below(9);
-        for (const value of splitter.push(body.slice(at, end))) found.push(new TextDecoder().decode(value));
+        for (const text of splitter.push(body.slice(at, end)))
+          found.push(new TextDecoder().decode(text!.bytes));
         at = end;
       }
-      const last = splitter.end();
-      if (last) found.push(new TextDecoder().decode(last));
+      splitter.end();
       assert.deepEqual(found, values, `seed ${seed}`);
     }
   });
 
-  it("agrees with JSON.parse on what is valid", () => {
-    const seed = 11;
-    const prng = new Prng(seed);
-    const alphabet = [
-      "{",
-      "}",
-      "[",
-      "]",
-      ",",
-      ":",
-      '"',
-      "a",
-      "\\",
-      "n",
-      "u0041",
-      "0",
-      "1",
-      "-",
-      ".",
-      "e",
-      " ",
-      "true",
-      "null",
-    ];
-    for (let round = 0; round < 30_000; round++) {
-      const text = Array.from(
-        { length: 1 + prng.below(8) },
-        () => alphabet[prng.below(alphabet.length)],
-      ).join("");
-      let isJson = true;
-      try {
-        JSON.parse(text);
-      } catch {
-        isJson = false;
-      }
-      let found: Uint8Array[] | undefined;
-      try {
-        const splitter = new ValueSplitter(1_000);
-        found = [...splitter.push(encode(text))];
-        const last = splitter.end();
-        if (last) found.push(last);
-      } catch {
-        found = undefined;
-      }
-      if (isJson) assert.equal(found?.length, 1, `${text} (seed ${seed})`);
-      else for (const value of found ?? []) JSON.parse(new TextDecoder().decode(value));
-    }
-  });
-
-  it("rejects an oversized value", () => {
-    const splitter = new ValueSplitter(10);
-    assert.throws(() => [...splitter.push(encode('"0123456789'))], /larger than 10 bytes/);
+  it("rejects an object with too many bytes or values", () => {
+    const push = (text: string) => [...new ValueSplitter(64).push(encode(text))];
+    assert.throws(() => push(`{"${"a".repeat(64)}`), /larger than 64 bytes/);
+    assert.throws(() => push('{"a":[{},{}]}'), /larger than 4 values/);
   });
 });

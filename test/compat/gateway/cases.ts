@@ -11,6 +11,8 @@ export interface Case {
   readonly lines?: number;
   /** Set if etcd itself sends the lines in a nondeterministic order. */
   readonly anyOrder?: boolean;
+  /** Set if the body may be malformed JSON. The text of that error is etclite's own. */
+  readonly mayBeMalformed?: boolean;
 }
 
 const key = (text: string): string => Buffer.from(text).toString("base64");
@@ -19,7 +21,8 @@ const post = (path: string, body: unknown, more: Partial<Case> = {}): Case => ({
   body: typeof body === "string" ? body : JSON.stringify(body),
   ...more,
 });
-const raw = (path: string, bodies: readonly string[]): Case[] => bodies.map((body) => post(path, body));
+const raw = (path: string, bodies: readonly string[]): Case[] =>
+  bodies.map((body) => post(path, body, { mayBeMalformed: true }));
 
 const keyValues: readonly Case[] = [
   post("kv/put", { key: key("a"), value: key("1") }),
@@ -137,6 +140,12 @@ const malformedRequests: readonly Case[] = raw("kv/range", [
   '{"key":"YQ==","limit":9223372036854775807}',
   '{"key":"YQ==","limit":9223372036854775808}',
   '{"key":"YQ==","limit":-9223372036854775808}',
+  '{"key":"YQ==","limit":"0x10"}',
+  '{"key":"YQ==","limit":1.00000000000000001}',
+  '{"key":"YQ==","limit":[1]}',
+  '{"key":"YQ==","limit":null,"limit":1}',
+  '{"key":"YQ==","unknown":1,"unknown":2}',
+  '{"key":"Y Q=="}',
   '{"key":"YQ==","limit":true}',
   '{"key":"YQ==","limit":{}}',
   '{"key":"YQ==",\n\t"limit":\n "z"}',
@@ -160,6 +169,8 @@ const malformedTxns: readonly Case[] = raw("kv/txn", [
   '{"compare":[{"key":"YQ==","version":1,"lease":1}]}',
   '{"compare":[{"key":"YQ==","version":null,"lease":1}]}',
   '{"success":[{"request_put":5}]}',
+  '{"success":[{"request_put":[]}]}',
+  '{"success":[{"request_put":null,"request_range":{"key":"YQ=="}}]}',
   '{"success":[{"request_put":{"key":"YQ==","value":7}}]}',
   '{"success":[{"request_put":{"key":"YQ=="},"request_range":{"key":"YQ=="}}]}',
 ]);

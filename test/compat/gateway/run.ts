@@ -1,7 +1,8 @@
 /**
  * `npm run suite -- gateway`: sends the same requests to the JSON gateways of etclite and etcd and compares
  * the status, content type and body. Ignores values that differ between any two clusters (IDs, ports, sizes)
- * and whitespace between tokens, which etcd varies with the hash of its executable.
+ * and whitespace between tokens, which etcd varies with the hash of its executable. Errors about malformed JSON
+ * must have the same status and code.
  */
 import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
@@ -47,6 +48,8 @@ async function send(server: ServerProcess, testCase: Case): Promise<GatewayRespo
   }
   clearTimeout(timer);
   if (testCase.anyOrder) body = body.split("\n").sort().join("\n");
+  if (testCase.mayBeMalformed && !body.includes("etcdserver:"))
+    body = body.replace(/"message":\s*".*"/, '"message":"malformed"');
   return { status: response.status, type: response.headers.get("content-type") ?? "", body };
 }
 
