@@ -1,8 +1,6 @@
 /** Settings and helpers shared by all workloads. */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec } from "../test/support/exec.ts";
-import { repository } from "../test/support/paths.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
 import type { Results, SubjectName } from "./results.ts";
 
@@ -64,33 +62,17 @@ export async function withServer<T>(
   subject: Subject,
   body: (server: ServerProcess, dataDir: string) => Promise<T>,
   flags: readonly string[] = [],
-  clientPort?: number,
 ): Promise<T> {
   const dataDir = join(context.dir, subject.name);
   rmSync(dataDir, { recursive: true, force: true });
   mkdirSync(dataDir, { recursive: true });
-  const server = await ServerProcess.ready({
-    binary: subject.binary,
-    dir: dataDir,
-    flags,
-    ...(clientPort !== undefined && { clientPort }),
-  });
+  const server = await ServerProcess.ready({ binary: subject.binary, dir: dataDir, flags });
   try {
     return await body(server, dataDir);
   } finally {
     await server.kill();
     rmSync(dataDir, { recursive: true, force: true });
   }
-}
-
-/**
- * Compiles `bench/<name>.ts` in the same way as the etclite binary and returns the path of the executable.
- */
-export async function compileHelper(name: string, dir: string): Promise<string> {
-  const binary = join(dir, name);
-  const buildFlags = ["--compile", "--minify", "--bytecode", "--format=esm", "--outfile", binary];
-  await mustExec(process.execPath, ["build", ...buildFlags, join(repository, "bench", `${name}.ts`)]);
-  return binary;
 }
 
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

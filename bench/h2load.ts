@@ -13,8 +13,6 @@ export interface H2loadOptions {
   readonly connections: number;
   /** Concurrent requests per connection. */
   readonly streams: number;
-  /** Additional request headers, as `name:value`. */
-  readonly headers?: readonly string[];
   /** Directory for the file that holds the request body. */
   readonly dir: string;
 }
@@ -63,7 +61,6 @@ export async function h2load(options: H2loadOptions): Promise<H2loadResult> {
     [
       ["-n", options.requests, "-c", options.connections, "-m", options.streams, "-d", body],
       ["-H", "content-type:application/grpc", "-H", "te:trailers"],
-      (options.headers ?? []).flatMap((header) => ["-H", header]),
       options.url + options.path,
     ]
       .flat()

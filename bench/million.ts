@@ -11,7 +11,6 @@ import { type Context, mebibytes, type Subject, sleep, withServer } from "./cont
 import { reads } from "./reads.ts";
 import type { Metric } from "./results.ts";
 import { cpuPercent } from "./startup.ts";
-import { rowsUpperBound } from "./upper-bounds.ts";
 
 interface FillResult {
   readonly putsPerSecond: number;
@@ -41,7 +40,6 @@ export async function million(context: Context, selected: ReadonlySet<string>): 
       if (selected.has("latency")) await latency(context, subject, first, load);
       if (selected.has("reads")) await reads(context, subject, first, load);
       await first.stop(60_000);
-      if (selected.has("reads") && subject.name === "etclite") await rowsUpperBound(context, first.dataDir);
       if (!selected.has("start")) return;
       await restarts(context, subject, dir, first);
     });

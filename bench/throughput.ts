@@ -65,34 +65,12 @@ function metricOf(kind: "puts" | "ranges", { connections, streams }: Shape): Met
 
 export type Load = Pick<Shape, "connections" | "streams">;
 
-/** The auth token for the requests. */
-interface Target {
-  readonly token?: string | undefined;
-}
-
-const headersOf = (token: string | undefined) => (token === undefined ? [] : [`token:${token}`]);
-
 /** Returns puts per second, after verifying that each put created one revision. */
-async function put(
-  server: ServerProcess,
-  dir: string,
-  requests: number,
-  load: Load,
-  { token }: Target = {},
-): Promise<number> {
-  const before = await revision(server, token);
+async function put(server: ServerProcess, dir: string, requests: number, load: Load): Promise<number> {
+  const before = await revision(server);
   const path = "/etcdserverpb.KV/Put";
-  const headers = headersOf(token);
-  const result = await h2load({
-    url: server.url,
-    path,
-    message: putMessage,
-    requests,
-    ...load,
-    dir,
-    headers,
-  });
-  const applied = (await revision(server, token)) - before;
+  const result = await h2load({ url: server.url, path, message: putMessage, requests, ...load, dir });
+  const applied = (await revision(server)) - before;
   if (applied !== requests) throw new Error(`${requests} puts created ${applied} revisions`);
   return result.perSecond;
 }
@@ -101,24 +79,9 @@ async function put(
  * Returns single-key ranges per second, after verifying that the responses were large enough to contain the
  * value.
  */
-async function range(
-  server: ServerProcess,
-  dir: string,
-  requests: number,
-  load: Load,
-  { token }: Target = {},
-): Promise<number> {
+async function range(server: ServerProcess, dir: string, requests: number, load: Load): Promise<number> {
   const path = "/etcdserverpb.KV/Range";
-  const headers = headersOf(token);
-  const result = await h2load({
-    url: server.url,
-    path,
-    message: rangeMessage,
-    requests,
-    ...load,
-    dir,
-    headers,
-  });
+  const result = await h2load({ url: server.url, path, message: rangeMessage, requests, ...load, dir });
   const expectedMin = requests * (value.length + key.length);
   if (result.dataBytes < expectedMin) {
     throw new Error(
@@ -128,14 +91,8 @@ async function range(
   return result.perSecond;
 }
 
-export async function revision(server: ServerProcess, token?: string): Promise<number> {
-  const request = { key: Buffer.from("none").toString("base64") };
-  const headers = token === undefined ? [] : [`Authorization: ${token}`];
-  const response = await postJson<{ header: { revision: string } }>(
-    server.clientPort,
-    "/v3/kv/range",
-    request,
-    headers,
-  );
-  return Number(response.header.revision);
+export async function revision({ clientPort }: ServerProcess): Promise<number> {
+  const request = { key: btoa("none") };
+  const { header } = await postJson<{ header: { revision: string } }>(clientPort, "/v3/kv/range", request);
+  return Number(header.revision);
 }

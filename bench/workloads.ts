@@ -2,24 +2,16 @@
  * The workloads, in the order in which they run. Add a new workload both here and to the table in DESIGN.md.
  */
 import { applications, protocols } from "./applications.ts";
-import { auth } from "./auth.ts";
-import { backup } from "./backup.ts";
 import { catchup } from "./cluster/catchup.ts";
 import { failover } from "./cluster/failover.ts";
-import { resize } from "./cluster/resize.ts";
 import { clusterThroughput } from "./cluster/throughput.ts";
-import { idleConnections } from "./connections.ts";
 import type { Context } from "./context.ts";
-import { disk } from "./disk.ts";
-import { floodedPuts } from "./floods.ts";
 import { compareWithKine } from "./kine.ts";
 import { million } from "./million.ts";
 import { sharedLog } from "./shared-log.ts";
-import { smallStore } from "./small.ts";
 import { idle, startup } from "./startup.ts";
 import { steady } from "./steady.ts";
 import { throughput } from "./throughput.ts";
-import { createsUpperBound } from "./upper-bounds.ts";
 import { watches } from "./watches.ts";
 
 interface Workload {
@@ -37,21 +29,13 @@ export const workloads: readonly Workload[] = [
   { names: ["puts"], run: (context) => throughput(context, "puts") },
   { names: ["ranges"], run: (context) => throughput(context, "ranges") },
   { names: ["watches"], run: watches },
-  { names: ["auth"], run: auth },
-  { names: ["floods"], run: floodedPuts },
   { names: ["startup"], run: startup },
   { names: ["idle"], run: idle },
-  { names: ["small"], run: smallStore },
-  { names: ["disk"], run: disk },
-  { names: ["backup"], run: backup },
-  { names: ["connections"], run: idleConnections },
   { names: ["steady"], run: steady },
   { names: ["memory", "latency", "reads", "start"], run: million },
-  { names: ["limits"], run: createsUpperBound },
   { names: ["kine"], run: compareWithKine },
   { names: ["shared-log", "shared-log-puts", "shared-log-size", "shared-log-load"], run: sharedLog },
   { names: ["cluster"], run: clusterThroughput },
   { names: ["failover"], run: failover },
   { names: ["catchup"], run: catchup },
-  { names: ["resize"], run: resize },
 ];

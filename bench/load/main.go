@@ -10,7 +10,6 @@
 //	load creates -endpoint 127.0.0.1:2379                    Kubernetes-style creates
 //	load kubernetes -endpoint 127.0.0.1:2379                 gets, lists, updates and watches of the created keys
 //	load serial  -endpoint 127.0.0.1:2379                    latency of updates and gets, one at a time
-//	load logins  -endpoint 127.0.0.1:2379 -logins 1000       paced puts during a flood of wrong passwords
 //	load steady  -endpoint 127.0.0.1:2379 -rate 5000         puts and gets at a fixed rate, with watches and compaction
 package main
 
@@ -31,7 +30,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fail("usage: load application|fill|database|overwrite|latency|reads|stream|creates|kubernetes|serial|logins|steady [flags]")
+		fail("usage: load application|fill|database|overwrite|latency|reads|stream|creates|kubernetes|serial|steady [flags]")
 	}
 	var result any
 	var err error
@@ -56,8 +55,6 @@ func main() {
 		result, err = kubernetes(os.Args[2:])
 	case "serial":
 		result, err = serial(os.Args[2:])
-	case "logins":
-		result, err = logins(os.Args[2:])
 	case "steady":
 		result, err = steady(os.Args[2:])
 	default:
