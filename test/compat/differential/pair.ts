@@ -24,6 +24,12 @@ export interface PairOptions {
 
 /** Nothing needs to listen here, because each server is the only member of its cluster. */
 const advertised = "http://127.0.0.1:9";
+/** Servers that are started with these flags have the same cluster ID, member ID and member list. */
+export const sameIdentityFlags = [
+  `--initial-advertise-peer-urls=${advertised}`,
+  `--initial-cluster=suite=${advertised}`,
+  `--advertise-client-urls=${advertised}`,
+];
 const callTimeoutMs = 20_000;
 
 export class Pair {
@@ -87,14 +93,7 @@ async function startOne(binary: string, dir: string, before?: ServerProcess): Pr
     clientPort,
     peerPort,
     env: cleanEnvironment(),
-    flags: [
-      `--initial-advertise-peer-urls=${advertised}`,
-      `--initial-cluster=suite=${advertised}`,
-      `--advertise-client-urls=${advertised}`,
-      "--unsafe-no-fsync",
-      "--bcrypt-cost=4",
-      "--log-level=error",
-    ],
+    flags: [...sameIdentityFlags, "--unsafe-no-fsync", "--bcrypt-cost=4", "--log-level=error"],
   });
 }
 

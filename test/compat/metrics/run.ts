@@ -12,6 +12,7 @@ import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
+import { sameIdentityFlags } from "../differential/pair.ts";
 import { type Call, calls, services } from "./calls.ts";
 import { isCompared, nameOf } from "./compared.ts";
 
@@ -24,10 +25,15 @@ const { options, binary, dir } = setUpSuite(
 /** Some metrics change after the response was sent. A difference is reported if it persists for this long. */
 const convergeMs = 2000;
 
+const receivedBytes = "etcd_network_client_grpc_received_bytes_total";
+const sentBytes = "etcd_network_client_grpc_sent_bytes_total";
+
 class Server {
   readonly process: ServerProcess;
   readonly #client: GrpcClient;
   readonly #responses: Record<string, JsonObject> = {};
+  /** The size of all messages so far, by the series that counts them. */
+  readonly #payload = { [receivedBytes]: 0, [sentBytes]: 0 };
   #before = new Map<string, number>();
 
   constructor(process: ServerProcess) {
@@ -41,6 +47,7 @@ class Server {
     const token = this.#responses["Authenticate"]?.["token"] as string | undefined;
     let received = 0;
     const onMessage = (bytes: Uint8Array) => {
+      this.#payload[sentBytes] += bytes.length;
       this.#responses[method.name] = toJson(method.output, fromBinary(method.output, bytes)) as JsonObject;
       if (++received === cancelAfter) call.cancel();
     };
@@ -50,7 +57,9 @@ class Server {
       token ? { token } : {},
     );
     const json = typeof request === "function" ? request(this.#responses) : request;
-    call.send(toBinary(method.input, fromJson(method.input, json)));
+    const message = toBinary(method.input, fromJson(method.input, json));
+    this.#payload[receivedBytes] += message.length;
+    call.send(message);
     if (cancelAfter === undefined || method.methodKind !== "bidi_streaming") call.end();
     return call.ended.then(
       () => 0,
@@ -67,18 +76,29 @@ class Server {
     );
   }
 
+  /**
+   * The ID of an added member depends on the time, and the size of a hash or an ID on its value. So labels name that
+   * member "added", and the byte counters are reduced by the size of the messages that the client saw.
+   */
   async #scrape(): Promise<Map<string, number>> {
     const { body } = await httpGet(this.process.clientPort, "/metrics");
-    const samples = [...body.matchAll(/^(\w.*) (\S+)$/gm)];
-    return new Map(
-      samples.map(([, series = "", value]) => [series.replace(/Local="\w+"/, "Local"), Number(value)]),
-    );
+    const added = (this.#responses["MemberAdd"]?.["member"] as JsonObject | undefined)?.["ID"] as string;
+    const text = added ? body.replaceAll(`"${BigInt(added).toString(16)}"`, '"added"') : body;
+    const samples = [...text.matchAll(/^(\w.*) (\S+)$/gm)];
+    const values = new Map(samples.map(([, series = "", value]) => [series, Number(value)]));
+    for (const [series, bytes] of Object.entries(this.#payload))
+      values.set(series, values.get(series)! - bytes);
+    return values;
   }
 }
 
 async function start(name: string, binary: string): Promise<Server> {
   const flags = ["--metrics=extensive", "--bcrypt-cost=4", "--strict-reconfig-check=false"];
-  const process = await ServerProcess.ready({ binary, dir: join(dir, name), flags });
+  const process = await ServerProcess.ready({
+    binary,
+    dir: join(dir, name),
+    flags: [...sameIdentityFlags, ...flags],
+  });
   while ((await httpGet(process.clientPort, "/version")).body.match(/not_decided|unknown/)) await delay(50);
   return new Server(process);
 }
