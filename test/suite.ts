@@ -2,19 +2,8 @@
  * `npm run suite -- NAME [options]` runs a suite, or lists the suites if NAME is omitted. See README.md in
  * this directory.
  */
-import { existsSync, readdirSync } from "node:fs";
-import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-
-const groups = [".", "compat", "e2e", "release", "robustness"];
-const dirs = groups.map((group) => join(import.meta.dirname, group));
-const suites = new Map(
-  dirs.flatMap((dir) =>
-    readdirSync(dir)
-      .map((name) => [name, join(dir, name, "run.ts")] as const)
-      .filter(([, file]) => existsSync(file)),
-  ),
-);
+import { suites } from "./support/suites.ts";
 
 // Remove the name from argv; the suite parses the remaining options.
 const [name = ""] = process.argv.splice(2, 1);

@@ -25,6 +25,10 @@ jobs:
         with:
           node-version: 24
           cache: npm
+      - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
+        with:
+          go-version: stable
+          cache-dependency-path: test/tools/etcd/go.sum
       - run: .ci/run
 
   smoke:

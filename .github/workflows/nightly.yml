@@ -18,10 +18,14 @@ jobs:
         # `suite` is the name and its options. `apt` lists packages that the runner lacks. `release` builds dist/release first.
         include:
           - suite: accidents
+          - suite: admission
           - suite: backup
+          - suite: browser
+            apt: libnss3-tools postgresql
           - suite: chart
             apt: postgresql
-          - suite: clients # includes browser and gateway
+          - suite: clients
+            micromamba: true
           - suite: conformance
           - suite: conformance --etcd-suite
           - suite: conformance --etcd-suite --shared-log
@@ -48,12 +52,11 @@ jobs:
           - suite: leases
           - suite: limits
           - suite: members
-          - suite: metrics
+          - suite: memory
           - suite: newcomer
             apt: debootstrap debian-archive-keyring
             release: true
           - suite: package
-          - suite: peers
           - suite: postgres
             apt: postgresql pgbouncer pgpool2
           - suite: power
@@ -66,8 +69,10 @@ jobs:
           - suite: sim --shared-log --minutes 10
           - suite: sim --bugs
           - suite: specification
-          - suite: tls
+          - suite: tooling
+            micromamba: true
           - suite: transactions
+          - suite: typed-client
           - suite: upgrade
           - suite: x509
     runs-on: ubuntu-24.04
@@ -87,6 +92,10 @@ jobs:
           cache: false
       - if: matrix.apt
         run: sudo apt-get update && sudo apt-get install --yes ${{ matrix.apt }}
+      - if: matrix.micromamba
+        run: |
+          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
+          sudo ln --symbolic "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/micromamba
       - run: npm run compile
       - if: matrix.release
         run: npm run release -- --target linux-amd64

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { repository } from "../support/paths.ts";
+import { suites } from "../support/suites.ts";
 import { banViolations, genericDirNames } from "./bans.ts";
 import { brokenLinks, missingFiles } from "./documents.ts";
 import { dirCycles, fileCycles, layerViolations, missingExtensions } from "./imports.ts";
@@ -30,6 +31,16 @@ describe("tidy", () => {
 
   it("mentions only existing files in documents", () => none(missingFiles(sources)));
   it("links only to existing pages and headings", () => none(brokenLinks(sources)));
+
+  it("runs every suite in .ci/run or in the nightly workflow", () => {
+    const textOf = (file: string) => sources.find(({ path }) => path === file)!.text;
+    const scheduled = [
+      ...textOf(".ci/run").matchAll(/^step .* npm run suite -- ([\w-]+)/gm),
+      ...textOf(".github/workflows/nightly.yml").matchAll(/^ +- suite: ([\w-]+)/gm),
+    ].map(([, name]) => name);
+    // `prove` only runs other suites.
+    assert.deepEqual(new Set(scheduled), new Set([...suites.keys()].filter((name) => name !== "prove")));
+  });
 
   it("keeps the TypeScript sample in docs/clients/http-api.md equal to its type-checked copy", () => {
     const page = readFileSync(join(repository, "docs/clients/http-api.md"), "utf8");

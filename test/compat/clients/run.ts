@@ -4,7 +4,6 @@
  */
 import { basename, join } from "node:path";
 import { exec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
 import { freePort } from "../../support/ports.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
@@ -31,8 +30,6 @@ import { snapshotChecks } from "./snapshots.ts";
 import { upgradePathChecks } from "./upgrade-path.ts";
 import { utlChecks } from "./utl.ts";
 
-/** Standalone suites, each run in a separate process. */
-const suites = ["browser", "gateway"] as const;
 const clients = [
   "http",
   "etcdctl",
@@ -47,7 +44,6 @@ const clients = [
   "java",
   "patroni",
   "proxy",
-  ...suites,
 ];
 const { options, binary, dir } = setUpSuite(
   "clients",
@@ -125,8 +121,6 @@ if (only.includes("proxy")) {
   await proxyChecks({ binary, dir: join(dir, "proxy"), newReport, run: options.run });
 }
 
-for (const name of suites) if (only.includes(name)) await runSuite(name);
-
 const total = new Report();
 total.addAll(reports);
 total.finish();
@@ -176,22 +170,4 @@ async function runClient(name: string, prepare: () => Promise<ClientCommand>): P
       );
     }
   });
-}
-
-/** Runs a standalone suite and counts its PASS and FAIL lines. */
-async function runSuite(name: (typeof suites)[number]): Promise<void> {
-  const report = newReport(name);
-  const args = [join(repository, "test", "suite.ts"), name, "--server", binary];
-  if (options.dir !== undefined) args.push("--dir", options.dir);
-  if (options.keep) args.push("--keep");
-  if (name === "browser" && options.run !== undefined) args.push("--only", options.run);
-  let last = "";
-  const onLine = (line: string): void => {
-    last = line;
-    report.countLine(line);
-  };
-  const result = await exec(process.execPath, args, { onLine, timeoutMs: 600_000 });
-  const { status, stdout, stderr } = result;
-  if (status === 0) report.pass("exits successfully", last);
-  else report.fail("exits successfully", `status ${status}\n${stdout.slice(-6000)}\n${stderr.slice(-3000)}`);
 }
