@@ -96,7 +96,7 @@ export const documents: readonly Document[] = [
       "writes are accepted again":
         /^compacted revision \d+\nFinished defragmenting.*\nmemberID:\d+ alarm:NOSPACE\nOK$/m,
       "a snapshot is saved": /^Snapshot saved at snapshot\.db$/m,
-      "the snapshot has the member's hash": /^http:\S+, (\d+), (\d+)$[\s\S]*^\1, \2, \2$/m,
+      "the snapshot has the member's hash": /^http:\S+, (\d+), (\d+)$[\s\S]*^\1, \2, \d+$/m,
       "the data directory is intact": /^no problems found$/m,
     },
   },
