@@ -1,4 +1,4 @@
-# Builds, tests and signs the artifacts of a version tag, and attaches them to a draft release. See docs/operations/installation.md.
+# Builds, tests and signs the artifacts of a version tag, and attaches them to a draft release. See CONTRIBUTING.md.
 name: Release
 
 on:

@@ -14,7 +14,7 @@ const otherPages: Readonly<Record<string, string>> = {
   "docs/operations/disaster-recovery.md": "the deb suite runs it",
   "docs/operations/kubernetes-datastore.md": "its only command needs k3s",
   "docs/clients/recipes.md": "the clients suite runs it",
-  "docs/clients/test-runners.md": "the package suite runs it",
+  "docs/clients/javascript-tooling.md": "the package suite runs it",
 };
 
 it("lists every page that has shell commands", () => {

@@ -158,7 +158,7 @@ describe("/metrics", () => {
 function absentNames(): string[] {
   const docs = read("../../../docs/reference/metrics.md");
   const table = docs.slice(docs.indexOf("<!-- absent: begin -->"), docs.indexOf("<!-- absent: end -->"));
-  return [...table.matchAll(/^\| `([^`]+)` \| \S/gm)].map(([, name]) => name as string);
+  return table.match(/(?<=^\| (?:`[^`]+`, )*`)[^`]+(?=`(?:, `[^`]+`)* \| \S)/gm) ?? [];
 }
 
 const matches = (pattern: string, name: string): boolean =>

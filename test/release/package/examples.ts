@@ -1,4 +1,4 @@
-/** Runs the examples and docs/clients/test-runners.md as written, in a project that has the packed package installed. */
+/** Runs the examples and docs/clients/javascript-tooling.md as written, in a project that has the packed package installed. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
@@ -76,7 +76,7 @@ export async function checkExamples(cwd: string, report: Report): Promise<void> 
     assert.equal(status, 0, stdout);
   });
   await check("the library works with Vitest, Jest and esbuild", async () => {
-    assert.match(await shell(sessionOf("docs/clients/test-runners.md")), /^hello\nrevision 2\n$/m);
+    assert.match(await shell(sessionOf("docs/clients/javascript-tooling.md")), /^hello\nrevision 2\n$/m);
   });
   await check("the live page shares its counter between two tabs", () => checkLivePage(cwd));
 }
