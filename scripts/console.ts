@@ -41,7 +41,6 @@ const bunArgs = [
   "--target=browser",
   "--minify",
   "--splitting",
-  "--tsconfig-override=src/console/tsconfig.bundle.json",
   "--chunk-naming=[name]-[hash].[ext]",
 ];
 const denoArgs = [
@@ -55,9 +54,11 @@ function inputsHash(source: string, args: readonly string[]): string {
     .filter((name) => /(?<!\.test)\.(ts|json|css|html|svg)$/.test(name))
     .sort()
     .map((name) => join(source, name));
-  const paths = new Set([...own, join(root, "src", "client", "web", "encoded-messages.ts")]);
+  const paths = new Set(own);
   for (const path of paths) {
-    for (const [, imported] of readFileSync(path, "utf8").matchAll(/(?:from |import[ (])"(\.[^"]+)"/g))
+    // Type imports do not affect the bundle, and may name a generated file that does not exist yet.
+    const code = readFileSync(path, "utf8").replaceAll(/^import type [^;]*;/gm, "");
+    for (const [, imported] of code.matchAll(/(?:from |import[ (]|require\()"(\.[^"]+)"/g))
       paths.add(join(dirname(path), imported!));
   }
   const hash = createHash("sha256").update(args.join(" "));

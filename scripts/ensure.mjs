@@ -1,5 +1,5 @@
-// Prepares a clone: installs the dependencies if node_modules is missing or older than package-lock.json, and bundles the
-// console if its sources have changed. The npm scripts run this first, so it is plain JavaScript for Node 20: Bun is one of
+// Prepares a clone: installs the dependencies if node_modules is missing or older than package-lock.json, and writes the
+// generated files that Git ignores. The npm scripts run this first, so it is plain JavaScript for Node 20: Bun is one of
 // the dependencies.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -36,6 +36,8 @@ if (!existsSync(installed) || statSync(installed).mtimeMs < statSync(lockFile).m
 }
 
 const bun = join(root, "node_modules", "bun", "bin", "bun.exe"); // the same name on every platform
-const bundling = spawnSync(bun, [join(root, "scripts", "console.ts")], { stdio: ["ignore", 2, 2] });
-if (bundling.error) throw bundling.error;
-process.exitCode = bundling.status ?? 1;
+for (const script of ["api-types.ts", "console.ts"]) {
+  const { error, status } = spawnSync(bun, [join(root, "scripts", script)], { stdio: ["ignore", 2, 2] });
+  if (error) throw error;
+  if (status !== 0) process.exit(status ?? 1);
+}

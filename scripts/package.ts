@@ -92,12 +92,15 @@ run(
 );
 removeCreateRequire(join(out, "chunks"));
 await writeEntryPoints(join(out, "library"));
-const browserClient = join(out, "library", "client-browser.js");
-run(process.execPath, "scripts/browser-client.ts", browserClient);
 // Browsers get single files, which a page can load without a bundler.
-const browserMethods = join(out, "library", "methods-browser.js");
-run(process.execPath, "scripts/browser-client.ts", browserMethods, "src/library/methods.ts");
-const metafiles = [metafile, `${browserClient}.meta.json`, `${browserMethods}.meta.json`];
+const metafiles = [metafile];
+for (const name of ["client", "methods"]) {
+  const outfile = join(out, "library", `${name}-browser.js`);
+  const entry = name === "client" ? "src/library/client-browser.ts" : "src/library/methods.ts";
+  const flags = ["--target=browser", "--minify", `--outfile=${outfile}`, `--metafile=${outfile}.json`];
+  run(process.execPath, "build", ...flags, entry);
+  metafiles.push(`${outfile}.json`);
+}
 writeFileSync(join(out, "THIRD-PARTY-LICENSES.txt"), licences(bundledPackages(...metafiles)));
 for (const path of metafiles) rmSync(path);
 

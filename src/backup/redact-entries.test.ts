@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { entryOverheadBytes, writeEntry } from "../codec/entry-record.ts";
-import { layoutOf } from "../codec/message-table.ts";
+import { schemaOf } from "../codec/messages.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
 import { EntryType } from "../codec/raftpb/entry.ts";
-import { InternalRaftRequestSchema } from "../gen/tables/etcdserverpb/raft_internal.ts";
 import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
 import { kindOf } from "../requests/all-kinds.ts";
 import { authenticate } from "../requests/auth/authenticate.ts";
@@ -57,8 +56,8 @@ describe("redaction of archived entries", () => {
   });
 
   it("covers every request that has a password or token field", () => {
-    for (const [field, { message }] of layoutOf(InternalRaftRequestSchema).byNumber) {
-      const names = message ? layoutOf(message).fields.map(({ name }) => name) : [];
+    for (const { number: field, message } of schemaOf("InternalRaftRequest").fields) {
+      const names = message ? message.fields.map(({ name }) => name) : [];
       const hasSecret = names.some((name) => /^password$|token|secret/i.test(name));
       assert.equal(kindOf(field).redact !== undefined, hasSecret, `field ${field}`);
     }

@@ -3,14 +3,6 @@ import { describe, it } from "node:test";
 import { decode, encode } from "../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import {
-  AuthenticateResponseSchema,
-  RangeRequestSchema,
-  RangeResponseSchema,
-  SnapshotResponseSchema,
-  WatchRequestSchema,
-  WatchResponseSchema,
-} from "../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
 import { testCertificates } from "../transport/testing/certificates.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
@@ -28,7 +20,7 @@ function single(onRequest: (call: GrpcCall, message: Uint8Array) => void): GrpcH
 
 /** Responds to Range with a count that identifies the server. */
 const counting = (count: bigint): GrpcHandler =>
-  single((call) => call.respond(encode(RangeResponseSchema, { count })));
+  single((call) => call.respond(encode("RangeResponse", { count })));
 
 async function withServer(
   routes: Readonly<Record<string, GrpcHandler>>,
@@ -57,9 +49,9 @@ describe("Client", () => {
     withServer(
       {
         "/etcdserverpb.KV/Range": single((call, message) => {
-          const { key } = decode(RangeRequestSchema, message);
+          const { key } = decode("RangeRequest", message);
           const value = Buffer.alloc(3_000_000, 7);
-          call.respond(encode(RangeResponseSchema, { kvs: [{ key, value, mod_revision: 2n ** 62n }] }));
+          call.respond(encode("RangeResponse", { kvs: [{ key, value, mod_revision: 2n ** 62n }] }));
         }),
       },
       (options) =>
@@ -112,7 +104,7 @@ describe("Client", () => {
       {
         "/etcdserverpb.KV/Range": single((call) => {
           if (++ranges < 4) call.fail(errors.noLeader());
-          else call.respond(encode(RangeResponseSchema, {}));
+          else call.respond(encode("RangeResponse", {}));
         }),
         "/etcdserverpb.KV/Put": single((call) => {
           puts++;
@@ -134,11 +126,10 @@ describe("Client", () => {
     return withServer(
       {
         "/etcdserverpb.Auth/Authenticate": single((call) =>
-          call.respond(encode(AuthenticateResponseSchema, { token: `token.${++tokens}` })),
+          call.respond(encode("AuthenticateResponse", { token: `token.${++tokens}` })),
         ),
         "/etcdserverpb.KV/Range": single((call) => {
-          if (call.metadata.get("token") === "token.2")
-            call.respond(encode(RangeResponseSchema, { count: 1n }));
+          if (call.metadata.get("token") === "token.2") call.respond(encode("RangeResponse", { count: 1n }));
           else call.fail(errors.invalidAuthToken());
         }),
       },
@@ -174,7 +165,7 @@ describe("Client", () => {
             while (written < blobs) {
               written++;
               const isFull = !call.write(
-                encode(SnapshotResponseSchema, { blob: Buffer.alloc(200_000, written) }),
+                encode("SnapshotResponse", { blob: Buffer.alloc(200_000, written) }),
               );
               if (isFull && written < blobs) return;
             }
@@ -207,10 +198,8 @@ describe("Client", () => {
             call.onCancel(cancelled.resolve);
             return {
               onMessage(message) {
-                const { create_request } = decode(WatchRequestSchema, message);
-                call.write(
-                  encode(WatchResponseSchema, { created: true, watch_id: create_request!.watch_id }),
-                );
+                const { create_request } = decode("WatchRequest", message);
+                call.write(encode("WatchResponse", { created: true, watch_id: create_request!.watch_id }));
               },
               onHalfClose() {},
             };

@@ -3,7 +3,6 @@ import { describe, it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { encode } from "../codec/messages.ts";
 import { errors } from "../errors/table.ts";
-import { LeaseKeepAliveResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
 import { type FakeClock, settle } from "../lib/testing/fake-clock.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
@@ -19,7 +18,7 @@ const keepAliveHandler = (responses: number, TTL: bigint, onIgnored = (): unknow
   kind: "stream",
   open: (call) => ({
     onMessage: () => {
-      if (responses-- > 0) call.write(encode(LeaseKeepAliveResponseSchema, { ID: 7n, TTL }));
+      if (responses-- > 0) call.write(encode("LeaseKeepAliveResponse", { ID: 7n, TTL }));
       else onIgnored();
     },
     onHalfClose: () => call.end(),
@@ -90,7 +89,7 @@ describe("keepAlive", () => {
         "/etcdserverpb.Lease/LeaseKeepAlive",
         (call, _message, tokens) => {
           if (!tokens.isLatest(call)) call.fail(createError());
-          else call.write(encode(LeaseKeepAliveResponseSchema, { ID: 7n, TTL: 3n }));
+          else call.write(encode("LeaseKeepAliveResponse", { ID: 7n, TTL: 3n }));
         },
         (client, tokens) =>
           withFakeTimers(async (clock) => {

@@ -1,6 +1,7 @@
 /** A streaming call: send requests with `send`, and read responses by iterating. */
-import type { MethodKind, PlainInit } from "../codec/message-table.ts";
-import { decode, encode } from "../codec/messages.ts";
+
+import { decodeResponse, encode } from "../codec/messages.ts";
+import type { MethodKind, PlainInit } from "../codec/services.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { OpenCall, StreamListener } from "./call-channel.ts";
 import { clientError } from "./client-error.ts";
@@ -73,7 +74,7 @@ export class MessageStream<Request, Response> implements AsyncIterable<Response>
           this.#isPaused = false;
           this.#call?.resume();
         }
-        return decode(this.#method.response, message);
+        return decodeResponse(this.#method.response, message);
       }
       if (this.#ended !== undefined) {
         if (this.#ended.error === undefined) return undefined;

@@ -1,6 +1,7 @@
 /** Calls etcd's gRPC services over any `CallChannel`, with retries, deadlines and renewal of auth tokens. */
-import type { MethodKind, PlainInit } from "../codec/message-table.ts";
-import { decode, encode } from "../codec/messages.ts";
+
+import { decodeResponse, encode } from "../codec/messages.ts";
+import type { MethodKind, PlainInit } from "../codec/services.ts";
 import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
 import type { ErrorReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
@@ -131,7 +132,7 @@ export class RpcClient {
       const deadlineMs =
         number === 0 && method.isRepeatable ? this.#firstDeadline(options) : options.deadlineMs;
       const result = await this.#attempt(method.path, message, callOptionsOf(options, metadata, deadlineMs));
-      if (!("isSent" in result)) return decode(method.response, result);
+      if (!("isSent" in result)) return decodeResponse(method.response, result);
       const { error, isSent } = result;
       await this.#report(method.path, number, error);
       const isLast = this.closed.aborted || (number + 1 >= maxAttempts && !options.failsOver);

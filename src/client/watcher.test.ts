@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode, encode } from "../codec/messages.ts";
 import { errors, goStatusText } from "../errors/table.ts";
-import { WatchRequestSchema, WatchResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
 import { withTokenServer } from "./testing/token-server.ts";
 import { Watcher } from "./watcher.ts";
 
@@ -15,18 +14,18 @@ describe("Watcher", () => {
     return withTokenServer(
       "/etcdserverpb.Watch/Watch",
       (call, message, tokens) => {
-        const create = decode(WatchRequestSchema, message).create_request;
+        const create = decode("WatchRequest", message).create_request;
         if (create === undefined) return;
         if (!tokens.isLatest(call)) {
           const cancel_reason = goStatusText(errors.invalidAuthToken());
-          call.write(encode(WatchResponseSchema, { ...rejected, cancel_reason }));
+          call.write(encode("WatchResponse", { ...rejected, cancel_reason }));
           return;
         }
         created.push(`${Buffer.from(create.key)} ${create.start_revision}`);
         const [header, watch_id] = [{ revision: 4n }, BigInt(created.length)];
         const kv = { key: create.key, mod_revision: 5n };
-        call.write(encode(WatchResponseSchema, { header, watch_id, created: true }));
-        call.write(encode(WatchResponseSchema, { header: { revision: 5n }, watch_id, events: [{ kv }] }));
+        call.write(encode("WatchResponse", { header, watch_id, created: true }));
+        call.write(encode("WatchResponse", { header: { revision: 5n }, watch_id, events: [{ kv }] }));
       },
       async (client, tokens) => {
         const watcher = new Watcher(client);
@@ -49,7 +48,7 @@ describe("Watcher", () => {
       "/etcdserverpb.Watch/Watch",
       (call) => {
         const cancel_reason = goStatusText(errors.permissionDenied());
-        call.write(encode(WatchResponseSchema, { ...rejected, cancel_reason }));
+        call.write(encode("WatchResponse", { ...rejected, cancel_reason }));
       },
       async (client) => {
         const watcher = new Watcher(client);

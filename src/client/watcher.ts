@@ -7,13 +7,7 @@
 import { EtcdError, GrpcCode, hasReason } from "../errors/etcd-error.ts";
 import { parseReason } from "../errors/reasons.ts";
 import { errors } from "../errors/table.ts";
-import type {
-  ResponseHeader,
-  WatchCreateRequest,
-  WatchRequest,
-  WatchResponse,
-} from "../gen/tables/etcdserverpb/rpc.ts";
-import type { Event } from "../gen/tables/mvccpb/kv.ts";
+import type { Event, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse } from "../gen/plain.ts";
 import { ClientError, CompactedError, ConnectionClosingError } from "./client-error.ts";
 import type { MessageStream } from "./message-stream.ts";
 import { range as rangeMethod } from "./methods/kv.ts";

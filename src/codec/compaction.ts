@@ -1,6 +1,7 @@
 /** CompactionRequest. CompactionResponse contains only a header, so `encodeHeader` encodes it. */
 import type { CompactionRequest } from "./kv.ts";
 import { type Mutable, Reader } from "./protowire-read.ts";
+import { checkFilled, numberFieldSize, writeNumberField } from "./protowire-write.ts";
 
 export function decodeCompactionRequest(bytes: Uint8Array): CompactionRequest {
   const reader = new Reader(bytes);
@@ -12,4 +13,9 @@ export function decodeCompactionRequest(bytes: Uint8Array): CompactionRequest {
     else reader.skip(tag);
   }
   return request;
+}
+
+export function encodeCompactionRequest(revision: number): Uint8Array {
+  const buffer = new Uint8Array(numberFieldSize(revision));
+  return checkFilled(buffer, writeNumberField(buffer, 0, 0x08, revision));
 }

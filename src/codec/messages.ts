@@ -1,286 +1,239 @@
 /**
- * Table-driven codec (see message-table.ts) for all messages without a hand-written codec. The functions and
- * message shapes are interchangeable with those of the generated code's runtime library, except that unknown
- * fields are discarded. The encoding is byte-identical to protobuf-go's.
+ * Encodes and decodes the messages that have no hand-written codec, with `@bufbuild/protobuf`. Callers name a message as its
+ * .proto file does and import no descriptor, so the library is loaded at the first call rather than at startup.
  */
-import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import type { Steps } from "../lib/steps.ts";
-import {
-  layoutOf,
-  type MessageTable,
-  type PlainInit,
-  type PlainTable,
-  plainTable,
-  type TableField,
-} from "./message-table.ts";
-import { DecodeError, Reader } from "./protowire-read.ts";
-import {
-  bigVarintSize,
-  checkFilled,
-  encodeUtf8,
-  varintSize,
-  writeBigVarint,
-  writeBytes,
-  writeVarint,
-} from "./protowire-write.ts";
-import { isDefault, readScalar, scalarDefaults } from "./scalars.ts";
+import type { DescField, DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import type { PlainMessages } from "../gen/plain.ts";
+import { finish, type Steps } from "../lib/steps.ts";
+import { FieldWriter } from "./field-writer.ts";
+import loadSchemas from "./load-schemas.cjs";
+import { DecodeError, messageDepthLimit, Reader } from "./protowire-read.ts";
+import { encodeUtf8 } from "./protowire-write.ts";
+import type { NameOf, PlainInit, PlainName } from "./services.ts";
 
-/** The type that `create` returns for a table. `MessageInit` is the type that it accepts. */
-export type MessageOf<Table> =
-  Table extends MessageTable<infer Desc extends DescMessage> ? MessageShape<Desc> : never;
-export type MessageInit<Table> =
-  Table extends MessageTable<infer Desc extends DescMessage> ? MessageInitShape<Desc> : never;
+type Library = ReturnType<typeof loadSchemas>;
+type Exports = Library["schemas"];
+type Schemas = {
+  [Key in keyof Exports as Key extends `${infer Name}Schema`
+    ? Exports[Key] extends DescMessage
+      ? Name
+      : never
+    : never]: Extract<Exports[Key], DescMessage>;
+};
+
+export type MessageName = keyof Schemas;
+/** A decoded message, as the generated code types it. */
+export type MessageOf<Name extends MessageName> = MessageShape<Schemas[Name]>;
+/** The input for encoding a message. All fields are optional. */
+export type MessageInit<Name extends MessageName> = MessageInitShape<Schemas[Name]>;
 
 type Fields = Record<string, unknown>;
-/** The value of a oneof: the name and value of the member that is set. */
-interface OneofValue {
-  readonly case: string | undefined;
-  readonly value?: unknown;
+
+let loaded: Library | undefined;
+
+export function loadLibrary(): Library {
+  loaded ??= loadSchemas();
+  return loaded;
 }
 
-const varint = 0;
-const lengthDelimited = 2;
-
-const wireTypeOf = ({ scalar, message }: TableField): number =>
-  message !== undefined || scalar === "bytes" || scalar === "string" ? lengthDelimited : varint;
-
-const defaultOf = ({ scalar }: TableField): unknown => (scalar === undefined ? 0 : scalarDefaults[scalar]);
+export const schemaOf = (name: MessageName): DescMessage => loadLibrary().schemas[`${name}Schema`];
 
 /** Creates a message from `init`, with defaults for missing fields. */
-export function create<Desc extends DescMessage>(
-  table: MessageTable<Desc>,
-  init?: MessageInitShape<Desc>,
-): MessageShape<Desc> {
-  return withDefaults(table, (init ?? {}) as Fields) as unknown as MessageShape<Desc>;
-}
+export const create = <Name extends MessageName>(name: Name, init: MessageInit<Name>): MessageOf<Name> =>
+  loadLibrary().create(schemaOf(name), init as Fields) as MessageOf<Name>;
 
-function withDefaults(table: MessageTable, init: Fields): Fields {
-  const message: Fields = table.isPlain ? {} : { $typeName: table.typeName };
-  for (const field of layoutOf(table).fields) {
-    const { localName, oneof } = field;
-    const inner = (value: unknown) => (field.message ? withDefaults(field.message, value as Fields) : value);
-    if (oneof) {
-      const initial = init[oneof.localName] as OneofValue | undefined;
-      if (initial?.case === localName)
-        message[oneof.localName] = { case: localName, value: inner(initial.value) };
-      else message[oneof.localName] ??= { case: undefined };
-    } else if (field.isRepeated) {
-      message[localName] = ((init[localName] ?? []) as unknown[]).map(inner);
-    } else if (init[localName] !== undefined) {
-      message[localName] = inner(init[localName]);
-    } else if (!field.hasPresence) {
-      message[localName] = defaultOf(field);
-    }
-  }
-  return message;
-}
+/** Encodes a message. The bytes equal protobuf-go's. */
+export const toBinary = <Name extends MessageName>(
+  name: Name,
+  init: MessageInit<Name>,
+): Uint8Array<ArrayBuffer> => encodeFields(schemaOf(name), init as Fields);
 
-// ---- encoding ----
-
-export function toBinary<Desc extends DescMessage>(
-  table: MessageTable<Desc>,
-  message: MessageShape<Desc>,
+function encodeFields(
+  desc: DescMessage,
+  source: Fields,
+  memberOf = generatedMember,
 ): Uint8Array<ArrayBuffer> {
-  return encodeFields(table, message as unknown as Fields);
+  const { create, toBinary } = loadLibrary();
+  return toBinary(desc, create(desc, initOf(desc, source, memberOf)));
+}
+
+/** Returns the value of a field in a message of the generated code's shape. */
+function generatedMember({ localName, oneof }: DescField, message: Fields): unknown {
+  if (oneof === undefined) return message[localName];
+  const selected = message[oneof.localName] as { case?: string; value?: unknown } | undefined;
+  return selected?.case === localName ? selected.value : undefined;
+}
+
+/** Copies `source` into the generated code's shape. Integers are truncated as in a Go conversion, where the library would throw. */
+function initOf(desc: DescMessage, source: Fields, memberOf: typeof generatedMember): Fields {
+  const { INT64, UINT32, UINT64 } = loadLibrary().ScalarType;
+  const init: Fields = {};
+  for (const field of desc.fields) {
+    const member = memberOf(field, source);
+    if (member === undefined) continue;
+    const convert = (item: unknown) => {
+      if (field.message && field.fieldKind !== "map") return initOf(field.message, item as Fields, memberOf);
+      if (field.scalar === INT64) return BigInt.asIntN(64, BigInt(item as bigint));
+      if (field.scalar === UINT64) return BigInt.asUintN(64, BigInt(item as bigint));
+      return field.scalar === UINT32 ? (item as number) >>> 0 : item;
+    };
+    const value = field.fieldKind === "list" ? (member as unknown[]).map(convert) : convert(member);
+    if (field.oneof) init[field.oneof.localName] = { case: field.localName, value };
+    else init[field.localName] = value;
+  }
+  return init;
 }
 
 const chunkBytes = 64 * 1024;
-const chunkElements = 512;
+/** Encoding a value costs about as much as copying this many bytes. */
+const valueCostBytes = 64;
 
-/**
- * Encodes a message with long repeated fields incrementally. The concatenated chunks equal `toBinary(table,
- * create(table, init))`.
- */
-export function* toBinaryChunks<Desc extends DescMessage>(
-  table: MessageTable<Desc>,
-  init: MessageInitShape<Desc>,
+/** Like `toBinary`, in steps, for a message with long repeated fields. The result is the concatenation of the chunks. */
+export function* toBinaryChunks<Name extends MessageName>(
+  name: Name,
+  init: MessageInit<Name>,
 ): Steps<Uint8Array[]> {
+  const desc = schemaOf(name);
   const chunks: Uint8Array[] = [];
   let pending: Fields = {};
-  for (const field of layoutOf(table).fields) {
-    const name = field.oneof?.localName ?? field.localName;
-    const value = (init as Fields)[name];
-    pending[name] = value;
-    if (!field.isRepeated || isPacked(field) || value === undefined) continue;
+  let cost = 0;
+  for (const { localName } of desc.members) {
+    const value = (init as Fields)[localName];
     let batch: unknown[] = [];
-    let bytes = 0;
-    for (const element of value as unknown[]) {
-      if (bytes >= chunkBytes || batch.length === chunkElements) {
-        chunks.push(encodeFields(table, withDefaults(table, { ...pending, [name]: batch })));
-        [pending, batch, bytes] = [{}, [], 0];
+    for (const element of Array.isArray(value) ? value : []) {
+      if (cost >= chunkBytes) {
+        chunks.push(encodeFields(desc, { ...pending, [localName]: batch }));
+        [pending, batch, cost] = [{}, [], 0];
         yield;
       }
       batch.push(element);
-      bytes += bodySize(field, field.message ? withDefaults(field.message, element as Fields) : element);
+      cost += costOf(element);
     }
-    pending[name] = batch;
+    pending[localName] = Array.isArray(value) ? batch : value;
   }
-  chunks.push(encodeFields(table, withDefaults(table, pending)));
+  chunks.push(encodeFields(desc, pending));
   return chunks;
 }
 
-function encodeFields(table: MessageTable, message: Fields): Uint8Array<ArrayBuffer> {
-  const buffer = new Uint8Array(sizeOf(table, message));
-  checkFilled(buffer, write(table, message, buffer, 0));
-  return buffer;
+function costOf(value: unknown): number {
+  if (value instanceof Uint8Array || typeof value === "string") return valueCostBytes + value.length;
+  const members = typeof value === "object" && value !== null ? Object.values(value) : [];
+  return members.reduce((sum: number, member) => sum + costOf(member), valueCostBytes);
 }
-
-/** Returns the values to encode for a field; empty if the field is omitted. */
-function valuesOf(field: TableField, message: Fields): readonly unknown[] {
-  const { localName, oneof } = field;
-  if (oneof) {
-    const current = message[oneof.localName] as OneofValue;
-    return current.case === localName ? [current.value] : [];
-  }
-  const value = message[localName];
-  if (value === undefined) return [];
-  if (field.isRepeated) return value as unknown[];
-  return !field.hasPresence && isDefault(value) ? [] : [value];
-}
-
-/** Repeated numeric fields use packed encoding. */
-const isPacked = (field: TableField): boolean => field.isRepeated && wireTypeOf(field) === varint;
-
-function sizeOf(table: MessageTable, message: Fields): number {
-  let size = 0;
-  for (const field of layoutOf(table).fields) {
-    const values = valuesOf(field, message);
-    if (values.length === 0) continue;
-    const tagSize = varintSize(field.number * 8);
-    let bodies = 0;
-    for (const value of values) {
-      const body = bodySize(field, value);
-      bodies += body;
-      if (!isPacked(field)) size += tagSize + lengthSize(field, body) + body;
-    }
-    if (isPacked(field)) size += tagSize + varintSize(bodies) + bodies;
-  }
-  return size;
-}
-
-const lengthSize = (field: TableField, body: number): number =>
-  wireTypeOf(field) === lengthDelimited ? varintSize(body) : 0;
-
-function bodySize(field: TableField, value: unknown): number {
-  if (field.message) return sizeOf(field.message, value as Fields);
-  if (field.scalar === "bytes") return (value as Uint8Array).length;
-  if (field.scalar === "string") return encodeUtf8(value as string).length;
-  if (typeof value === "bigint") return bigVarintSize(value);
-  return varintSize(Number(value));
-}
-
-function write(table: MessageTable, message: Fields, buffer: Uint8Array, start: number): number {
-  let at = start;
-  for (const field of layoutOf(table).fields) {
-    const values = valuesOf(field, message);
-    if (values.length === 0) continue;
-    if (isPacked(field)) {
-      const bodies = values.reduce((sum: number, value) => sum + bodySize(field, value), 0);
-      at = writeVarint(buffer, at, field.number * 8 + lengthDelimited);
-      at = writeVarint(buffer, at, bodies);
-      for (const value of values) at = writeBody(field, value, buffer, at);
-      continue;
-    }
-    for (const value of values) {
-      at = writeVarint(buffer, at, field.number * 8 + wireTypeOf(field));
-      if (wireTypeOf(field) === lengthDelimited) at = writeVarint(buffer, at, bodySize(field, value));
-      at = writeBody(field, value, buffer, at);
-    }
-  }
-  return at;
-}
-
-function writeBody(field: TableField, value: unknown, buffer: Uint8Array, at: number): number {
-  if (field.message) return write(field.message, value as Fields, buffer, at);
-  if (field.scalar === "bytes") return writeBytes(buffer, at, value as Uint8Array);
-  if (field.scalar === "string") return writeBytes(buffer, at, encodeUtf8(value as string));
-  if (typeof value === "bigint") return writeBigVarint(buffer, at, value);
-  return writeVarint(buffer, at, Number(value));
-}
-
-// ---- decoding ----
 
 /**
- * Decodes a message. Its `bytes` fields are views into the input.
- * @throws DecodeError if the input is malformed, or if a top-level repeated field has more than `elementsMax`
- *   elements.
+ * Decodes a message as protobuf-go does, and discards its unknown fields.
+ * @throws DecodeError if the input is malformed, or if a field occurs more than `elementsMax` times.
  */
-export function fromBinary<Desc extends DescMessage>(
-  table: MessageTable<Desc>,
+export function fromBinary<Name extends MessageName>(
+  name: Name,
   bytes: Uint8Array,
-  elementsMax?: number,
-): MessageShape<Desc> {
-  return decodeFields(table, bytes, elementsMax) as unknown as MessageShape<Desc>;
-}
-
-function decodeFields(table: MessageTable, bytes: Uint8Array, elementsMax?: number): Fields {
-  const message = withDefaults(table, {});
-  read(table, new Reader(bytes), message, elementsMax);
-  return message;
-}
-
-function read(
-  table: MessageTable,
-  reader: Reader,
-  into: Fields,
   elementsMax = Number.POSITIVE_INFINITY,
+): MessageOf<Name> {
+  const desc = schemaOf(name);
+  const counts = new Map<DescField, number>();
+  const writer = new FieldWriter();
+  copyKnownFields(desc, new Reader(bytes), writer, (field) => {
+    const count = (counts.get(field) ?? 0) + 1;
+    if (count > elementsMax) throw new DecodeError(`${field.name} has more than ${elementsMax} elements`);
+    counts.set(field, count);
+  });
+  return decodeFields(desc, finish(writer.finish())) as MessageOf<Name>;
+}
+
+/**
+ * Validates a message and copies the fields that protobuf-go would read. The library ignores a known field's wire type and the
+ * end of a nested message, so it could decode a crafted log entry differently from an etcd member.
+ */
+function copyKnownFields(
+  desc: DescMessage,
+  reader: Reader,
+  writer: FieldWriter,
+  count: (field: DescField) => void,
 ): void {
-  const { byNumber } = layoutOf(table);
+  const { BYTES, STRING } = loadLibrary().ScalarType;
   while (reader.more()) {
     const tag = reader.tag();
-    const field = byNumber.get(tag >>> 3);
-    const wireType = tag & 7;
-    if (field === undefined) reader.skip(tag);
-    else if (wireType === wireTypeOf(field)) readField(field, reader, into, elementsMax);
-    else if (wireType === lengthDelimited && isPacked(field)) {
+    const field = desc.fields.find(({ number }) => number === tag >>> 3);
+    // The API has no fixed-size or floating-point fields.
+    const isInteger = field?.message === undefined && field?.scalar !== BYTES && field?.scalar !== STRING;
+    const isPacked = isInteger && field?.fieldKind === "list" && (tag & 7) === 2;
+    if (
+      field === undefined ||
+      field.fieldKind === "map" ||
+      !(isPacked || (tag & 7) === (isInteger ? 0 : 2))
+    ) {
+      reader.skip(tag);
+    } else if (isPacked) {
       const outer = reader.enter();
-      while (reader.more()) readField(field, reader, into, elementsMax);
+      for (; reader.more(); count(field)) writer.varint(field.number, reader.bigUint());
       reader.leave(outer);
-    } else reader.skip(tag);
+    } else if (field.message) {
+      count(field);
+      const outer = reader.enter();
+      writer.begin(field.number);
+      copyKnownFields(field.message, reader, writer, count);
+      writer.end();
+      reader.leave(outer);
+    } else {
+      count(field);
+      if (isInteger) writer.varint(field.number, reader.bigUint());
+      else
+        writer.bytes(
+          field.number,
+          field.scalar === STRING ? encodeUtf8(reader.string()) : reader.bytesField(),
+        );
+    }
   }
 }
 
-/**
- * Reads one field value into `into`. Multiple occurrences of a message field are merged, as protobuf
- * specifies.
- */
-function readField(field: TableField, reader: Reader, into: Fields, elementsMax: number): void {
-  const { localName, oneof } = field;
-  if (field.isRepeated) {
-    const count = (into[localName] as unknown[]).push(readValue(field, reader, undefined));
-    if (count > elementsMax) throw new DecodeError(`${field.name} has more than ${elementsMax} elements`);
-  } else if (oneof) {
-    const current = into[oneof.localName] as OneofValue;
-    const previous = current.case === localName ? current.value : undefined;
-    into[oneof.localName] = { case: localName, value: readValue(field, reader, previous) };
-  } else {
-    into[localName] = readValue(field, reader, into[localName]);
+function decodeFields(desc: DescMessage, bytes: Uint8Array): Fields {
+  const { fromBinary } = loadLibrary();
+  try {
+    return fromBinary(desc, bytes, { readUnknownFields: false, recursionLimit: messageDepthLimit + 1 });
+  } catch {
+    throw new DecodeError();
   }
-}
-
-function readValue({ message, scalar }: TableField, reader: Reader, previous: unknown): unknown {
-  if (message) {
-    const value = (previous as Fields | undefined) ?? withDefaults(message, {});
-    const outer = reader.enter();
-    read(message, reader, value);
-    reader.leave(outer);
-    return value;
-  }
-  return scalar === undefined ? reader.enum() : readScalar(reader, scalar);
 }
 
 // ---- plain messages ----
 
 /** Encodes a plain object that uses the field names of the .proto file. */
-export function encode<T>(table: PlainTable<T>, message: PlainInit<T>): Uint8Array {
-  return encodeFields(plainTable(table), message as Fields);
+export function encode<Name extends PlainName>(
+  name: Name,
+  message: PlainInit<PlainMessages[Name]>,
+): Uint8Array;
+export function encode<T>(name: NameOf<T>, message: PlainInit<T>): Uint8Array;
+export function encode(name: PlainName, message: unknown): Uint8Array {
+  return encodeFields(schemaOf(name), message as Fields, (field, plain) => plain[field.name]);
 }
 
 /**
  * Decodes a message into a plain object that uses the field names of the .proto file. Absent message fields
- * and oneof members are undefined. `bytes` fields are views into the input.
+ * and oneof members are undefined.
  * @throws DecodeError if the input is malformed.
  */
-export function decode<T>(table: PlainTable<T>, bytes: Uint8Array): T {
-  return decodeFields(plainTable(table), bytes) as T;
+export function decode<T>(name: NameOf<T>, bytes: Uint8Array): T;
+export function decode<Name extends PlainName>(name: Name, bytes: Uint8Array): PlainMessages[Name];
+export function decode(name: PlainName, bytes: Uint8Array): unknown {
+  return toPlain(schemaOf(name), fromBinary(name, bytes));
+}
+
+/** Like `decode`, for a server's response, which can be large and needs no validating copy. `bytes` fields are views into the input. */
+export function decodeResponse<T>(name: NameOf<T>, bytes: Uint8Array): T {
+  const desc = schemaOf(name);
+  return toPlain(desc, decodeFields(desc, bytes)) as T;
+}
+
+function toPlain(desc: DescMessage, message: Fields): Fields {
+  const plain: Fields = {};
+  for (const field of desc.fields) {
+    const { name, fieldKind, message: inner } = field;
+    const value = generatedMember(field, message);
+    if (value === undefined || fieldKind === "map") continue;
+    if (inner === undefined) plain[name] = value;
+    else if (fieldKind === "list") plain[name] = (value as Fields[]).map((item) => toPlain(inner, item));
+    else plain[name] = toPlain(inner, value as Fields);
+  }
+  return plain;
 }

@@ -7,7 +7,7 @@ import { type Method, withRepeatable } from "../client/methods/method.ts";
 import { RpcClient } from "../client/rpc-client.ts";
 import { Watcher } from "../client/watcher.ts";
 import { WebChannel } from "../client/web/web-channel.ts";
-import type { PlainInit } from "../codec/message-table.ts";
+import type { PlainInit } from "../codec/services.ts";
 import { hasReason } from "../errors/etcd-error.ts";
 
 const tokenName = "etclite-token";

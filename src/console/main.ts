@@ -8,34 +8,45 @@ import { ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";
 import type { View, ViewFactory } from "./view.ts";
 import { clusterView } from "./views/cluster-view.ts";
-import { keysView } from "./views/keys-view.ts";
-import { leasesView } from "./views/leases-view.ts";
-import { metricsView } from "./views/metrics-view.ts";
-import { usersView } from "./views/users-view.ts";
-import { watchView } from "./views/watch-view.ts";
 
 interface Tab {
   readonly title: string;
   /** SVG path data for a 24 by 24 icon. */
   readonly icon: string;
-  readonly create: ViewFactory;
+  readonly load: () => Promise<ViewFactory>;
 }
 
 const memberTabs: Readonly<Record<string, Tab>> = {
-  cluster: { title: "Cluster", icon: "M5 4h14v6H5zM5 14h14v6H5zM8 7h.1M8 17h.1", create: clusterView },
-  keys: { title: "Keys", icon: "M5 5h6v5H5zM13 14h6v5h-6zM8 10v6.5h5", create: keysView },
+  cluster: {
+    title: "Cluster",
+    icon: "M5 4h14v6H5zM5 14h14v6H5zM8 7h.1M8 17h.1",
+    load: async () => clusterView,
+  },
+  keys: {
+    title: "Keys",
+    icon: "M5 5h6v5H5zM13 14h6v5h-6zM8 10v6.5h5",
+    load: async () => (await import("./views/keys-view.ts")).keysView,
+  },
   watch: {
     title: "Watch",
     icon: "M3 12s3.5-6 9-6 9 6 9 6-3.5 6-9 6-9-6-9-6M12 9.5a2.5 2.5 0 1 0 0 5 2.5 2.5 0 0 0 0-5",
-    create: watchView,
+    load: async () => (await import("./views/watch-view.ts")).watchView,
   },
-  leases: { title: "Leases", icon: "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16M12 8v4.5l3 2", create: leasesView },
+  leases: {
+    title: "Leases",
+    icon: "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16M12 8v4.5l3 2",
+    load: async () => (await import("./views/leases-view.ts")).leasesView,
+  },
   users: {
     title: "Users",
     icon: "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M4.5 20c.8-4 3.8-5.5 7.500-5.500s6.700 1.500 7.500 5.500",
-    create: usersView,
+    load: async () => (await import("./views/users-view.ts")).usersView,
   },
-  metrics: { title: "Metrics", icon: "M4 19h16M5 15l4-5 4 3 6-8", create: metricsView },
+  metrics: {
+    title: "Metrics",
+    icon: "M4 19h16M5 15l4-5 4 3 6-8",
+    load: async () => (await import("./views/metrics-view.ts")).metricsView,
+  },
 };
 
 /** The control server's origin, which only `etclite dev` provides. It is "" on the control server's own page. */
@@ -46,7 +57,7 @@ let faultsView: (controlUrl: string) => View;
 const faultsTab: Tab = {
   title: "Faults",
   icon: "M13 3 5 14h6l-1 7 8-11h-6z",
-  create: () => faultsView(controlUrl!),
+  load: async () => () => faultsView(controlUrl!),
 };
 
 const tabs: Readonly<Record<string, Tab>> = {
@@ -94,7 +105,11 @@ function skipToMain(event: Event): void {
   main.focus();
 }
 
-function route(): void {
+/** Identifies the latest call of `route`, which supersedes any that is still loading a view. */
+let routeCount = 0;
+
+async function route(): Promise<void> {
+  const count = ++routeCount;
   const [, name = "", path = ""] = /^#\/(\w+)(?:\/(.*))?$/.exec(location.hash) ?? [];
   const known = tabs[name] ? name : Object.keys(tabs)[0]!;
   for (const [other, link] of links) {
@@ -103,8 +118,12 @@ function route(): void {
   }
   document.title = `${tabs[known]!.title} · etclite`;
   if (current?.name !== known) {
+    const create = await tabs[known]!.load().catch(() => undefined);
+    if (count !== routeCount) return;
+    if (create === undefined)
+      return notify("Cannot load this view. Reload the page once the member responds.", "bad");
     current?.view.leave();
-    const view = tabs[known]!.create({ permissions });
+    const view = create({ permissions });
     current = { name: known, view };
     // The cluster view has its own visible heading.
     replace(
@@ -120,7 +139,7 @@ function route(): void {
 function recreateView(): void {
   current?.view.leave();
   current = undefined;
-  route();
+  void route();
 }
 
 let isPrompting = false;
@@ -189,8 +208,8 @@ async function start(): Promise<void> {
 async function open(): Promise<void> {
   // Loaded now, because this member may be down by the time the user opens the tab.
   if (controlUrl !== undefined) ({ faultsView } = await import("./views/faults-view.ts"));
-  window.addEventListener("hashchange", route);
-  if (isControlPage) route();
+  window.addEventListener("hashchange", () => void route());
+  if (isControlPage) await route();
   else await start();
 }
 

@@ -3,13 +3,8 @@
 import * as kv from "../client/methods/kv.ts";
 import { alarm, snapshot } from "../client/methods/maintenance.ts";
 import { hasReason } from "../errors/etcd-error.ts";
-import {
-  type AlarmMember,
-  AlarmRequest_AlarmAction,
-  AlarmType,
-  type Member,
-  type SnapshotResponse,
-} from "../gen/tables/etcdserverpb/rpc.ts";
+import type { AlarmMember, Member, SnapshotResponse } from "../gen/plain.ts";
+import { AlarmRequest_AlarmAction, AlarmType } from "../gen/services.ts";
 import { call, connection, explained, pending, requiresLogin } from "./api.ts";
 import { bytesOf, humanBytes } from "./bytes.ts";
 import { type ClusterState, readState } from "./cluster.ts";

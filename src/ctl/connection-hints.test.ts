@@ -9,7 +9,6 @@ import { after, before, describe, it } from "node:test";
 import { freePort } from "../../test/support/ports.ts";
 import { encode } from "../codec/messages.ts";
 import { errors } from "../errors/table.ts";
-import { AuthenticateResponseSchema, StatusResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { type CertificateSpec, TestCa } from "../transport/testing/test-ca.ts";
@@ -274,7 +273,7 @@ describe("a command that cannot connect", () => {
         ["/etcdserverpb.KV/Range", silent],
         [
           "/etcdserverpb.Maintenance/Status",
-          { kind: "single", onRequest: (call) => call.respond(encode(StatusResponseSchema, { leader })) },
+          { kind: "single", onRequest: (call) => call.respond(encode("StatusResponse", { leader })) },
         ],
       ]);
     const server = await TestServer.start({ routes: routesFor(0n) });
@@ -326,13 +325,13 @@ describe("a command that cannot connect", () => {
     const routes = new Map<string, GrpcHandler>([
       [
         "/etcdserverpb.Auth/Authenticate",
-        { kind: "single", onRequest: (call) => call.respond(encode(AuthenticateResponseSchema, {})) },
+        { kind: "single", onRequest: (call) => call.respond(encode("AuthenticateResponse", {})) },
       ],
       [
         "/etcdserverpb.Maintenance/Status",
         {
           kind: "single",
-          onRequest: (call) => call.respond(encode(StatusResponseSchema, { version: "3.7.9", leader: 1n })),
+          onRequest: (call) => call.respond(encode("StatusResponse", { version: "3.7.9", leader: 1n })),
         },
       ],
     ]);

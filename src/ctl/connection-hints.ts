@@ -174,9 +174,7 @@ async function sharedLogHint(
   const { Client } = await import("../client/client.ts");
   const { check } = await import("../client/methods/health.ts");
   const { healthService: service } = (await import("../replication/shared/store-monitor.ts")).storeNames;
-  const { HealthCheckResponse_ServingStatus: Status } = await import(
-    "../gen/tables/grpc/health/v1/health.ts"
-  );
+  const { HealthCheckResponse_ServingStatus: Status } = await import("../gen/services.ts");
   const client = new Client({ ...options, ...anonymous, endpoints: [endpoint], onFailedAttempt: undefined });
   try {
     const { status } = await client.unary(check, { service }, { timeoutMs: statusMs });

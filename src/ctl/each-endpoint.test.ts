@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { encode } from "../codec/messages.ts";
-import { MemberListResponseSchema, StatusResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { TestCa } from "../transport/testing/test-ca.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
@@ -23,8 +22,8 @@ it("uses a member's plaintext URL only if the user gave it or chose no TLS", asy
     },
   ];
   const routes = new Map([
-    route("Cluster/MemberList", () => encode(MemberListResponseSchema, { header, members })),
-    route("Maintenance/Status", () => encode(StatusResponseSchema, { header, leader: 1n })),
+    route("Cluster/MemberList", () => encode("MemberListResponse", { header, members })),
+    route("Maintenance/Status", () => encode("StatusResponse", { header, leader: 1n })),
     ...["KV/Range", "Maintenance/Alarm", "Maintenance/HashKV", "Maintenance/Defragment"].map((name) =>
       route(name),
     ),

@@ -5,16 +5,6 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { decode, encode } from "../codec/messages.ts";
 import { errors } from "../errors/table.ts";
-import {
-  AuthenticateRequestSchema,
-  AuthenticateResponseSchema,
-  RangeRequestSchema,
-  RangeResponseSchema,
-  TxnRequestSchema,
-  TxnResponseSchema,
-} from "../gen/tables/etcdserverpb/rpc.ts";
-import { RevisionAtRequestSchema, RevisionAtResponseSchema } from "../gen/tables/etclitepb/explore.ts";
-import { KeyValueSchema } from "../gen/tables/mvccpb/kv.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { ctl } from "./testing/run-ctl.ts";
@@ -51,7 +41,7 @@ describe("etcdctl", () => {
   it("prints a response in every format", () =>
     withServer(
       {
-        "/etcdserverpb.KV/Range": single(() => encode(RangeResponseSchema, { header, kvs: [kv], count: 1n })),
+        "/etcdserverpb.KV/Range": single(() => encode("RangeResponse", { header, kvs: [kv], count: 1n })),
       },
       async (endpoint) => {
         const get = async (...more: string[]) =>
@@ -80,14 +70,14 @@ describe("etcdctl", () => {
       {
         "/etcdserverpb.KV/Range": single((message) => {
           received = message;
-          return encode(RangeResponseSchema, {});
+          return encode("RangeResponse", {});
         }),
       },
       async (endpoint) => {
         const request = async (...words: string[]) => {
           const { status, err } = await ctl(["get", "--endpoints", endpoint, ...words]);
           assert.equal(status, 0, err);
-          return decode(RangeRequestSchema, received);
+          return decode("RangeRequest", received);
         };
         const all = await request("", "--prefix");
         assert.deepEqual([...all.key, ...all.range_end], [0, 0]);
@@ -96,7 +86,7 @@ describe("etcdctl", () => {
         assert.deepEqual([prefix.limit, prefix.revision, prefix.serializable], [5n, 3n, true]);
         const early = await ctl(["--endpoints", endpoint, "--consistency", "s", "get", "a"]);
         assert.equal(early.status, 0, early.out + early.err);
-        assert.equal(decode(RangeRequestSchema, received).serializable, true);
+        assert.equal(decode("RangeRequest", received).serializable, true);
         const sorted = await request("a", "z", "--sort-by=create", "--order=descend");
         assert.deepEqual([sorted.sort_target, sorted.sort_order], [2, 2]);
       },
@@ -104,12 +94,12 @@ describe("etcdctl", () => {
   });
 
   it("reads transactions", async () => {
-    let received = decode(TxnRequestSchema, new Uint8Array(0));
+    let received = decode("TxnRequest", new Uint8Array(0));
     await withServer(
       {
         "/etcdserverpb.KV/Txn": single((message) => {
-          received = decode(TxnRequestSchema, message);
-          return encode(TxnResponseSchema, { succeeded: true, responses: [{ response_put: {} }] });
+          received = decode("TxnRequest", message);
+          return encode("TxnResponse", { succeeded: true, responses: [{ response_put: {} }] });
         }),
       },
       async (endpoint) => {
@@ -142,7 +132,7 @@ describe("etcdctl", () => {
 
   it("reads settings from variables and contexts, with flags taking precedence", () =>
     withServer(
-      { "/etcdserverpb.KV/Range": single(() => encode(RangeResponseSchema, { header, kvs: [kv] })) },
+      { "/etcdserverpb.KV/Range": single(() => encode("RangeResponse", { header, kvs: [kv] })) },
       async (endpoint) => {
         const path = join(dir, "ctl.yaml");
         const text = `# mine\ncurrent-context: a\ncontexts:\n  a: { endpoints: [${endpoint}], write-out: json }\n  b: { endpoints: [127.0.0.1:1], command-timeout: 50ms }\n`;
@@ -173,14 +163,14 @@ describe("etcdctl", () => {
     withServer(
       {
         "/etcdserverpb.Auth/Authenticate": single((message) => {
-          const { name, password } = decode(AuthenticateRequestSchema, message);
-          return encode(AuthenticateResponseSchema, { token: `${name} by ${password}` });
+          const { name, password } = decode("AuthenticateRequest", message);
+          return encode("AuthenticateResponse", { token: `${name} by ${password}` });
         }),
         "/etcdserverpb.KV/Range": {
           kind: "single",
           onRequest: (call) => {
             const value = Buffer.from(call.metadata.get("token") ?? "nobody");
-            call.respond(encode(RangeResponseSchema, { header, kvs: [{ ...kv, value }] }));
+            call.respond(encode("RangeResponse", { header, kvs: [{ ...kv, value }] }));
           },
         },
       },
@@ -240,12 +230,12 @@ describe("etcdctl", () => {
     let at = 0n;
     const routes = {
       "/etclitepb.Explore/RevisionAt": single((message: Uint8Array) => {
-        at = decode(RevisionAtRequestSchema, message).time_ms;
-        return encode(RevisionAtResponseSchema, { revision: 7n, latest_revision: 9n, is_uncertain: true });
+        at = decode("RevisionAtRequest", message).time_ms;
+        return encode("RevisionAtResponse", { revision: 7n, latest_revision: 9n, is_uncertain: true });
       }),
       "/etcdserverpb.KV/Range": single((message: Uint8Array) => {
-        received.push({ at, revision: decode(RangeRequestSchema, message).revision });
-        return encode(RangeResponseSchema, { header, kvs: [kv] });
+        received.push({ at, revision: decode("RangeRequest", message).revision });
+        return encode("RangeResponse", { header, kvs: [kv] });
       }),
     };
     await withServer(routes, async (endpoint) => {
@@ -283,13 +273,13 @@ describe("etcdctl", () => {
       {
         "/etcdserverpb.KV/Range": single((message) => {
           reads++;
-          const { key, range_end } = decode(RangeRequestSchema, message);
+          const { key, range_end } = decode("RangeRequest", message);
           const isOpen = range_end.length === 1 && range_end[0] === 0;
           const found = keys.filter(
             (one) => Buffer.compare(one, key) >= 0 && (isOpen || Buffer.compare(one, range_end) < 0),
           );
-          return encode(RangeResponseSchema, {
-            kvs: found.map((one) => ({ ...decode(KeyValueSchema, new Uint8Array(0)), key: one })),
+          return encode("RangeResponse", {
+            kvs: found.map((one) => ({ ...decode("KeyValue", new Uint8Array(0)), key: one })),
           });
         }),
       },

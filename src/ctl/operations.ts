@@ -1,7 +1,7 @@
 /** Builds requests from the flags and arguments of get, put and del. Also used for the lines of `txn`. */
 import { prefixEnd } from "../client/prefix-end.ts";
-import type { PlainInit } from "../codec/message-table.ts";
-import type { DeleteRangeRequest, PutRequest, RangeRequest } from "../gen/tables/etcdserverpb/rpc.ts";
+import type { PlainInit } from "../codec/services.ts";
+import type { DeleteRangeRequest, PutRequest, RangeRequest } from "../gen/plain.ts";
 import type { FlagValues } from "../lib/command-line/flags.ts";
 import { badArguments, Exit, ExitCode } from "./exit.ts";
 import type { CtlIo } from "./io.ts";

@@ -3,7 +3,7 @@ import type { Client } from "../client/client.ts";
 import { ClientError } from "../client/client-error.ts";
 import * as explore from "../client/methods/explore.ts";
 import { GrpcCode } from "../errors/etcd-error.ts";
-import type { RevisionTime } from "../gen/tables/etclitepb/explore.ts";
+import type { RevisionTime } from "../gen/plain.ts";
 import type { CtlCall } from "./call.ts";
 
 /** The server's limit per request. */

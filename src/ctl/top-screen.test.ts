@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode } from "../codec/messages.ts";
-import { StatusResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
 import { drawMembers, type MemberSample } from "./top-screen.ts";
 
-const empty = decode(StatusResponseSchema, new Uint8Array(0));
+const empty = decode("StatusResponse", new Uint8Array(0));
 
 function member(name: string, id: bigint, leader: bigint): MemberSample {
   const header = { cluster_id: 1n, member_id: id, revision: 123_456_789n, raft_term: 7n };

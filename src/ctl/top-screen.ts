@@ -1,5 +1,5 @@
 /** Renders `top`: one row per member, fitted to the terminal width, followed by any problems. */
-import type { StatusResponse } from "../gen/tables/etcdserverpb/rpc.ts";
+import type { StatusResponse } from "../gen/plain.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 
 /** The result of polling one member. */

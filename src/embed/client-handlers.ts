@@ -3,8 +3,7 @@
 import type { Config } from "../config/config.ts";
 import type { DataDir } from "../datadir/open-data.ts";
 import { errors } from "../errors/table.ts";
-import { AlarmType } from "../gen/tables/etcdserverpb/rpc.ts";
-import { HealthCheckResponse_ServingStatus as Status } from "../gen/tables/grpc/health/v1/health.ts";
+import { AlarmType, HealthCheckResponse_ServingStatus as Status } from "../gen/services.ts";
 import { createGrpcOriginCheck, createHttpHandler, createMetricsHandler } from "../http/app.ts";
 import type { HealthSource } from "../http/health.ts";
 import type { MemberId } from "../lib/ids.ts";

@@ -4,7 +4,7 @@
  * middleware would cost every request several promises.
  */
 import type { Hono } from "hono";
-import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
+import { methodsOf, type Service } from "../codec/services.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { type MemberVersions, versionPage } from "../lib/versions.ts";
@@ -24,7 +24,7 @@ import { addServices } from "./services.ts";
 import { httpError, redirectToCleanPath, textResponse } from "./text-response.ts";
 
 export interface HttpOptions {
-  readonly services: readonly ServiceTable[];
+  readonly services: readonly Service[];
   readonly routes: GrpcRoutes;
   readonly health: HealthSource;
   readonly metrics: Metrics;

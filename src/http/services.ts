@@ -3,14 +3,15 @@
  * protocols is loaded on first use.
  */
 import type { Hono } from "hono";
-import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
+import { loadLibrary } from "../codec/messages.ts";
+import { methodsOf, type Service } from "../codec/services.ts";
 import { CompleteResponse, type FetchHandler, PreparedHead } from "../transport/http.ts";
 import type { ConnectOptions } from "./connect/connect.ts";
 import { rejectOtherMethods } from "./health.ts";
 import { addRoute } from "./routing.ts";
 
 export interface ServicesOptions extends ConnectOptions {
-  readonly services: readonly ServiceTable[];
+  readonly services: readonly Service[];
 }
 
 /** Adds the services' paths to `app`, and the OpenAPI document that describes the JSON gateway. */
@@ -44,6 +45,8 @@ function lazily(load: () => Promise<FetchHandler>): FetchHandler {
     if (loaded !== undefined) return loaded(request, peer);
     // The body arrives meanwhile, and should not have to fit into the share of connections without an identity.
     void peer.account?.identify({ path: request.path, metadata: request.headers, peer });
+    // Node cannot `require` the library while an `import()` of it is in progress, so it is loaded first.
+    loadLibrary();
     loading ??= load();
     return loading.then((handler) => {
       loaded = handler;

@@ -6,7 +6,6 @@ import { Watcher } from "../client/watcher.ts";
 import { decode, encode } from "../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import * as wire from "../gen/tables/etcdserverpb/rpc.ts";
 import { waitFor } from "../transport/testing/wait-for.ts";
 import { type ConnectOptions, connect, TimeoutError } from "./client.ts";
 import { Etcd } from "./index.ts";
@@ -17,7 +16,7 @@ const connectTo = (endpoints: string, options: ConnectOptions = {}) =>
   connect({ endpoints, connectTimeoutMs: timeout, timeoutMs: timeout, ...options });
 const first = async <T>(items: AsyncIterable<T>): Promise<T> =>
   (await items[Symbol.asyncIterator]().next()).value;
-const emptyRange: OnMessage = (call) => call.respond(encode(wire.RangeResponseSchema, { header: {} }));
+const emptyRange: OnMessage = (call) => call.respond(encode("RangeResponse", { header: {} }));
 
 describe("a client with one endpoint", { timeout }, () => {
   for (const fault of ["has no leader", "does not respond"]) {
@@ -132,12 +131,12 @@ describe("watches on one stream", { timeout }, () => {
     const header = { revision: 9n };
     await using server = await scripted({
       "Watch/Watch": (call, message) => {
-        const { create_request: create, cancel_request: cancel } = decode(wire.WatchRequestSchema, message);
+        const { create_request: create, cancel_request: cancel } = decode("WatchRequest", message);
         const watch_id = BigInt(
           requests.push(create ? `from ${create.start_revision}` : `cancel ${cancel?.watch_id}`),
         );
         const write = (fields: object) =>
-          call.write(encode(wire.WatchResponseSchema, { header, watch_id, ...fields }));
+          call.write(encode("WatchResponse", { header, watch_id, ...fields }));
         if (cancel) return call.fail(new EtcdError(GrpcCode.unavailable, "EOF"));
         write({ created: true });
         if (watch_id === 1n) write({ watch_id: -1n });
@@ -165,12 +164,12 @@ describe("watches on one stream", { timeout }, () => {
     await using server = await scripted({
       "KV/Range": emptyRange,
       "Watch/Watch": (call, message) => {
-        const { create_request: create } = decode(wire.WatchRequestSchema, message);
+        const { create_request: create } = decode("WatchRequest", message);
         const watch_id = BigInt(requests.push(create ? `from ${create.start_revision}` : "cancel"));
-        if (create) call.write(encode(wire.WatchResponseSchema, { watch_id, created: true }));
+        if (create) call.write(encode("WatchResponse", { watch_id, created: true }));
         for (let mod_revision = 1n; watch_id === 2n && mod_revision <= 6n; mod_revision++) {
           const kv = { mod_revision, value: new Uint8Array(1024 * 1024) };
-          call.write(encode(wire.WatchResponseSchema, { watch_id, events: [{ kv }] }));
+          call.write(encode("WatchResponse", { watch_id, events: [{ kv }] }));
         }
       },
     });

@@ -1,11 +1,6 @@
 /** Encodes the peer messages of `--initial-cluster-state auto`. See proto/etclitepb/join.proto. */
-import { create, fromBinary, toBinary } from "../codec/messages.ts";
+import { fromBinary, toBinary } from "../codec/messages.ts";
 import type { Member as MemberMessage } from "../gen/etcdserverpb/rpc_pb.ts";
-import {
-  BootstrapStatusSchema,
-  JoinRequestSchema,
-  JoinResponseSchema,
-} from "../gen/tables/etclitepb/join.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
 import type { BootstrapStatus, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
@@ -28,10 +23,7 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
     const { nonce, hasData } = status;
     const claim = status.claim && { claim: { ...status.claim, lastIndex: BigInt(status.claim.lastIndex) } };
     const unjoined = { name, initialCluster, nonce, hasData, ...claim };
-    return toBinary(
-      BootstrapStatusSchema,
-      create(BootstrapStatusSchema, { decision, tokenDigest, unjoined }),
-    );
+    return toBinary("BootstrapStatus", { decision, tokenDigest, unjoined });
   }
   const { clusterId, memberId, leaderId, hasLeader, last, caller } = status;
   const joined = {
@@ -47,12 +39,12 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
     lastTerm: BigInt(last.term),
     lastIndex: BigInt(last.index),
   };
-  return toBinary(BootstrapStatusSchema, create(BootstrapStatusSchema, { decision, tokenDigest, joined }));
+  return toBinary("BootstrapStatus", { decision, tokenDigest, joined });
 }
 
 /** @throws Error if the bytes are not a status. */
 export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
-  const { unjoined, joined, tokenDigest, ...message } = fromBinary(BootstrapStatusSchema, bytes);
+  const { unjoined, joined, tokenDigest, ...message } = fromBinary("BootstrapStatus", bytes);
   const initial = message.decision.map(({ name, nonce, peerUrls }) => ({ name, nonce, peerUrls }));
   const header = { tokenDigest, decision: initial.length === 0 ? undefined : initial };
   if (joined) {
@@ -86,11 +78,11 @@ export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
 }
 
 export const encodeJoinRequest = (request: JoinRequest): Uint8Array =>
-  toBinary(JoinRequestSchema, create(JoinRequestSchema, { ...request, peerUrls: [...request.peerUrls] }));
+  toBinary("JoinRequest", { ...request, peerUrls: [...request.peerUrls] });
 
 /** @throws Error if the bytes are not a join request, or it lacks a name or peer URLs. */
 export function decodeJoinRequest(bytes: Uint8Array): JoinRequest {
-  const { name, peerUrls, clusterId, tokenDigest } = fromBinary(JoinRequestSchema, bytes);
+  const { name, peerUrls, clusterId, tokenDigest } = fromBinary("JoinRequest", bytes);
   if (name === "" || peerUrls.length === 0) throw new Error("expected a member's name and its peer URLs");
   return { name, peerUrls, clusterId: clusterId as ClusterId, tokenDigest };
 }
@@ -100,12 +92,12 @@ export function encodeJoinResponse(response: JoinResponse): Uint8Array {
     response.kind === "rejected"
       ? { rejection: response.reason }
       : { memberId: response.id, clusterId: response.clusterId, members: response.members.map(toMessage) };
-  return toBinary(JoinResponseSchema, create(JoinResponseSchema, fields));
+  return toBinary("JoinResponse", fields);
 }
 
 /** @throws Error if the bytes are not a join response. */
 export function decodeJoinResponse(bytes: Uint8Array): JoinResponse {
-  const { rejection, memberId, clusterId, members } = fromBinary(JoinResponseSchema, bytes);
+  const { rejection, memberId, clusterId, members } = fromBinary("JoinResponse", bytes);
   if (rejection !== "") return { kind: "rejected", reason: rejection };
   return {
     kind: "added",

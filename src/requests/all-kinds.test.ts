@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { layoutOf } from "../codec/message-table.ts";
-import { InternalRaftRequestSchema } from "../gen/tables/etcdserverpb/raft_internal.ts";
+import { schemaOf } from "../codec/messages.ts";
 import { kindOf, requestKinds } from "./all-kinds.ts";
 
 it("uses etcd's name and field number for every request", () => {
-  const { fields } = layoutOf(InternalRaftRequestSchema);
-  const expected = fields.filter(({ number }) => number !== 1 && number !== 100);
+  const { fields } = schemaOf("InternalRaftRequest");
+  const expected = fields
+    .filter(({ number }) => number !== 1 && number !== 100)
+    .toSorted((a, b) => a.number - b.number);
   assert.deepEqual(
     Object.entries(requestKinds).map(([name, kind]) => [name, kind.name, kind.field]),
     expected.map(({ localName, number }) => [localName, localName, number]),

@@ -1,32 +1,39 @@
-/** Request kinds that use the generic table-driven codec instead of a hand-written one. */
-import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import type { MessageTable } from "../codec/message-table.ts";
-import { create, fromBinary, toBinary } from "../codec/messages.ts";
+/** Request kinds that use the message types of the generated code. */
+import type { MessageInit, MessageName, MessageOf } from "../codec/messages.ts";
+import { fromBinary, toBinary } from "../codec/messages.ts";
 import type { ApplyState } from "./apply-state.ts";
 import type { ProposedRequest, RequestKind } from "./request-kind.ts";
 
-export interface MessageKind<Desc extends DescMessage, Result, State = ApplyState>
-  extends RequestKind<MessageShape<Desc>, Result, State> {
-  readonly schema: MessageTable<Desc>;
+export interface MessageKind<Name extends MessageName, Result, State = ApplyState>
+  extends RequestKind<MessageOf<Name>, Result, State> {
+  readonly schema: Name;
+  encode(init: MessageInit<Name>): Uint8Array;
   /** String fields that hold credentials. Applying the request without them must give the same persistent state. */
-  readonly secretFields?: readonly (keyof MessageShape<Desc>)[];
+  readonly secretFields?: readonly (keyof MessageOf<Name>)[];
 }
 
-export function messageKind<Desc extends DescMessage, Result, State = ApplyState>(
-  kind: Omit<MessageKind<Desc, Result, State>, "decode" | "redact">,
-): MessageKind<Desc, Result, State> {
-  const { schema, secretFields } = kind;
-  const decode = (bytes: Uint8Array) => fromBinary(schema, bytes);
-  if (secretFields === undefined) return { ...kind, decode };
+/** A hand-written codec, for a request that startup needs. The others use `@bufbuild/protobuf`. */
+export type Codec<Name extends MessageName> = Pick<MessageKind<Name, unknown>, "encode" | "decode">;
+
+export function messageKind<Name extends MessageName, Result, State = ApplyState>(
+  definition: Omit<MessageKind<Name, Result, State>, "encode" | "decode" | "redact"> & Partial<Codec<Name>>,
+): MessageKind<Name, Result, State> {
+  const { schema, secretFields } = definition;
+  const kind: MessageKind<Name, Result, State> = {
+    encode: (init) => toBinary(schema, init),
+    decode: (bytes) => fromBinary(schema, bytes),
+    ...definition,
+  };
+  if (secretFields === undefined) return kind;
   const cleared = Object.fromEntries(secretFields.map((field) => [field, ""]));
-  return { ...kind, decode, redact: (bytes) => toBinary(schema, { ...decode(bytes), ...cleared }) };
+  return { ...kind, redact: (bytes) => kind.encode({ ...kind.decode(bytes), ...cleared }) };
 }
 
 /** Builds a proposal from message fields, for requests that the member constructs itself. */
-export function proposalOf<Desc extends DescMessage, Result>(
-  kind: MessageKind<Desc, Result>,
-  init: MessageInitShape<Desc>,
-): ProposedRequest<MessageShape<Desc>, Result> {
-  const request = create(kind.schema, init);
-  return { kind, request, bytes: toBinary(kind.schema, request) };
+export function proposalOf<Name extends MessageName, Result>(
+  kind: MessageKind<Name, Result>,
+  init: MessageInit<Name>,
+): ProposedRequest<MessageOf<Name>, Result> {
+  const bytes = kind.encode(init);
+  return { kind, request: kind.decode(bytes), bytes };
 }

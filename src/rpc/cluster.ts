@@ -2,18 +2,6 @@
 
 import { checkUser } from "../auth/permission.ts";
 import { errors } from "../errors/table.ts";
-import {
-  MemberAddRequestSchema,
-  MemberAddResponseSchema,
-  MemberListRequestSchema,
-  MemberListResponseSchema,
-  MemberPromoteRequestSchema,
-  MemberPromoteResponseSchema,
-  MemberRemoveRequestSchema,
-  MemberRemoveResponseSchema,
-  MemberUpdateRequestSchema,
-  MemberUpdateResponseSchema,
-} from "../gen/tables/etcdserverpb/rpc.ts";
 import { normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
@@ -33,8 +21,8 @@ export const memberAddMethod: RpcMethod<MembersService> = {
 
 function memberAddHandler(server: MembersService): SingleRequestHandler {
   return unaryMessages(
-    MemberAddRequestSchema,
-    MemberAddResponseSchema,
+    "MemberAddRequest",
+    "MemberAddResponse",
     audited(server, async ({ peerURLs, isLearner }) => {
       const { member, members } = await server.members.add(checkedUrls(peerURLs), isLearner);
       const added = { ...memberMessage(member), name: "", clientURLs: [] };
@@ -53,8 +41,8 @@ export const memberRemoveMethod: RpcMethod<MembersService> = {
 
 function memberRemoveHandler(server: MembersService): SingleRequestHandler {
   return unaryMessages(
-    MemberRemoveRequestSchema,
-    MemberRemoveResponseSchema,
+    "MemberRemoveRequest",
+    "MemberRemoveResponse",
     audited(server, async ({ ID }) => {
       const members = await server.members.remove(ID as MemberId);
       return { header: memberHeader(server), members: memberMessages(members) };
@@ -72,8 +60,8 @@ export const memberUpdateMethod: RpcMethod<MembersService> = {
 
 function memberUpdateHandler(server: MembersService): SingleRequestHandler {
   return unaryMessages(
-    MemberUpdateRequestSchema,
-    MemberUpdateResponseSchema,
+    "MemberUpdateRequest",
+    "MemberUpdateResponse",
     audited(server, async ({ ID, peerURLs }) => {
       const members = await server.members.update(ID as MemberId, urlsFor(server, ID as MemberId, peerURLs));
       return { header: memberHeader(server), members: memberMessages(members) };
@@ -103,7 +91,7 @@ export const memberListMethod: RpcMethod = {
 };
 
 function memberListHandler(server: RpcServer): SingleRequestHandler {
-  return unaryMessages(MemberListRequestSchema, MemberListResponseSchema, async (request, call) => {
+  return unaryMessages("MemberListRequest", "MemberListResponse", async (request, call) => {
     if (request.linearizable) await linearized(server);
     await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
     return { header: memberHeader(server), members: memberMessages(server.cluster.members()) };
@@ -120,8 +108,8 @@ export const memberPromoteMethod: RpcMethod<MembersService> = {
 
 function memberPromoteHandler(server: MembersService): SingleRequestHandler {
   return unaryMessages(
-    MemberPromoteRequestSchema,
-    MemberPromoteResponseSchema,
+    "MemberPromoteRequest",
+    "MemberPromoteResponse",
     audited(server, async ({ ID }, call) => {
       const token = server.auth.enabled ? tokenOf(call.metadata) : undefined;
       const members = await server.members.promote(ID as MemberId, token);

@@ -2,28 +2,6 @@
 import { checkRange } from "../auth/permission.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import {
-  AuditLinesRequestSchema,
-  AuditLinesResponseSchema,
-  BackupStateRequestSchema,
-  BackupStateResponseSchema,
-  ClusterStateRequestSchema,
-  ClusterStateResponseSchema,
-  DefragmentMemberRequestSchema,
-  DefragmentMemberResponseSchema,
-  FindKeysRequestSchema,
-  FindKeysResponseSchema,
-  ListLevelRequestSchema,
-  ListLevelResponseSchema,
-  ListRecoveryPointsRequestSchema,
-  ListRecoveryPointsResponseSchema,
-  RevisionAtRequestSchema,
-  RevisionAtResponseSchema,
-  TimesOfRequestSchema,
-  TimesOfResponseSchema,
-  TransferLeadershipRequestSchema,
-  TransferLeadershipResponseSchema,
-} from "../gen/tables/etclitepb/explore.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import type { MemberId, Revision } from "../lib/ids.ts";
 import type { LevelRequest } from "../mvcc/read/level.ts";
@@ -47,7 +25,7 @@ export const listLevelMethod: RpcMethod = {
 };
 
 function listLevelHandler(server: RpcServer): SingleRequestHandler {
-  return unaryList(server, ListLevelRequestSchema, ListLevelResponseSchema, async (request, call) => {
+  return unaryList(server, "ListLevelRequest", "ListLevelResponse", async (request, call) => {
     const { key, rangeEnd, separator, limit, count, prefixLength, revision, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
     if (separator.length === 0) throw invalid("the separator is empty");
@@ -94,7 +72,7 @@ export const findKeysMethod: RpcMethod = {
 };
 
 function findKeysHandler(server: RpcServer): SingleRequestHandler {
-  return unaryList(server, FindKeysRequestSchema, FindKeysResponseSchema, async (request, call) => {
+  return unaryList(server, "FindKeysRequest", "FindKeysResponse", async (request, call) => {
     const { part, key, rangeEnd, limit, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
     if (part.length === 0) throw invalid("the search string is empty");
@@ -130,7 +108,7 @@ export const revisionAtMethod: RpcMethod = {
 };
 
 function revisionAtHandler(server: RpcServer): SingleRequestHandler {
-  return unaryMessages(RevisionAtRequestSchema, RevisionAtResponseSchema, async ({ timeMs }) => {
+  return unaryMessages("RevisionAtRequest", "RevisionAtResponse", async ({ timeMs }) => {
     await linearized(server);
     const { revision, latestRevision, isUncertain } = server.revisionAt(Number(timeMs));
     return {
@@ -153,7 +131,7 @@ export const timesOfMethod: RpcMethod = {
 };
 
 function timesOfHandler(server: RpcServer): SingleRequestHandler {
-  return unaryMessages(TimesOfRequestSchema, TimesOfResponseSchema, async (request, call) => {
+  return unaryMessages("TimesOfRequest", "TimesOfResponse", async (request, call) => {
     const { revisions, serializable } = request;
     if (revisions.length > revisionsMax) {
       throw invalid(`too many revisions: ${revisions.length}, at most ${revisionsMax} are allowed`);
@@ -184,7 +162,7 @@ export const auditLinesMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function auditLinesHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryList(server, AuditLinesRequestSchema, AuditLinesResponseSchema, async ({ revisions }) => {
+  return unaryList(server, "AuditLinesRequest", "AuditLinesResponse", async ({ revisions }) => {
     if (revisions.length > auditRevisionsMax) throw invalid(`more than ${auditRevisionsMax} revisions`);
     return { lines: await server.allAuditLines(revisions.map(Number)) };
   });
@@ -202,7 +180,7 @@ export const clusterStateMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages(ClusterStateRequestSchema, ClusterStateResponseSchema, async ({ alone }, call) => {
+  return unaryMessages("ClusterStateRequest", "ClusterStateResponse", async ({ alone }, call) => {
     const caller = await callerOf(server, call);
     const states = alone ? server.memberStates.localOnly() : await server.memberStates.all();
     return {
@@ -226,7 +204,7 @@ export const backupStateMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function backupStateHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages(BackupStateRequestSchema, BackupStateResponseSchema, async () => {
+  return unaryMessages("BackupStateRequest", "BackupStateResponse", async () => {
     const progress = server.backupProgress();
     return {
       header: responseHeader(server),
@@ -243,7 +221,7 @@ export const listRecoveryPointsMethod: RpcMethod<MaintenanceSource> = {
   access: "root",
   learnerServes: "all",
   handler: (server) =>
-    unaryMessages(ListRecoveryPointsRequestSchema, ListRecoveryPointsResponseSchema, () =>
+    unaryMessages("ListRecoveryPointsRequest", "ListRecoveryPointsResponse", () =>
       server.listRecoveryPoints(),
     ),
 };
@@ -255,8 +233,8 @@ export const defragmentMemberMethod: RpcMethod<MaintenanceSource> = {
   learnerServes: "all",
   handler: (server) =>
     unaryMessages(
-      DefragmentMemberRequestSchema,
-      DefragmentMemberResponseSchema,
+      "DefragmentMemberRequest",
+      "DefragmentMemberResponse",
       audited(server, async ({ memberID }) => {
         await server.maintenance.run({ kind: "defragment", memberId: memberID as MemberId });
         return {};
@@ -271,8 +249,8 @@ export const transferLeadershipMethod: RpcMethod<MaintenanceSource> = {
   learnerServes: "all",
   handler: (server) =>
     unaryMessages(
-      TransferLeadershipRequestSchema,
-      TransferLeadershipResponseSchema,
+      "TransferLeadershipRequest",
+      "TransferLeadershipResponse",
       audited(server, async ({ targetID }) => {
         await server.maintenance.run({ kind: "move-leader", memberId: targetID as MemberId });
         return {};

@@ -1,9 +1,7 @@
 /** Adapters from method implementations to transport handlers. */
-import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import type { MessageTable } from "../codec/message-table.ts";
-import { create, fromBinary, toBinary, toBinaryChunks } from "../codec/messages.ts";
+import type { MessageInit, MessageName, MessageOf } from "../codec/messages.ts";
+import { fromBinary, toBinary, toBinaryChunks } from "../codec/messages.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
-import type { ResponseHeaderSchema } from "../gen/etcdserverpb/rpc_pb.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import type { ProposedRequest } from "../requests/request-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../transport/grpc.ts";
@@ -41,38 +39,36 @@ function singleRequest(
   };
 }
 
-type Handle<Input extends DescMessage, Output extends DescMessage> = (
-  request: MessageShape<Input>,
+type Handle<Input extends MessageName, Output extends MessageName> = (
+  request: MessageOf<Input>,
   call: GrpcCall,
   bytes: Uint8Array,
-) => Promise<MessageInitShape<Output>>;
+) => Promise<MessageInit<Output>>;
 
-/** Creates a unary handler with table-driven decoding and encoding, for methods off the hot path. */
-export function unaryMessages<Input extends DescMessage, Output extends DescMessage>(
-  input: MessageTable<Input>,
-  output: MessageTable<Output>,
+/** Creates a unary handler that decodes and encodes its messages, for methods off the hot path. */
+export function unaryMessages<Input extends MessageName, Output extends MessageName>(
+  input: Input,
+  output: Output,
   handle: Handle<Input, Output>,
 ): SingleRequestHandler {
   return unary((call, bytes) => {
-    handle(parse(input, bytes), call, bytes).then(
-      (response) => call.respond(toBinary(output, create(output, response))),
-      (error: unknown) => call.fail(statusOf(error)),
-    );
+    handle(parse(input, bytes), call, bytes)
+      .then((response) => call.respond(toBinary(output, response)))
+      .catch((error: unknown) => call.fail(statusOf(error)));
   });
 }
 
 /** Like `unaryMessages`, for a response with a list that grows with the data: it is encoded in steps. */
-export function unaryList<Input extends DescMessage, Output extends DescMessage>(
+export function unaryList<Input extends MessageName, Output extends MessageName>(
   server: RpcServer,
-  input: MessageTable<Input>,
-  output: MessageTable<Output>,
+  input: Input,
+  output: Output,
   handle: Handle<Input, Output>,
 ): SingleRequestHandler {
   return unary((call, bytes) => {
-    handle(parse(input, bytes), call, bytes).then(
-      (response) => respondInSteps(server, call, toBinaryChunks(output, response)),
-      (error: unknown) => call.fail(statusOf(error)),
-    );
+    handle(parse(input, bytes), call, bytes)
+      .then((response) => respondInSteps(server, call, toBinaryChunks(output, response)))
+      .catch((error: unknown) => call.fail(statusOf(error)));
   });
 }
 
@@ -83,10 +79,7 @@ const requestElementsMax = 2048;
  * Decodes a request.
  * @throws DecodeError if it is malformed or has too many elements.
  */
-export function parse<Input extends DescMessage>(
-  input: MessageTable<Input>,
-  bytes: Uint8Array,
-): MessageShape<Input> {
+export function parse<Input extends MessageName>(input: Input, bytes: Uint8Array): MessageOf<Input> {
   return fromBinary(input, bytes, requestElementsMax);
 }
 
@@ -136,11 +129,8 @@ export function stepped<T>(
   });
 }
 
-/** Builds the response header for table-encoded messages. */
-export function responseHeader(
-  server: ClusterSource,
-  revision?: number,
-): MessageInitShape<typeof ResponseHeaderSchema> {
+/** Builds the response header for `unaryMessages` and `unaryList`. */
+export function responseHeader(server: ClusterSource, revision?: number): MessageInit<"ResponseHeader"> {
   return {
     clusterId: server.cluster.id,
     memberId: server.cluster.localId,

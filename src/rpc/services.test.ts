@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { methodsOf } from "../codec/message-table.ts";
+import { methodsOf } from "../codec/services.ts";
 import { putMethod } from "./kv/put.ts";
 import type { RpcMethod, RpcStreamMethod } from "./method.ts";
 import { extensionServices, methods, services } from "./services.ts";

@@ -1,11 +1,18 @@
 /** The registry of served methods. Unknown methods fail with Unimplemented. */
 
-import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
-import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../gen/tables/etcdserverpb/rpc.ts";
-import { Explore } from "../gen/tables/etclitepb/explore.ts";
-import { Health } from "../gen/tables/grpc/health/v1/health.ts";
-import { Election } from "../gen/tables/v3electionpb/v3election.ts";
-import { Lock } from "../gen/tables/v3lockpb/v3lock.ts";
+import { methodsOf, type Service } from "../codec/services.ts";
+import {
+  Auth,
+  Cluster,
+  Election,
+  Explore,
+  Health,
+  KV,
+  Lease,
+  Lock,
+  Maintenance,
+  Watch,
+} from "../gen/services.ts";
 import { Metrics } from "../lib/metrics.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { guardAccess } from "./access.ts";
@@ -63,7 +70,7 @@ import { WaiterQueue } from "./waiters/waiter-queue.ts";
 import { watchMethod } from "./watch/watch.ts";
 
 /** Descriptors of all etcd services, whether or not they are served. */
-export const services: readonly ServiceTable[] = [
+export const services: readonly Service[] = [
   KV,
   Watch,
   Lease,
@@ -76,7 +83,7 @@ export const services: readonly ServiceTable[] = [
 ];
 
 /** etclite's extension services. */
-export const extensionServices: readonly ServiceTable[] = [Explore, ...reflectionServices];
+export const extensionServices: readonly Service[] = [Explore, ...reflectionServices];
 
 type FullServer = MaintenanceSource & LeaseSource & WatchService & MembersService & GuardedServer;
 

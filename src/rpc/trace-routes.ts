@@ -2,10 +2,10 @@
  * `--enable-distributed-tracing`: creates a span for each sampled call and a child span for its operation,
  * with etcd's names and attributes. The exporter is injected. Calls that are not sampled are not wrapped.
  */
-import { layoutOf, methodsOf } from "../codec/message-table.ts";
+import { schemaOf } from "../codec/messages.ts";
+import { methodsOf } from "../codec/services.ts";
 import { decodeWatchRequest, type WatchCreateRequest } from "../codec/watch.ts";
 import { type EtcdError, GrpcCode } from "../errors/etcd-error.ts";
-import { InternalRaftRequestSchema } from "../gen/tables/etcdserverpb/raft_internal.ts";
 import { kindOf } from "../requests/all-kinds.ts";
 import type { RequestKind } from "../requests/request-kind.ts";
 import type {
@@ -62,6 +62,7 @@ function traced(path: string, handler: GrpcHandler, tracer: CallTracer): GrpcHan
       },
     };
   }
+  const kind = kindAt(path);
   return {
     kind: "single",
     onRequest(call, message) {
@@ -70,9 +71,9 @@ function traced(path: string, handler: GrpcHandler, tracer: CallTracer): GrpcHan
         handler.onRequest(call, message);
         return;
       }
-      const operation = attempt(() => operationOf(path, message));
+      const operation = attempt(() => operationOf(kind, path, message));
       const inner = operation && span.child(operation.name, operation.attributes);
-      const isProposed = operation?.isProposed ?? kinds.has(path);
+      const isProposed = operation?.isProposed ?? kind !== undefined;
       if (isProposed) (inner ?? span).event("Send raft proposal");
       handler.onRequest(new TracedCall(call, span, inner, isProposed), message);
     },
@@ -129,20 +130,20 @@ function attempt<T>(describe: () => T): T | undefined {
   }
 }
 
-/**
- * Maps each method path to its request kind: the InternalRaftRequest field whose type is the method's input
- * message.
- */
-const kinds: ReadonlyMap<string, RequestKind<unknown, unknown>> = new Map(
-  services.flatMap(methodsOf).flatMap(({ path, input }) => {
-    const field = layoutOf(InternalRaftRequestSchema).fields.find(({ message }) => message === input);
-    return field ? [[path, kindOf(field.number)] as const] : [];
-  }),
-);
+/** Returns a method's request kind: the InternalRaftRequest field whose type is the method's input message. */
+function kindAt(path: string): RequestKind<unknown, unknown> | undefined {
+  const input = services.flatMap(methodsOf).find((method) => method.path === path)?.input;
+  const field =
+    input && schemaOf("InternalRaftRequest").fields.find(({ message }) => message?.name === input);
+  return field && kindOf(field.number);
+}
 
 /** Returns undefined if the method has no request kind, or its kind has no span. */
-function operationOf(path: string, message: Uint8Array): Operation | undefined {
-  const kind = kinds.get(path);
+function operationOf(
+  kind: RequestKind<unknown, unknown> | undefined,
+  path: string,
+  message: Uint8Array,
+): Operation | undefined {
   const span = kind?.span(kind.decode(message));
   if (!span) return undefined;
   const { name, attributes, isRead } = span;

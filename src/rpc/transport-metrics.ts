@@ -1,5 +1,5 @@
 /** Registers call and connection metrics under etcd's names. */
-import { methodsOf } from "../codec/message-table.ts";
+import { methodsOf } from "../codec/services.ts";
 import { codeNames } from "../errors/table.ts";
 import type { Labels, Metrics } from "../lib/metrics.ts";
 import type { RpcServer as TransportServer } from "../transport/rpc-server.ts";

@@ -5,13 +5,14 @@
 
 import { authBuckets } from "../auth/auth-state.ts";
 import type { Backend, BackendSizes } from "../backend/backend.ts";
+import { encodeCompactionRequest } from "../codec/compaction.ts";
 import { type HeaderFields, headerPrefix } from "../codec/header.ts";
-import { create, toBinary } from "../codec/messages.ts";
+import { create } from "../codec/messages.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { AlarmMember } from "../gen/etcdserverpb/rpc_pb.ts";
-import { AlarmMemberSchema, AlarmType, CompactionRequestSchema } from "../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmType } from "../gen/services.ts";
 import { type Lessor, leaseBucket } from "../lease/lessor.ts";
 import type { Timer } from "../lib/clock.ts";
 import {
@@ -587,7 +588,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     const memberID = this.cluster.localId;
     const add = (alarm: AlarmType) => {
       if (alarms.some((raised) => raised.memberID === memberID && raised.alarm === alarm)) return;
-      alarms.push(create(AlarmMemberSchema, { memberID, alarm }));
+      alarms.push(create("AlarmMember", { memberID, alarm }));
     };
     if (this.#options.diskSpace.isFull) add(AlarmType.NOSPACE);
     if (this.corruption.alarm !== undefined) add(AlarmType.CORRUPT);
@@ -653,8 +654,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
    */
   compact(revision: number): Promise<void> {
     const request = { revision, physical: false };
-    const message = create(CompactionRequestSchema, { revision: BigInt(revision) });
-    const bytes = toBinary(CompactionRequestSchema, message);
+    const bytes = encodeCompactionRequest(revision);
     return this.proposeAndWait({ kind: compaction, bytes, request });
   }
 

@@ -5,7 +5,7 @@ import type { Generation } from "../backend/backend.ts";
 import { BackendIoError } from "../backend/errors.ts";
 import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import { errors } from "../errors/table.ts";
-import { AlarmType } from "../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmType } from "../gen/services.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import { silentLogger } from "../lib/testing/silent-logger.ts";
 import { type DataDisk, DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";

@@ -1,7 +1,6 @@
 /** The server's settings and dependencies, and the values derived from the settings. */
 
 import type { MessageInit } from "../codec/messages.ts";
-import type { ListRecoveryPointsResponseSchema } from "../gen/tables/etclitepb/explore.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Timing } from "../replication/log.ts";
 import type { StateMachineOptions, StateMachineSettings } from "../state/state-machine.ts";
@@ -72,7 +71,7 @@ export interface BackupProgress {
   readonly waitingEntries: number;
 }
 
-export type RecoveryPointList = MessageInit<typeof ListRecoveryPointsResponseSchema>;
+export type RecoveryPointList = MessageInit<"ListRecoveryPointsResponse">;
 
 /** etcd's default quota: 2 GiB. */
 const defaultQuotaBytes = 2 * 1024 ** 3;

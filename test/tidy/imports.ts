@@ -95,7 +95,7 @@ function layerViolation(source: Source, from: string, found: Import): string | u
 export function missingExtensions(sources: readonly Source[]): string[] {
   return sources.filter(isTypeScript).flatMap((source) =>
     importsOf(source)
-      .filter((found) => found.target !== undefined && !/\.(ts|json|js|mjs)$/.test(found.specifier))
+      .filter((found) => found.target !== undefined && !/\.(ts|json|js|mjs|cjs)$/.test(found.specifier))
       .map((found) => at(source, found.offset, `import ${found.specifier} has no file extension`)),
   );
 }

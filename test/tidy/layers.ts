@@ -26,7 +26,7 @@ export const layers: readonly (readonly string[])[] = [
 /** Permitted imports within a layer, each with its reason. */
 export const sideways: readonly { readonly from: string; readonly to: string; readonly reason: string }[] = [
   { from: "codec", to: "lib", reason: "the branded number types (LeaseId and so on) are in lib/ids.ts" },
-  { from: "gen", to: "codec", reason: "the generated message tables use the codec's table type" },
+  { from: "codec", to: "gen", reason: "the codec loads the generated descriptors" },
 ];
 
 const raftUsers = ["src/replication/raft/", "src/peers/", "src/datadir/", "src/utl/"];

@@ -1,8 +1,8 @@
 /** What all parts of the public API share: the connection, its watch stream and a namespace's prefix. */
-import type { PlainInit } from "../../codec/message-table.ts";
+import type { PlainInit } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import type { KeyValue as KeyValueFields } from "../../gen/tables/mvccpb/kv.ts";
+import type { KeyValue as KeyValueFields } from "../../gen/plain.ts";
 import type { CallChannel } from "../call-channel.ts";
 import { ClientError, OutcomeUnknownError, TimeoutError } from "../client-error.ts";
 import { range } from "../methods/kv.ts";

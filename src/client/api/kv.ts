@@ -1,6 +1,6 @@
 /** The key-value API. Keys and values are passed as strings or bytes, and values also as JSON. */
-import type { PlainInit } from "../../codec/message-table.ts";
-import type * as wire from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { PlainInit } from "../../codec/services.ts";
+import type * as wire from "../../gen/plain.ts";
 import { TimeoutError } from "../client-error.ts";
 import * as methods from "../methods/kv.ts";
 import { type Bytes, joinBytes } from "../text.ts";

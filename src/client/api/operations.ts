@@ -1,6 +1,6 @@
 /** The reads and writes of the key-value API. `KeyValues` sends one at a time, and `Txn` several atomically. */
-import type { PlainInit } from "../../codec/message-table.ts";
-import type * as wire from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { PlainInit } from "../../codec/services.ts";
+import type * as wire from "../../gen/plain.ts";
 import type { Bytes } from "../text.ts";
 import {
   bytesOf,

@@ -2,10 +2,9 @@
  * Locks and elections: a queue made of the keys under a name, ordered by create revision. The first key holds
  * the lock or is the leader.
  */
-import type { PlainInit } from "../../codec/message-table.ts";
+import type { PlainInit } from "../../codec/services.ts";
 import { errors } from "../../errors/table.ts";
-import type { RangeRequest, RangeResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { Event, KeyValue } from "../../gen/tables/mvccpb/kv.ts";
+import type { Event, KeyValue, RangeRequest, RangeResponse } from "../../gen/plain.ts";
 import { ClientError, CompactedError, LeaseLostError } from "../client-error.ts";
 import { range, txn } from "../methods/kv.ts";
 import { withRepeatable } from "../methods/method.ts";

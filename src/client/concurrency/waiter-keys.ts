@@ -2,15 +2,14 @@
  * The key layout that clientv3 uses for locks and elections: `NAME/LEASE`, with the lease ID in hexadecimal.
  * The key with the lowest create revision under a name is the lock holder or leader.
  */
-import type { PlainInit } from "../../codec/message-table.ts";
+import type { PlainInit } from "../../codec/services.ts";
+import type { Compare, RangeRequest } from "../../gen/plain.ts";
 import {
-  type Compare,
   Compare_CompareResult,
   Compare_CompareTarget,
-  type RangeRequest,
   RangeRequest_SortOrder,
   RangeRequest_SortTarget,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
+} from "../../gen/services.ts";
 import { prefixEnd } from "../prefix-end.ts";
 import { joinBytes, toBytes } from "../text.ts";
 

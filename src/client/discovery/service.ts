@@ -1,5 +1,5 @@
 /** The calls that a new member makes to a discovery service, which is another etcd cluster. */
-import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
+import type { KeyValue } from "../../gen/plain.ts";
 import type { Client } from "../client.ts";
 import { put, range } from "../methods/kv.ts";
 import { watch } from "../methods/watch.ts";

@@ -1,5 +1,5 @@
 /** The methods of the Auth service. */
-import { Auth } from "../../gen/tables/etcdserverpb/rpc.ts";
+import { Auth } from "../../gen/services.ts";
 import { clientMethods } from "./method.ts";
 
 export const {

@@ -1,6 +1,5 @@
 /** A test server that issues auth tokens and accepts only the latest one. */
 import { encode } from "../../codec/messages.ts";
-import { AuthenticateResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcCall, GrpcHandler } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { Client } from "../client.ts";
@@ -27,8 +26,7 @@ export async function withTokenServer(
   const tokens = new Tokens();
   const authenticate: GrpcHandler = {
     kind: "single",
-    onRequest: (call) =>
-      call.respond(encode(AuthenticateResponseSchema, { token: `token.${++tokens.issued}` })),
+    onRequest: (call) => call.respond(encode("AuthenticateResponse", { token: `token.${++tokens.issued}` })),
   };
   const stream: GrpcHandler = {
     kind: "stream",

@@ -1,5 +1,5 @@
 /** Stands in for a Watch stream where WebSockets are blocked, with one gRPC-web call for each watch. */
-import { decode, encode } from "../../codec/messages.ts";
+import { decode, decodeResponse, encode } from "../../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { watch } from "../methods/watch.ts";
 import { childController } from "../waiting.ts";
@@ -36,7 +36,7 @@ export class WatchCalls {
       for await (const response of grpcWebResponses({ ...this.#request, signal: call.signal }, message)) {
         await this.#writer.write(response);
         onCreated();
-        if (decode(watch.response, response).canceled) return;
+        if (decodeResponse(watch.response, response).canceled) return;
       }
       throw new EtcdError(GrpcCode.unavailable, "the server ended the watch");
     } catch (error) {

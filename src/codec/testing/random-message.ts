@@ -5,7 +5,7 @@ import { Prng } from "../../lib/prng.ts";
 
 type Field = DescMessage["fields"][number];
 /** Scalar type numbers from descriptor.proto. */
-const scalar = { int64: 3, uint64: 4, bool: 8, string: 9, bytes: 12, uint32: 13 };
+const scalar = { int64: 3, uint64: 4, int32: 5, bool: 8, string: 9, bytes: 12, uint32: 13 };
 
 const edges = [1n, 2n, 127n, 128n, 16383n, 16384n, (1n << 21n) - 1n, 1n << 28n, (1n << 31n) - 1n, 1n << 31n];
 const safeEdges = [...edges, (1n << 32n) - 1n, 1n << 35n, 1n << 42n, 1n << 49n, (1n << 53n) - 1n];
@@ -75,6 +75,8 @@ function randomScalar(random: Prng, type: number, options: RandomOptions): unkno
       return options.wide && random.chance(0.3) ? random.pick(negativeEdges) : randomNumber(random, options);
     case scalar.uint64:
       return randomNumber(random, options);
+    case scalar.int32:
+      return random.below(0xffff_ffff) | 0;
     case scalar.uint32:
       return random.below(0xffff_ffff);
     case scalar.bool:

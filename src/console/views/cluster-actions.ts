@@ -1,6 +1,6 @@
 /** The buttons of the cluster view. Each opens a confirmation that states the consequences. */
 import { memberAdd, memberPromote, memberRemove } from "../../client/methods/cluster.ts";
-import type { Member } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { Member } from "../../gen/plain.ts";
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
 import { type ClusterState, cluster, type MemberState } from "../cluster.ts";

@@ -1,6 +1,7 @@
 /** The cluster overview, which is the console's start page. */
 import { parseReason } from "../../errors/reasons.ts";
-import { type AlarmMember as Alarm, AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { AlarmMember as Alarm } from "../../gen/plain.ts";
+import { AlarmType } from "../../gen/services.ts";
 import { humanBytes } from "../bytes.ts";
 import {
   type ClusterState,

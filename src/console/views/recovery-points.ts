@@ -1,6 +1,6 @@
 /** Lists the recovery points in the backup target of the member that serves the page. */
 
-import type { ListRecoveryPointsResponse, RecoveryWindow } from "../../gen/tables/etclitepb/explore.ts";
+import type { ListRecoveryPointsResponse, RecoveryWindow } from "../../gen/plain.ts";
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
 import { cluster } from "../cluster.ts";

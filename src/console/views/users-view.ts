@@ -1,8 +1,9 @@
 /** The Users view: users, roles and permissions. */
 import * as auth from "../../client/methods/auth.ts";
 import type { Method } from "../../client/methods/method.ts";
-import type { PlainInit } from "../../codec/message-table.ts";
-import { type Permission, Permission_Type } from "../../gen/tables/authpb/auth.ts";
+import type { PlainInit } from "../../codec/services.ts";
+import type { Permission } from "../../gen/plain.ts";
+import { Permission_Type } from "../../gen/services.ts";
 import { call } from "../api.ts";
 import { binaryOf, bytesOf, displayKey, parseKey, prefixEnd, rangeStart } from "../bytes.ts";
 import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";

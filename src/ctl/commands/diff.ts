@@ -2,7 +2,7 @@
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
-import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
+import type { KeyValue } from "../../gen/plain.ts";
 import { goInt64 } from "../../lib/go-number.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";

@@ -1,6 +1,6 @@
 /** `downgrade validate`, `enable` and `cancel`. */
 import { downgrade } from "../../client/methods/maintenance.ts";
-import type { DowngradeResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { DowngradeResponse } from "../../gen/plain.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
 

@@ -6,11 +6,6 @@ import { dirname, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { decode, encode } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
-import {
-  RangeResponseSchema,
-  TxnRequestSchema,
-  TxnResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { type CtlResult, ctl } from "../testing/run-ctl.ts";
@@ -40,7 +35,7 @@ describe("edit", () => {
     const routes = new Map<string, GrpcHandler>([
       [
         "/etcdserverpb.KV/Range",
-        { kind: "single", onRequest: (call) => call.respond(encode(RangeResponseSchema, { kvs: [kv] })) },
+        { kind: "single", onRequest: (call) => call.respond(encode("RangeResponse", { kvs: [kv] })) },
       ],
       ["/etcdserverpb.KV/Txn", { kind: "single", onRequest: onTxn }],
     ]);
@@ -57,9 +52,9 @@ describe("edit", () => {
   it("leaves no temporary file after a successful write or an unchanged value", async () => {
     let written = "";
     const ran = await edited(type, (call, message) => {
-      const { success } = decode(TxnRequestSchema, message);
+      const { success } = decode("TxnRequest", message);
       written = Buffer.from(success[0]!.request_put!.value).toString();
-      call.respond(encode(TxnResponseSchema, { succeeded: true, header: { revision: 9n } }));
+      call.respond(encode("TxnResponse", { succeeded: true, header: { revision: 9n } }));
     });
     assert.deepEqual([ran, written], [{ status: 0, out: "revision 9\n", err: "" }, "new"]);
     const unexpected = () => assert.fail("unexpected write");
@@ -76,7 +71,7 @@ describe("edit", () => {
     const cases: [string, Parameters<typeof edited>[1], RegExp, timeout?: string][] = [
       [
         type,
-        (call) => call.respond(encode(TxnResponseSchema, { succeeded: false })),
+        (call) => call.respond(encode("TxnResponse", { succeeded: false })),
         /^Error: k was modified concurrently; nothing was written$/m,
       ],
       [type, (call) => call.fail(errors.permissionDenied()), /^Error: etcdserver: permission denied$/m],

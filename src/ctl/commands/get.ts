@@ -1,6 +1,6 @@
 /** `get`: reads a key or a range of keys. */
 import { range, rangeStream } from "../../client/methods/kv.ts";
-import type { RangeResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { RangeResponse } from "../../gen/plain.ts";
 import { parseTime, timeFormatHint } from "../../lib/parse-time.ts";
 import { revisionAt } from "../at-time.ts";
 import type { CtlCall } from "../call.ts";

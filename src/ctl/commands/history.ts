@@ -7,8 +7,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
 import { Watcher } from "../../client/watcher.ts";
-import type { RevisionTime } from "../../gen/tables/etclitepb/explore.ts";
-import { type Event, EventSchema } from "../../gen/tables/mvccpb/kv.ts";
+import type { Event, RevisionTime } from "../../gen/plain.ts";
 import { changesOf, type KeyChange, queryChanges } from "../audit-files.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
@@ -98,7 +97,7 @@ function authorOf(change: KeyChange | undefined): string {
 
 function versionJson(version: Version): Json {
   const { revision, event, change } = version;
-  const kv = event && (messageJson(EventSchema, event) as Readonly<Record<string, Json>>);
+  const kv = event && (messageJson("Event", event) as Readonly<Record<string, Json>>);
   return {
     ...(kv ?? { revision, what: change?.what }),
     time: timeText(version) || undefined,

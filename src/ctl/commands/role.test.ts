@@ -1,10 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode } from "../../codec/messages.ts";
-import {
-  AuthRoleGrantPermissionRequestSchema,
-  AuthRoleRevokePermissionRequestSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { ctl } from "../testing/run-ctl.ts";
 
@@ -18,7 +14,7 @@ describe("a role's permissions", () => {
           {
             kind: "single",
             onRequest(call, message) {
-              const { perm } = decode(AuthRoleGrantPermissionRequestSchema, message);
+              const { perm } = decode("AuthRoleGrantPermissionRequest", message);
               ranges.push([perm!.key, perm!.range_end]);
               call.respond(new Uint8Array(0));
             },
@@ -29,7 +25,7 @@ describe("a role's permissions", () => {
           {
             kind: "single",
             onRequest(call, message) {
-              const { key, range_end } = decode(AuthRoleRevokePermissionRequestSchema, message);
+              const { key, range_end } = decode("AuthRoleRevokePermissionRequest", message);
               ranges.push([key, range_end]);
               call.respond(new Uint8Array(0));
             },

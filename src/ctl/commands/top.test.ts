@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { encode } from "../../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { MemberListResponseSchema, StatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcHandler, SingleRequestHandler } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { ctl } from "../testing/run-ctl.ts";
@@ -13,8 +12,8 @@ function routesFor(leader: bigint, errors: string[]): Map<string, GrpcHandler> {
   const header = { member_id: 1n };
   const members = [1n, 2n].map((ID) => ({ ID, name: `m${ID}` }));
   const responses = {
-    "Cluster/MemberList": encode(MemberListResponseSchema, { header, members }),
-    "Maintenance/Status": encode(StatusResponseSchema, { header, leader, errors }),
+    "Cluster/MemberList": encode("MemberListResponse", { header, members }),
+    "Maintenance/Status": encode("StatusResponse", { header, leader, errors }),
   };
   return new Map(
     Object.entries(responses).map(([name, response]) => [

@@ -4,7 +4,7 @@ import { Client, type ClientOptions } from "../../client/client.ts";
 import { type Endpoint, isDowngrade } from "../../client/endpoint.ts";
 import { memberList } from "../../client/methods/cluster.ts";
 import { status } from "../../client/methods/maintenance.ts";
-import type { Member } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { Member } from "../../gen/plain.ts";
 import type { CtlCall } from "../call.ts";
 import { diagnose } from "../diagnose.ts";
 import { downgradeProblem } from "../each-endpoint.ts";

@@ -2,8 +2,8 @@
  * `txn`: reads the comparisons, success requests and failure requests from stdin, separated by blank lines.
  */
 import { txn as method } from "../../client/methods/kv.ts";
-import type { PlainInit } from "../../codec/message-table.ts";
-import type { Compare, RequestOp } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { PlainInit } from "../../codec/services.ts";
+import type { Compare, RequestOp } from "../../gen/plain.ts";
 import { type Command, runCommand } from "../../lib/command-line/command.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { CtlCall } from "../call.ts";

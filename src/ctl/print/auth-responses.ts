@@ -2,31 +2,31 @@
  * Maps the results of user and role commands to their message types, for the formats that print raw
  * responses.
  */
-import type { PlainTable } from "../../codec/message-table.ts";
-import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { PlainName } from "../../codec/services.ts";
+import type { PlainMessages } from "../../gen/plain.ts";
 import type { Output, Printer } from "./results.ts";
 
 export interface ResponseFormat {
-  plain<T>(type: PlainTable<T>): (value: T) => Output;
+  plain<Name extends PlainName>(type: Name): (value: PlainMessages[Name]) => Output;
   /** For results that wrap the response together with request details. */
-  wrapped<T>(type: PlainTable<T>): (result: { readonly response: T }) => Output;
+  wrapped<Name extends PlainName>(type: Name): (result: { readonly response: PlainMessages[Name] }) => Output;
 }
 
 export function authResponses({ plain, wrapped }: ResponseFormat): Printer {
   return {
-    roleAdd: wrapped(tables.AuthRoleAddResponseSchema),
-    roleGet: wrapped(tables.AuthRoleGetResponseSchema),
-    roleDelete: wrapped(tables.AuthRoleDeleteResponseSchema),
-    roleList: plain(tables.AuthRoleListResponseSchema),
-    roleGrant: wrapped(tables.AuthRoleGrantPermissionResponseSchema),
-    roleRevoke: wrapped(tables.AuthRoleRevokePermissionResponseSchema),
-    userAdd: wrapped(tables.AuthUserAddResponseSchema),
-    userGet: wrapped(tables.AuthUserGetResponseSchema),
-    userList: plain(tables.AuthUserListResponseSchema),
-    userPassword: plain(tables.AuthUserChangePasswordResponseSchema),
-    userGrant: wrapped(tables.AuthUserGrantRoleResponseSchema),
-    userRevoke: wrapped(tables.AuthUserRevokeRoleResponseSchema),
-    userDelete: wrapped(tables.AuthUserDeleteResponseSchema),
-    authStatus: plain(tables.AuthStatusResponseSchema),
+    roleAdd: wrapped("AuthRoleAddResponse"),
+    roleGet: wrapped("AuthRoleGetResponse"),
+    roleDelete: wrapped("AuthRoleDeleteResponse"),
+    roleList: plain("AuthRoleListResponse"),
+    roleGrant: wrapped("AuthRoleGrantPermissionResponse"),
+    roleRevoke: wrapped("AuthRoleRevokePermissionResponse"),
+    userAdd: wrapped("AuthUserAddResponse"),
+    userGet: wrapped("AuthUserGetResponse"),
+    userList: plain("AuthUserListResponse"),
+    userPassword: plain("AuthUserChangePasswordResponse"),
+    userGrant: wrapped("AuthUserGrantRoleResponse"),
+    userRevoke: wrapped("AuthUserRevokeRoleResponse"),
+    userDelete: wrapped("AuthUserDeleteResponse"),
+    authStatus: plain("AuthStatusResponse"),
   };
 }

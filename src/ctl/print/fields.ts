@@ -1,6 +1,5 @@
 /** `-w fields`: one line per field. */
-import type { ResponseHeader, ResponseOp } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
+import type { KeyValue, ResponseHeader, ResponseOp } from "../../gen/plain.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { goQuoteBytes } from "./go-bytes.ts";
 import type { Output, Printer, Style } from "./results.ts";

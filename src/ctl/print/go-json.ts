@@ -1,5 +1,8 @@
 /** Produces the same JSON as Go's encoding/json. */
-import { layoutOf, type PlainTable } from "../../codec/message-table.ts";
+import type { DescMessage } from "@bufbuild/protobuf";
+import { schemaOf } from "../../codec/messages.ts";
+import type { PlainName } from "../../codec/services.ts";
+import type { PlainMessages } from "../../gen/plain.ts";
 
 export type Json =
   | string
@@ -30,14 +33,17 @@ function goJsonString(text: string): string {
 }
 
 /** Converts a message as Go marshals its struct, omitting zero values. */
-export function messageJson<T>(type: PlainTable<T>, value: T): Json {
+export const messageJson = <Name extends PlainName>(type: Name, value: PlainMessages[Name]): Json =>
+  structJson(schemaOf(type), value);
+
+function structJson(desc: DescMessage, value: unknown): Json {
   const json: Record<string, Json | undefined> = {};
-  for (const { name, message, isRepeated } of layoutOf(type).fields) {
+  for (const { name, message, fieldKind } of desc.fields.toSorted((a, b) => a.number - b.number)) {
     const member = (value as Record<string, unknown>)[name];
     if (isEmpty(member)) continue;
     if (message === undefined) json[name] = member as Json;
-    else if (isRepeated) json[name] = (member as unknown[]).map((one) => messageJson(message, one));
-    else json[name] = messageJson(message, member);
+    else if (fieldKind === "list") json[name] = (member as unknown[]).map((one) => structJson(message, one));
+    else json[name] = structJson(message, member);
   }
   return json;
 }

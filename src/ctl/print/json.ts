@@ -1,7 +1,6 @@
 /** `-w json`: responses as Go's encoding/json marshals them. */
-import type { PlainTable } from "../../codec/message-table.ts";
-import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
-import { EventSchema } from "../../gen/tables/mvccpb/kv.ts";
+import type { PlainName } from "../../codec/services.ts";
+import type { Member, PlainMessages, ResponseHeader, TxnResponse } from "../../gen/plain.ts";
 import { authResponses } from "./auth-responses.ts";
 import { goJson, type Json, messageJson } from "./go-json.ts";
 import type { Printer, Style } from "./results.ts";
@@ -9,21 +8,21 @@ import type { Printer, Style } from "./results.ts";
 const line = (json: Json): string => `${goJson(json)}\n`;
 
 const plain =
-  <T>(type: PlainTable<T>) =>
-  (value: T): string =>
+  <Name extends PlainName>(type: Name) =>
+  (value: PlainMessages[Name]): string =>
     line(messageJson(type, value));
 
 /** For results that wrap the response together with request details. */
 const wrapped =
-  <T>(type: PlainTable<T>) =>
-  ({ response }: { readonly response: T }): string =>
+  <Name extends PlainName>(type: Name) =>
+  ({ response }: { readonly response: PlainMessages[Name] }): string =>
     line(messageJson(type, response));
 
-type Header = tables.ResponseHeader | undefined;
+type Header = ResponseHeader | undefined;
 
 /** clientv3 embeds the header in lease responses, so its fields appear at the top level. */
 function withHeader(header: Header, members: { readonly [name: string]: Json }): string {
-  const first = header === undefined ? {} : (messageJson(tables.ResponseHeaderSchema, header) as object);
+  const first = header === undefined ? {} : (messageJson("ResponseHeader", header) as object);
   return line({ ...first, ...members });
 }
 
@@ -37,18 +36,22 @@ function hexHeader(header: Header): Json {
   };
 }
 
-function hexMember(member: tables.Member): Json {
-  return { ...(messageJson(tables.MemberSchema, member) as object), ID: member.ID.toString(16) };
+function hexMember(member: Member): Json {
+  return { ...(messageJson("Member", member) as object), ID: member.ID.toString(16) };
 }
 
 interface Members {
   readonly header: Header;
-  readonly member?: tables.Member | undefined;
-  readonly members: readonly tables.Member[];
+  readonly member?: Member | undefined;
+  readonly members: readonly Member[];
 }
 
 /** Member responses are the only ones whose IDs --hex affects. */
-function members<T extends Members>(type: PlainTable<T>, value: T, { isHex }: Style): string {
+function members<Name extends PlainName>(
+  type: Name,
+  value: PlainMessages[Name] & Members,
+  { isHex }: Style,
+): string {
   if (!isHex) return line(messageJson(type, value));
   return line({
     header: hexHeader(value.header),
@@ -57,16 +60,16 @@ function members<T extends Members>(type: PlainTable<T>, value: T, { isHex }: St
   });
 }
 
-function transaction(response: tables.TxnResponse): Json {
+function transaction(response: TxnResponse): Json {
   return {
-    header: response.header && messageJson(tables.ResponseHeaderSchema, response.header),
+    header: response.header && messageJson("ResponseHeader", response.header),
     succeeded: response.succeeded || undefined,
     responses:
       response.responses.length === 0
         ? undefined
         : response.responses.map(({ response_txn, ...op }) => ({
             Response: {
-              ...(messageJson(tables.ResponseOpSchema, { ...op, response_txn: undefined }) as object),
+              ...(messageJson("ResponseOp", { ...op, response_txn: undefined }) as object),
               ...(response_txn === undefined ? {} : { response_txn: transaction(response_txn) }),
             },
           })),
@@ -74,19 +77,19 @@ function transaction(response: tables.TxnResponse): Json {
 }
 
 const kvPrinter: Printer = {
-  del: plain(tables.DeleteRangeResponseSchema),
-  get: plain(tables.RangeResponseSchema),
-  put: plain(tables.PutResponseSchema),
+  del: plain("DeleteRangeResponse"),
+  get: plain("RangeResponse"),
+  put: plain("PutResponse"),
   txn: (r) => line(transaction(r)),
   watch: (r) =>
     line({
-      Header: r.header === undefined ? null : messageJson(tables.ResponseHeaderSchema, r.header),
+      Header: r.header === undefined ? null : messageJson("ResponseHeader", r.header),
       Events:
         r.events.length === 0
           ? r.hasNoEvents
             ? null
             : []
-          : r.events.map((one) => messageJson(EventSchema, one)),
+          : r.events.map((one) => messageJson("Event", one)),
       CompactRevision: r.compactRevision,
       Canceled: r.isCanceled,
       Created: r.isCreated,
@@ -96,7 +99,7 @@ const kvPrinter: Printer = {
 
 const leasePrinter: Printer = {
   grant: (r) => withHeader(r.header, { ID: r.ID, TTL: r.TTL, Error: r.error }),
-  revoke: wrapped(tables.LeaseRevokeResponseSchema),
+  revoke: wrapped("LeaseRevokeResponse"),
   keepAlive: (r) => withHeader(r.header, { ID: r.ID, TTL: r.TTL }),
   timeToLive: ({ response: r }) =>
     withHeader(r.header, {
@@ -109,11 +112,11 @@ const leasePrinter: Printer = {
 };
 
 const memberPrinter: Printer = {
-  memberAdd: (r, style) => members(tables.MemberAddResponseSchema, r, style),
-  memberRemove: ({ response }, style) => members(tables.MemberRemoveResponseSchema, response, style),
-  memberUpdate: ({ response }, style) => members(tables.MemberUpdateResponseSchema, response, style),
-  memberPromote: ({ response }, style) => members(tables.MemberPromoteResponseSchema, response, style),
-  memberList: (r, style) => members(tables.MemberListResponseSchema, r, style),
+  memberAdd: (r, style) => members("MemberAddResponse", r, style),
+  memberRemove: ({ response }, style) => members("MemberRemoveResponse", response, style),
+  memberUpdate: ({ response }, style) => members("MemberUpdateResponse", response, style),
+  memberPromote: ({ response }, style) => members("MemberPromoteResponse", response, style),
+  memberList: (r, style) => members("MemberListResponse", r, style),
   endpointHealth: (list) =>
     line(
       list.map(({ endpoint, health, took, error }) => ({
@@ -128,7 +131,7 @@ const memberPrinter: Printer = {
       orNull(
         list.map(({ endpoint, status }) => ({
           Endpoint: endpoint,
-          Status: messageJson(tables.StatusResponseSchema, status),
+          Status: messageJson("StatusResponse", status),
         })),
       ),
     ),
@@ -137,15 +140,15 @@ const memberPrinter: Printer = {
       orNull(
         list.map(({ endpoint, hash }) => ({
           Endpoint: endpoint,
-          HashKV: messageJson(tables.HashKVResponseSchema, hash),
+          HashKV: messageJson("HashKVResponse", hash),
         })),
       ),
     ),
-  moveLeader: wrapped(tables.MoveLeaderResponseSchema),
-  downgradeValidate: plain(tables.DowngradeResponseSchema),
-  downgradeEnable: plain(tables.DowngradeResponseSchema),
-  downgradeCancel: plain(tables.DowngradeResponseSchema),
-  alarm: plain(tables.AlarmResponseSchema),
+  moveLeader: wrapped("MoveLeaderResponse"),
+  downgradeValidate: plain("DowngradeResponse"),
+  downgradeEnable: plain("DowngradeResponse"),
+  downgradeCancel: plain("DowngradeResponse"),
+  alarm: plain("AlarmResponse"),
 };
 
 /** Go marshals a nil slice as null. */

@@ -1,30 +1,31 @@
 /** `-w protobuf`: responses in their wire encoding. */
-import type { PlainInit, PlainTable } from "../../codec/message-table.ts";
+
 import { encode } from "../../codec/messages.ts";
-import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { PlainInit, PlainName } from "../../codec/services.ts";
+import type { PlainMessages, ResponseHeader } from "../../gen/plain.ts";
 import { authResponses } from "./auth-responses.ts";
 import type { Output, Printer } from "./results.ts";
 
 const plain =
-  <T>(type: PlainTable<T>) =>
-  (value: T): Output => [encode(type, value as PlainInit<T>)];
+  <Name extends PlainName>(type: Name) =>
+  (value: PlainMessages[Name]): Output => [encode(type, value as PlainInit<PlainMessages[Name]>)];
 
 const wrapped =
-  <T>(type: PlainTable<T>) =>
-  ({ response }: { readonly response: T }): Output => [encode(type, response as PlainInit<T>)];
+  <Name extends PlainName>(type: Name) =>
+  ({ response }: { readonly response: PlainMessages[Name] }): Output => [
+    encode(type, response as PlainInit<PlainMessages[Name]>),
+  ];
 
 /** etcdctl prints only the header of these lease responses, and scripts rely on that. */
-const header = (of: tables.ResponseHeader | undefined): Output => [
-  encode(tables.ResponseHeaderSchema, of ?? {}),
-];
+const header = (of: ResponseHeader | undefined): Output => [encode("ResponseHeader", of ?? {})];
 
 export const protobufPrinter: Printer = {
-  del: plain(tables.DeleteRangeResponseSchema),
-  get: plain(tables.RangeResponseSchema),
-  put: plain(tables.PutResponseSchema),
-  txn: plain(tables.TxnResponseSchema),
+  del: plain("DeleteRangeResponse"),
+  get: plain("RangeResponse"),
+  put: plain("PutResponse"),
+  txn: plain("TxnResponse"),
   watch: (r) => [
-    encode(tables.WatchResponseSchema, {
+    encode("WatchResponse", {
       header: r.header,
       events: r.events,
       compact_revision: r.compactRevision,
@@ -33,19 +34,19 @@ export const protobufPrinter: Printer = {
     }),
   ],
   grant: (r) => header(r.header),
-  revoke: wrapped(tables.LeaseRevokeResponseSchema),
+  revoke: wrapped("LeaseRevokeResponse"),
   keepAlive: (r) => header(r.header),
   timeToLive: ({ response }) => header(response.header),
   leases: (r) => header(r.header),
-  memberAdd: plain(tables.MemberAddResponseSchema),
-  memberRemove: wrapped(tables.MemberRemoveResponseSchema),
-  memberUpdate: wrapped(tables.MemberUpdateResponseSchema),
-  memberPromote: wrapped(tables.MemberPromoteResponseSchema),
-  memberList: plain(tables.MemberListResponseSchema),
-  moveLeader: wrapped(tables.MoveLeaderResponseSchema),
-  downgradeValidate: plain(tables.DowngradeResponseSchema),
-  downgradeEnable: plain(tables.DowngradeResponseSchema),
-  downgradeCancel: plain(tables.DowngradeResponseSchema),
-  alarm: plain(tables.AlarmResponseSchema),
+  memberAdd: plain("MemberAddResponse"),
+  memberRemove: wrapped("MemberRemoveResponse"),
+  memberUpdate: wrapped("MemberUpdateResponse"),
+  memberPromote: wrapped("MemberPromoteResponse"),
+  memberList: plain("MemberListResponse"),
+  moveLeader: wrapped("MoveLeaderResponse"),
+  downgradeValidate: plain("DowngradeResponse"),
+  downgradeEnable: plain("DowngradeResponse"),
+  downgradeCancel: plain("DowngradeResponse"),
+  alarm: plain("AlarmResponse"),
   ...authResponses({ plain, wrapped }),
 };

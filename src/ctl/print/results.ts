@@ -1,6 +1,6 @@
 /** The kinds of result that commands print. */
 import type { WatchEvent } from "../../client/watcher.ts";
-import type * as wire from "../../gen/tables/etcdserverpb/rpc.ts";
+import type * as wire from "../../gen/plain.ts";
 import type { formats } from "../global-flags.ts";
 
 export type Format = (typeof formats)[number];

@@ -1,5 +1,5 @@
 /** Member and endpoint lists as rows of cells, for the "simple" and "table" formats. */
-import type { MemberListResponse } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { MemberListResponse } from "../../gen/plain.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { EndpointHash, EndpointHealth, EndpointStatus } from "./results.ts";
 

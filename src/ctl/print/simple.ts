@@ -1,8 +1,6 @@
 /** `-w simple`: the line-oriented, human-readable format. */
 import { prefixEnd } from "../../client/prefix-end.ts";
-import type { Permission } from "../../gen/tables/authpb/auth.ts";
-import type { ResponseOp } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
+import type { KeyValue, Permission, ResponseOp } from "../../gen/plain.ts";
 import type { Output, Printer, Style } from "./results.ts";
 import { hashRows, hex, memberRows, statusRows } from "./rows.ts";
 

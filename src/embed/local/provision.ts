@@ -8,8 +8,7 @@ import { encode } from "../../codec/messages.ts";
 import { ConfigError } from "../../config/config.ts";
 import { bytesOf, displayKey } from "../../console/bytes.ts";
 import type { KeyAndValue } from "../../console/key-file.ts";
-import { Permission_Type } from "../../gen/tables/authpb/auth.ts";
-import { PutRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
+import { Permission_Type } from "../../gen/services.ts";
 import { authEnable } from "../../requests/auth/enable.ts";
 import { authRoleAdd } from "../../requests/auth/role-add.ts";
 import { authRoleDelete } from "../../requests/auth/role-delete.ts";
@@ -61,7 +60,7 @@ export async function writeSeed(
   let batch: Promise<void>[] = [];
   let batchBytes = 0;
   for (const [at, { key, value }] of keys.entries()) {
-    const bytes = encode(PutRequestSchema, { key: bytesOf(key), value: bytesOf(value) });
+    const bytes = encode("PutRequest", { key: bytesOf(key), value: bytesOf(value) });
     const written = propose(server, { kind: put, request: put.decode(bytes), bytes }).catch(
       (error: Error) => {
         throw new ConfigError(

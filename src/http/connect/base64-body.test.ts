@@ -1,13 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { decode, encode } from "../../codec/messages.ts";
-import {
-  PutRequestSchema,
-  RangeRequestSchema,
-  RangeResponseSchema,
-  WatchRequestSchema,
-  WatchResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
 import { abortClosingFetch } from "../testing/abort-closing-fetch.ts";
 import { maxReceiveBytes, startTestApp, type TestApp } from "../testing/test-app.ts";
 import { Base64Decoder } from "./base64-body.ts";
@@ -71,7 +64,7 @@ describe("application/grpc-web-text", () => {
   }
 
   const put = (key: Uint8Array, value: Uint8Array) =>
-    unary("KV/Put", bodyOf(encode(PutRequestSchema, { key, value })));
+    unary("KV/Put", bodyOf(encode("PutRequest", { key, value })));
 
   it("carries small and large messages", async () => {
     for (const [size, type] of [
@@ -81,8 +74,8 @@ describe("application/grpc-web-text", () => {
       const key = Buffer.from(`size/${size}`);
       const value = Buffer.alloc(size, "\xfb\xff\x00etc", "latin1");
       assert.equal((await put(key, value)).trailer, "grpc-status: 0\r\n");
-      const { messages } = await unary("KV/Range", bodyOf(encode(RangeRequestSchema, { key })), type);
-      assert.ok(value.equals(decode(RangeResponseSchema, messages[0]!).kvs[0]!.value));
+      const { messages } = await unary("KV/Range", bodyOf(encode("RangeRequest", { key })), type);
+      assert.ok(value.equals(decode("RangeResponse", messages[0]!).kvs[0]!.value));
     }
   });
 
@@ -91,9 +84,9 @@ describe("application/grpc-web-text", () => {
     const seen: string[] = [];
     for await (const message of call(
       "Watch/Watch",
-      bodyOf(encode(WatchRequestSchema, { create_request: { key } })),
+      bodyOf(encode("WatchRequest", { create_request: { key } })),
     )) {
-      for (const { kv } of decode(WatchResponseSchema, message).events)
+      for (const { kv } of decode("WatchResponse", message).events)
         seen.push(Buffer.from(kv!.value).toString());
       if (seen.length === 3) break;
       await put(key, Buffer.from("x".repeat(seen.length + 1)));

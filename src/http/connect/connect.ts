@@ -5,7 +5,9 @@
  * Request streams (Watch, LeaseKeepAlive) work over both HTTP versions. A browser can send only one request and then read,
  * so it calls them as server-streaming methods, which is identical on the wire.
  */
-import type { TableMethod } from "../../codec/message-table.ts";
+
+import { schemaOf } from "../../codec/messages.ts";
+import type { ServiceMethod } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { GrpcRoutes, Peer } from "../../transport/grpc.ts";
@@ -15,7 +17,6 @@ import { CompleteResponse, type HttpRequest, type HttpResponse } from "../../tra
 import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/local-call.ts";
 import { jsonBytesMax, parseDocument, parseIfSmall } from "../json/requests.ts";
 import { messageJson, singleStepBytesMax, writeMessage } from "../json/responses.ts";
-import { schemaOf } from "../json/schemas.ts";
 import { needsIdentity, readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { textResponse } from "../text-response.ts";
@@ -39,7 +40,7 @@ const jsonOptions = { camelCase: true };
 /** Serves one Connect or gRPC-web call. RPC errors are reported in the protocol's format. */
 export function serveConnect(
   request: HttpRequest,
-  method: TableMethod,
+  method: ServiceMethod,
   peer: Peer,
   options: ConnectOptions,
 ): HttpResponse | Promise<HttpResponse> {
@@ -84,7 +85,7 @@ function completeResponse({ head, isBase64 }: Protocol, parts: readonly Uint8Arr
 
 interface Exchange {
   readonly call: LocalCall;
-  readonly method: TableMethod;
+  readonly method: ServiceMethod;
   readonly protocol: Protocol;
   readonly options: ConnectOptions;
 }

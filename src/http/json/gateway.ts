@@ -7,7 +7,8 @@
  * etclite extension: with `?keys=utf8`, bytes are plain text in both directions (see `plainTextOf`).
  */
 import { getQueryParam } from "hono/utils/url";
-import { methodsOf, type ServiceTable, type TableMethod } from "../../codec/message-table.ts";
+import { schemaOf } from "../../codec/messages.ts";
+import { methodsOf, type Service, type ServiceMethod } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
 import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
@@ -27,11 +28,10 @@ import { bufferingHeader, joinChunks, runSteps, streamOf, yieldIfOverBudget } fr
 import { gatewayPaths } from "./paths.ts";
 import { type BytesOf, fromBase64, jsonBytesMax, parseIfSmall, parseMessage } from "./requests.ts";
 import { escapeHtml, messageJson, singleStepBytesMax, type WriteOptions, writeMessage } from "./responses.ts";
-import { schemaOf } from "./schemas.ts";
 import { ValueSplitter } from "./value-splitter.ts";
 
 export interface GatewayOptions {
-  readonly services: readonly ServiceTable[];
+  readonly services: readonly Service[];
   readonly routes: GrpcRoutes;
   /** Records call statistics. */
   readonly records?: CallRecords | undefined;
@@ -42,7 +42,7 @@ export interface GatewayOptions {
 /** Creates the handler for all paths below /v3/ and /v3beta/. */
 export function createGateway(options: GatewayOptions): FetchHandler {
   const methods = new Map(options.services.flatMap(methodsOf).map((method) => [method.path, method]));
-  const served = new Map<string, TableMethod>();
+  const served = new Map<string, ServiceMethod>();
   for (const [path, name] of Object.entries(gatewayPaths)) {
     const method = methods.get(`/${name}`);
     if (method) served.set(path, method).set(path.replace("/v3/", "/v3beta/"), method);
@@ -66,7 +66,7 @@ export function createGateway(options: GatewayOptions): FetchHandler {
  * response.
  */
 class Exchange {
-  readonly #method: TableMethod;
+  readonly #method: ServiceMethod;
   readonly #options: GatewayOptions;
   readonly #request: HttpRequest;
   readonly #timeoutMs: number | undefined;
@@ -75,7 +75,7 @@ class Exchange {
   readonly #metadata: Metadata;
 
   /** @throws EtcdError InvalidArgument for a malformed timeout. */
-  constructor(request: HttpRequest, peer: Peer, method: TableMethod, options: GatewayOptions) {
+  constructor(request: HttpRequest, peer: Peer, method: ServiceMethod, options: GatewayOptions) {
     this.#method = method;
     this.#options = options;
     this.#request = request;

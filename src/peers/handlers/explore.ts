@@ -1,10 +1,5 @@
 /** The peer handlers behind the Explore service, an etclite extension. */
-import { create, fromBinary, toBinary } from "../../codec/messages.ts";
-import {
-  AuditLinesRequestSchema,
-  AuditLinesResponseSchema,
-  MemberStateSchema,
-} from "../../gen/tables/etclitepb/explore.ts";
+import { fromBinary, toBinary } from "../../codec/messages.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { LocalMember } from "../local-member.ts";
 
@@ -16,7 +11,7 @@ export const reportPath = "/etclite/report";
 
 export function handleReport(exchange: Exchange, member: Pick<LocalMember, "report">): void {
   if (!exchange.allows("GET")) return;
-  const body = toBinary(MemberStateSchema, create(MemberStateSchema, member.report()));
+  const body = toBinary("MemberState", member.report());
   exchange.respond(200, { "Content-Type": "application/protobuf" }, body);
 }
 
@@ -31,9 +26,9 @@ export async function handleAuditLines(
 ): Promise<void> {
   if (!exchange.allows("POST")) return;
   try {
-    const { revisions } = fromBinary(AuditLinesRequestSchema, await exchange.readBody(requestBytesMax));
+    const { revisions } = fromBinary("AuditLinesRequest", await exchange.readBody(requestBytesMax));
     const lines = await member.auditLines(revisions.map(Number));
-    const body = toBinary(AuditLinesResponseSchema, create(AuditLinesResponseSchema, { lines: [...lines] }));
+    const body = toBinary("AuditLinesResponse", { lines: [...lines] });
     exchange.respond(200, { "Content-Type": "application/protobuf" }, body);
   } catch (error) {
     exchange.sendError(400, (error as Error).message);

@@ -3,14 +3,9 @@
  * the etclite extension POST /etclite/leases (a batch of renewals).
  */
 
-import { create, fromBinary, toBinary } from "../../codec/messages.ts";
+import { fromBinary, toBinary } from "../../codec/messages.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import {
-  LeaseKeepAliveRequestSchema,
-  LeaseKeepAliveResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
-import { LeaseInternalRequestSchema, LeaseInternalResponseSchema } from "../../gen/tables/leasepb/lease.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { renewalBatchMax } from "../../server/peers.ts";
@@ -80,21 +75,20 @@ async function renewBatch(exchange: Exchange, { member }: LeaseContext, body: Ui
 }
 
 async function renew(exchange: Exchange, context: LeaseContext, body: Uint8Array): Promise<void> {
-  const request = decoded(exchange, () => fromBinary(LeaseKeepAliveRequestSchema, body));
+  const request = decoded(exchange, () => fromBinary("LeaseKeepAliveRequest", body));
   if (request === undefined) return;
   const { ID } = request;
   try {
     const [ttl] = await whenCaughtUp(context, context.member.renewLeasesHere([ID as LeaseId]));
     if (!ttl) throw errors.leaseNotFound();
-    const response = create(LeaseKeepAliveResponseSchema, { ID, TTL: BigInt(ttl) });
-    respond(exchange, toBinary(LeaseKeepAliveResponseSchema, response));
+    respond(exchange, toBinary("LeaseKeepAliveResponse", { ID, TTL: BigInt(ttl) }));
   } catch (error) {
     reject(exchange, error, 400);
   }
 }
 
 async function timeToLive(exchange: Exchange, context: LeaseContext, body: Uint8Array): Promise<void> {
-  const request = decoded(exchange, () => fromBinary(LeaseInternalRequestSchema, body));
+  const request = decoded(exchange, () => fromBinary("LeaseInternalRequest", body));
   if (request === undefined) return;
   const { ID = 0n, keys = false } = request.LeaseTimeToLiveRequest ?? {};
   try {
@@ -106,8 +100,7 @@ async function timeToLive(exchange: Exchange, context: LeaseContext, body: Uint8
       grantedTTL: BigInt(found.grantedTtlSeconds),
       keys: [...found.keys],
     };
-    const response = create(LeaseInternalResponseSchema, { LeaseTimeToLiveResponse });
-    respond(exchange, toBinary(LeaseInternalResponseSchema, response));
+    respond(exchange, toBinary("LeaseInternalResponse", { LeaseTimeToLiveResponse }));
   } catch (error) {
     reject(exchange, error, 500);
   }

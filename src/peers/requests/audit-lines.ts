@@ -1,6 +1,5 @@
 /** POST /etclite/audit: fetches a peer's audit records for given revisions. */
-import { create, fromBinary, toBinary } from "../../codec/messages.ts";
-import { AuditLinesRequestSchema, AuditLinesResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
+import { fromBinary, toBinary } from "../../codec/messages.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Member } from "../../membership/member.ts";
 import { auditLinesPath } from "../handlers/explore.ts";
@@ -18,13 +17,12 @@ export async function fetchAuditLines(
   revisions: readonly number[],
   { client }: RequestOptions,
 ): Promise<readonly string[]> {
-  const message = create(AuditLinesRequestSchema, { revisions: revisions.map(BigInt) });
-  const body = toBinary(AuditLinesRequestSchema, message);
+  const body = toBinary("AuditLinesRequest", { revisions: revisions.map(BigInt) });
   const headers = { "Content-Type": "application/protobuf" };
   const request = { method: "POST", path: auditLinesPath, headers, body };
   const wait = { timeoutMs, maxBodyBytes: responseBytesMax };
   return atFirstUrl(member.peerUrls, async (url) => {
     const response = await client.request(parseEtcdUrl(url), request, wait);
-    return response.status === 404 ? [] : fromBinary(AuditLinesResponseSchema, bodyOf(response)).lines;
+    return response.status === 404 ? [] : fromBinary("AuditLinesResponse", bodyOf(response)).lines;
   });
 }

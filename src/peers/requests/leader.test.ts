@@ -3,7 +3,6 @@ import { describe, it } from "node:test";
 import { decodeLeaseId } from "../../codec/lease.ts";
 import { create, toBinary } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
-import { LeaseKeepAliveResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { silentLogger as logger } from "../../lib/logger.ts";
 import type { HttpRequest } from "../http1/messages.ts";
@@ -27,8 +26,8 @@ function etcd({ path, headers, body }: HttpRequest) {
   if (path !== "/leases") return text(404, "404 page not found");
   const ID = decodeLeaseId(body!);
   if (ID % 2n === 0n) return text(404, "lease not found");
-  const response = create(LeaseKeepAliveResponseSchema, { ID, TTL: ID });
-  return { status: 200, body: toBinary(LeaseKeepAliveResponseSchema, response) };
+  const response = create("LeaseKeepAliveResponse", { ID, TTL: ID });
+  return { status: 200, body: toBinary("LeaseKeepAliveResponse", response) };
 }
 
 function network() {

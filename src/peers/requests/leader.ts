@@ -1,13 +1,8 @@
 /** Requests that are forwarded to the leader: lease renewal, lease TTL and learner promotion. Each tries all peer URLs. */
 
-import { create, fromBinary, toBinary } from "../../codec/messages.ts";
+import { fromBinary, toBinary } from "../../codec/messages.ts";
 import { parseReason } from "../../errors/reasons.ts";
 import { errors } from "../../errors/table.ts";
-import {
-  LeaseKeepAliveRequestSchema,
-  LeaseKeepAliveResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
-import { LeaseInternalRequestSchema, LeaseInternalResponseSchema } from "../../gen/tables/leasepb/lease.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
@@ -70,10 +65,10 @@ async function renewSingly(url: string, ids: readonly LeaseId[], options: Reques
 }
 
 async function renewOne(url: string, ID: LeaseId, options: RequestOptions): Promise<number> {
-  const body = toBinary(LeaseKeepAliveRequestSchema, create(LeaseKeepAliveRequestSchema, { ID }));
+  const body = toBinary("LeaseKeepAliveRequest", { ID });
   const response = await post(url, { path: leasesPath, headers: protobuf, body }, options);
   if (isLeaseNotFound(response)) return 0;
-  const renewed = fromBinary(LeaseKeepAliveResponseSchema, leaseBody(response));
+  const renewed = fromBinary("LeaseKeepAliveResponse", leaseBody(response));
   if (renewed.ID !== ID) throw new Error("lease: renew id mismatch");
   return Number(renewed.TTL);
 }
@@ -88,12 +83,11 @@ export function fetchLeaseTimes(
   withKeys: boolean,
   options: RequestOptions,
 ): Promise<LeaseTimes> {
-  const request = create(LeaseInternalRequestSchema, { LeaseTimeToLiveRequest: { ID: id, keys: withKeys } });
-  const body = toBinary(LeaseInternalRequestSchema, request);
+  const body = toBinary("LeaseInternalRequest", { LeaseTimeToLiveRequest: { ID: id, keys: withKeys } });
   return atFirstUrl(leader.peerUrls, async (url) => {
     const response = await post(url, { path: leasesInternalPath, headers: protobuf, body }, options);
     if (isLeaseNotFound(response)) throw errors.leaseNotFound();
-    const found = fromBinary(LeaseInternalResponseSchema, leaseBody(response)).LeaseTimeToLiveResponse;
+    const found = fromBinary("LeaseInternalResponse", leaseBody(response)).LeaseTimeToLiveResponse;
     if (found?.ID !== id) throw new Error("lease: TTL id mismatch");
     const { grantedTTL, TTL, keys } = found;
     return { grantedTtlSeconds: Number(grantedTTL), remainingSeconds: Number(TTL), keys };

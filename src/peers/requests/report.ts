@@ -1,7 +1,6 @@
 /** GET /etclite/report: fetches a peer's status report. */
 
 import { fromBinary } from "../../codec/messages.ts";
-import { MemberStateSchema } from "../../gen/tables/etclitepb/explore.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { noMember } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
@@ -29,7 +28,7 @@ export async function fetchReport(member: Member, options: RequestOptions): Prom
       const { server: version } = await fetchVersions(member, { ...options, timeoutMs });
       return { status: { version }, problem: "" };
     }
-    const { status, problem, metrics, etcliteVersion } = fromBinary(MemberStateSchema, bodyOf(response));
+    const { status, problem, metrics, etcliteVersion } = fromBinary("MemberState", bodyOf(response));
     if (status === undefined || (member.id !== noMember && status.header?.memberId !== member.id))
       throw new Error(`a different member responded at ${url}`);
     return { status, problem, metrics, etcliteVersion };

@@ -1,5 +1,5 @@
 /** The gRPC methods that the proxy serves, by path. */
-import { methodsOf } from "../../codec/message-table.ts";
+import { methodsOf } from "../../codec/services.ts";
 import { reflectionHandler, reflectionServices } from "../../rpc/reflection/reflection.ts";
 import { services } from "../../rpc/services.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";

@@ -2,10 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BackendCorruptError, BackendIoError } from "../../backend/errors.ts";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import { create, toBinary } from "../../codec/messages.ts";
+import { toBinary } from "../../codec/messages.ts";
 import { encodeRaftRequest } from "../../codec/raft-internal.ts";
 import { EntryType } from "../../codec/raftpb/entry.ts";
-import { CompactionRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
@@ -24,7 +23,7 @@ function setUp() {
     await replay.apply({ type: EntryType.normal, term: 1 as Term, index, data });
   };
   const compact = () => {
-    const body = toBinary(CompactionRequestSchema, create(CompactionRequestSchema, { revision: 1n }));
+    const body = toBinary("CompactionRequest", { revision: 1n });
     return apply(encodeRaftRequest({ id: 1n, username: "", authRevision: 0 }, compaction.field, body));
   };
   return { backend, logger, replay, apply, compact };

@@ -1,11 +1,7 @@
 /** Lists, raises and disarms alarms. */
 
 import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
-import {
-  AlarmRequest_AlarmAction as Action,
-  AlarmRequestSchema,
-  AlarmType,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmRequest_AlarmAction as Action, AlarmType } from "../../gen/services.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
@@ -16,7 +12,7 @@ import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 export const alarm = messageKind({
   field: 10,
   name: "alarm",
-  schema: AlarmRequestSchema,
+  schema: "AlarmRequest",
   touchesData: false,
   audit: { includesRequest: ({ action }) => action !== Action.GET },
   addedBytes: addsNothing,

@@ -3,7 +3,7 @@
 import type { MetaChange } from "../../backend/backend.ts";
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
 import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
-import { AlarmMemberSchema, AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmType } from "../../gen/services.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { MemberId } from "../../lib/ids.ts";
 
@@ -15,7 +15,7 @@ export class Alarms {
 
   load(rows: Map<string, Uint8Array>): void {
     this.#raised.clear();
-    for (const key of rows.keys()) this.#raised.set(key, fromBinary(AlarmMemberSchema, fromBinaryKey(key)));
+    for (const key of rows.keys()) this.#raised.set(key, fromBinary("AlarmMember", fromBinaryKey(key)));
   }
 
   /** Returns the active alarms of `type`, or all of them for NONE. */
@@ -30,8 +30,8 @@ export class Alarms {
 
   /** Raises an alarm. `changes` is empty if it was already active. */
   raise(memberID: MemberId, alarm: AlarmType): { member: AlarmMember; changes: MetaChange[] } {
-    const member = create(AlarmMemberSchema, { memberID, alarm });
-    const key = toBinaryKey(toBinary(AlarmMemberSchema, member));
+    const member = create("AlarmMember", { memberID, alarm });
+    const key = toBinaryKey(toBinary("AlarmMember", member));
     const existing = this.#raised.get(key);
     if (existing) return { member: existing, changes: [] };
     this.#raised.set(key, member);
@@ -40,7 +40,7 @@ export class Alarms {
 
   /** Disarms an alarm. Returns undefined if it was not active. */
   disarm(memberID: MemberId, alarm: AlarmType): { member: AlarmMember; changes: MetaChange[] } | undefined {
-    const key = toBinaryKey(toBinary(AlarmMemberSchema, create(AlarmMemberSchema, { memberID, alarm })));
+    const key = toBinaryKey(toBinary("AlarmMember", { memberID, alarm }));
     const member = this.#raised.get(key);
     if (!member) return undefined;
     this.#raised.delete(key);

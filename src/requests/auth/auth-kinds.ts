@@ -1,8 +1,8 @@
 /** Shared definitions for the requests that read or change users, roles and permissions. */
 
-import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { AuthState } from "../../auth/auth-state.ts";
 import type { MetaChange } from "../../backend/backend.ts";
+import type { MessageName, MessageOf } from "../../codec/messages.ts";
 import type { LogFields } from "../../lib/logger.ts";
 import type { ApplyState } from "../apply-state.ts";
 import { describesNothing } from "../describe.ts";
@@ -12,29 +12,29 @@ import { addsNothing, auditsRequest, type Outcome, untraced } from "../request-k
 /** `describe` is empty so that passwords and password hashes never reach the server log. */
 const common = { touchesData: false, addedBytes: addsNothing, describe: describesNothing, ...untraced };
 
-type KindDefinition<Desc extends DescMessage> = Pick<
-  MessageKind<Desc, unknown>,
+type KindDefinition<Name extends MessageName> = Pick<
+  MessageKind<Name, unknown>,
   "field" | "name" | "schema" | "secretFields" | "authorize"
 >;
 
-interface AuthRead<Desc extends DescMessage, Result> extends KindDefinition<Desc> {
+interface AuthRead<Name extends MessageName, Result> extends KindDefinition<Name> {
   /**
    * Returns the result of the query.
    * @throws EtcdError if the request is rejected.
    */
-  read(state: AuthState, request: MessageShape<Desc>): Result;
+  read(state: AuthState, request: MessageOf<Name>): Result;
 }
 
 /** Defines an auth query. Queries are replicated too, which makes their results linearizable. */
-export function authRead<Desc extends DescMessage, Result>({
+export function authRead<Name extends MessageName, Result>({
   read,
   ...definition
-}: AuthRead<Desc, Result>): MessageKind<Desc, Result> {
+}: AuthRead<Name, Result>): MessageKind<Name, Result> {
   return messageKind({
     ...common,
     ...definition,
     audit: undefined,
-    apply({ auth, store }, request: MessageShape<Desc>, { index, term }): Outcome<Result> {
+    apply({ auth, store }, request: MessageOf<Name>, { index, term }): Outcome<Result> {
       const result = read(auth.state, request);
       store.applyNothing(index, term);
       return { result };
@@ -42,34 +42,34 @@ export function authRead<Desc extends DescMessage, Result>({
   });
 }
 
-interface AuthChange<Desc extends DescMessage> extends KindDefinition<Desc> {
+interface AuthChange<Name extends MessageName> extends KindDefinition<Name> {
   /**
    * Returns the rows to write; none if the state already matches.
    * @throws EtcdError if the request is rejected.
    */
-  change(state: AuthState, request: MessageShape<Desc>): MetaChange[];
+  change(state: AuthState, request: MessageOf<Name>): MetaChange[];
   /**
    * Applies the side effects of the change, such as invalidating tokens. Called only if something changed.
    */
-  onChanged?(auth: ApplyState["auth"], request: MessageShape<Desc>): void;
+  onChanged?(auth: ApplyState["auth"], request: MessageOf<Name>): void;
   /** etcd's log message for this change. */
   readonly logMessage: string;
   /** Log fields: user and role names only. */
-  fields(request: MessageShape<Desc>): LogFields;
+  fields(request: MessageOf<Name>): LogFields;
 }
 
-export function authChange<Desc extends DescMessage>({
+export function authChange<Name extends MessageName>({
   change,
   onChanged,
   logMessage,
   fields,
   ...definition
-}: AuthChange<Desc>): MessageKind<Desc, void> {
+}: AuthChange<Name>): MessageKind<Name, void> {
   return messageKind({
     ...common,
     ...definition,
     audit: auditsRequest,
-    apply({ auth, store, logger }, request: MessageShape<Desc>, { index, term }): Outcome<void> {
+    apply({ auth, store, logger }, request: MessageOf<Name>, { index, term }): Outcome<void> {
       const changes = change(auth.state, request);
       store.applyMeta(changes, index, term);
       if (changes.length > 0) {

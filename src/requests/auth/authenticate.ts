@@ -4,7 +4,6 @@
  */
 import type { TokenGrant } from "../../auth/caller.ts";
 import { errors } from "../../errors/table.ts";
-import { InternalAuthenticateRequestSchema } from "../../gen/tables/etcdserverpb/raft_internal.ts";
 import { allowAnyone } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { messageKind } from "../message-kind.ts";
@@ -13,7 +12,7 @@ import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 export const authenticate = messageKind({
   field: 1012,
   name: "authenticate",
-  schema: InternalAuthenticateRequestSchema,
+  schema: "InternalAuthenticateRequest",
   secretFields: ["password", "simpleToken"],
   touchesData: false,
   audit: undefined,

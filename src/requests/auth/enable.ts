@@ -1,12 +1,11 @@
 import { enableAuth } from "../../auth/switch.ts";
-import { AuthEnableRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
 
 export const authEnable = authChange({
   field: 1000,
   name: "authEnable",
-  schema: AuthEnableRequestSchema,
+  schema: "AuthEnableRequest",
   authorize: rootOnly,
   change: enableAuth,
   onChanged: (auth) => auth.onEnabled(),

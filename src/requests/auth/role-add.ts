@@ -1,12 +1,11 @@
 import { addRole } from "../../auth/roles.ts";
-import { AuthRoleAddRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
 
 export const authRoleAdd = authChange({
   field: 1200,
   name: "authRoleAdd",
-  schema: AuthRoleAddRequestSchema,
+  schema: "AuthRoleAddRequest",
   authorize: rootOnly,
   change: (state, { name }) => addRole(state, name),
   logMessage: "created a role",

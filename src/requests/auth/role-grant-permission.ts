@@ -1,12 +1,11 @@
 import { grantPermission } from "../../auth/roles.ts";
-import { AuthRoleGrantPermissionRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
 
 export const authRoleGrantPermission = authChange({
   field: 1203,
   name: "authRoleGrantPermission",
-  schema: AuthRoleGrantPermissionRequestSchema,
+  schema: "AuthRoleGrantPermissionRequest",
   authorize: rootOnly,
   change: (state, { name, perm }) =>
     grantPermission(state, name, perm && { type: perm.permType, key: perm.key, rangeEnd: perm.rangeEnd }),

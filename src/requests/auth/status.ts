@@ -1,11 +1,10 @@
-import { AuthStatusRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { allowAnyone } from "../authorize.ts";
 import { authRead } from "./auth-kinds.ts";
 
 export const authStatus = authRead({
   field: 1013,
   name: "authStatus",
-  schema: AuthStatusRequestSchema,
+  schema: "AuthStatusRequest",
   // Open to everyone, because a client must be able to find out whether it has to authenticate.
   authorize: allowAnyone,
   read: ({ enabled, revision }) => ({ enabled, revision }),

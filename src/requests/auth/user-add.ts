@@ -1,12 +1,11 @@
 import { addUser } from "../../auth/users.ts";
-import { AuthUserAddRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
 
 export const authUserAdd = authChange({
   field: 1100,
   name: "authUserAdd",
-  schema: AuthUserAddRequestSchema,
+  schema: "AuthUserAddRequest",
   secretFields: ["password"],
   authorize: rootOnly,
   change: (state, { name, hashedPassword, options }) =>

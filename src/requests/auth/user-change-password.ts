@@ -1,12 +1,11 @@
 import { changePassword } from "../../auth/users.ts";
-import { AuthUserChangePasswordRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
 
 export const authUserChangePassword = authChange({
   field: 1103,
   name: "authUserChangePassword",
-  schema: AuthUserChangePasswordRequestSchema,
+  schema: "AuthUserChangePasswordRequest",
   secretFields: ["password"],
   authorize: rootOnly,
   change: (state, { name, hashedPassword }) => changePassword(state, name, hashedPassword),

@@ -1,12 +1,11 @@
 import { deleteUser } from "../../auth/users.ts";
-import { AuthUserDeleteRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
 
 export const authUserDelete = authChange({
   field: 1101,
   name: "authUserDelete",
-  schema: AuthUserDeleteRequestSchema,
+  schema: "AuthUserDeleteRequest",
   authorize: rootOnly,
   change: (state, { name }) => deleteUser(state, name),
   onChanged: ({ tokens }, { name }) => tokens.invalidateUser(name),

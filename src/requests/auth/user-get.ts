@@ -1,12 +1,11 @@
 import { checkAdmin } from "../../auth/permission.ts";
 import { userOf } from "../../auth/users.ts";
-import { AuthUserGetRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authRead } from "./auth-kinds.ts";
 
 export const authUserGet = authRead({
   field: 1102,
   name: "authUserGet",
-  schema: AuthUserGetRequestSchema,
+  schema: "AuthUserGetRequest",
   authorize({ auth }, { name }, caller) {
     if (name !== (caller?.username ?? "")) checkAdmin(auth.state, caller);
     return undefined;

@@ -1,12 +1,11 @@
 import { grantRole } from "../../auth/users.ts";
-import { AuthUserGrantRoleRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
 
 export const authUserGrantRole = authChange({
   field: 1104,
   name: "authUserGrantRole",
-  schema: AuthUserGrantRoleRequestSchema,
+  schema: "AuthUserGrantRoleRequest",
   authorize: rootOnly,
   change: (state, { user, role }) => grantRole(state, user, role),
   logMessage: "granted a role to a user",

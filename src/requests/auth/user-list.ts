@@ -1,11 +1,10 @@
-import { AuthUserListRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authRead } from "./auth-kinds.ts";
 
 export const authUserList = authRead({
   field: 1106,
   name: "authUserList",
-  schema: AuthUserListRequestSchema,
+  schema: "AuthUserListRequest",
   authorize: rootOnly,
   read: (state) => state.userNames(),
 });

@@ -1,12 +1,11 @@
 import { revokeRole } from "../../auth/users.ts";
-import { AuthUserRevokeRoleRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { rootOnly } from "../authorize.ts";
 import { authChange } from "./auth-kinds.ts";
 
 export const authUserRevokeRole = authChange({
   field: 1105,
   name: "authUserRevokeRole",
-  schema: AuthUserRevokeRoleRequestSchema,
+  schema: "AuthUserRevokeRoleRequest",
   authorize: rootOnly,
   change: (state, { name, role }) => revokeRole(state, name, role),
   logMessage: "revoked a role from a user",

@@ -1,5 +1,4 @@
 /** A no-op that etcd's tests propose to check how members of other versions handle it. */
-import { DowngradeVersionTestRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { messageKind } from "../message-kind.ts";
@@ -8,7 +7,7 @@ import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 export const downgradeVersionTest = messageKind({
   field: 9900,
   name: "downgradeVersionTest",
-  schema: DowngradeVersionTestRequestSchema,
+  schema: "DowngradeVersionTestRequest",
   touchesData: false,
   audit: undefined,
   addedBytes: addsNothing,

@@ -1,28 +1,30 @@
 /** Shared definitions for cluster-level requests. Only members propose them, never clients. */
-import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
+
 import type { MetaChange } from "../../backend/backend.ts";
+import type { MessageName, MessageOf } from "../../codec/messages.ts";
 import type { MembershipState } from "../apply-state.ts";
 import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
-import { type MessageKind, messageKind } from "../message-kind.ts";
+import { type Codec, type MessageKind, messageKind } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 
-interface MembershipRequest<Desc extends DescMessage>
-  extends Pick<MessageKind<Desc, void>, "field" | "name" | "schema"> {
-  change(state: MembershipState, request: MessageShape<Desc>): readonly MetaChange[];
+interface MembershipRequest<Name extends MessageName>
+  extends Pick<MessageKind<Name, void>, "field" | "name" | "schema">,
+    Partial<Codec<Name>> {
+  change(state: MembershipState, request: MessageOf<Name>): readonly MetaChange[];
 }
 
-export function membershipKind<Desc extends DescMessage>({
+export function membershipKind<Name extends MessageName>({
   change,
   ...definition
-}: MembershipRequest<Desc>): MessageKind<Desc, void, MembershipState> {
+}: MembershipRequest<Name>): MessageKind<Name, void, MembershipState> {
   return messageKind({
     ...definition,
     touchesData: false,
     audit: undefined,
     addedBytes: addsNothing,
     authorize: preauthorized,
-    apply(state: MembershipState, request: MessageShape<Desc>, { index, term }): Outcome<void> {
+    apply(state: MembershipState, request: MessageOf<Name>, { index, term }): Outcome<void> {
       state.store.applyMeta(change(state, request), index, term);
       state.onMembershipChange();
       return { result: undefined };

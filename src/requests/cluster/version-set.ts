@@ -1,5 +1,6 @@
 /** Sets the cluster version. The leader proposes the version that all members support. */
-import { ClusterVersionSetRequestSchema } from "../../gen/tables/membershippb/membership.ts";
+
+import { decodeVersionSet, encodeVersionSet } from "../../codec/membership.ts";
 import { etcdVersion } from "../../lib/versions.ts";
 import type { MembershipState } from "../apply-state.ts";
 import { detectDowngrade } from "./detect-downgrade.ts";
@@ -8,7 +9,9 @@ import { membershipKind } from "./membership-kind.ts";
 export const clusterVersionSet = membershipKind({
   field: 1300,
   name: "clusterVersionSet",
-  schema: ClusterVersionSetRequestSchema,
+  schema: "ClusterVersionSetRequest",
+  encode: encodeVersionSet,
+  decode: decodeVersionSet,
   change({ cluster, logger }: MembershipState, { ver }) {
     detectDowngrade(ver);
     logger.info(cluster.version === undefined ? "set initial cluster version" : "updated cluster version", {

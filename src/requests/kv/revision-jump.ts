@@ -2,7 +2,6 @@
  * Recovers from a shared log that has lost acknowledged entries. Clients may have seen revisions that no longer exist, so
  * the revision jumps far above them and is compacted there: watchers fail with ErrCompacted, and caches reload.
  */
-import { CompactionRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { jumpRevisions } from "../../mvcc/types.ts";
 import type { ApplyState } from "../apply-state.ts";
@@ -20,7 +19,7 @@ const jumpKind = (
   messageKind({
     field,
     name,
-    schema: CompactionRequestSchema,
+    schema: "CompactionRequest",
     touchesData: false,
     audit: undefined,
     addedBytes: addsNothing,

@@ -2,13 +2,6 @@
 
 import { checkAdmin } from "../../auth/permission.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import {
-  AuthRoleAddResponseSchema,
-  AuthUserAddRequestSchema,
-  AuthUserAddResponseSchema,
-  AuthUserChangePasswordRequestSchema,
-  AuthUserChangePasswordResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
 import { utf8 } from "../../membership/member.ts";
 import { authRoleAdd } from "../../requests/auth/role-add.ts";
 import { authUserAdd } from "../../requests/auth/user-add.ts";
@@ -52,7 +45,7 @@ export const userAddMethod: RpcMethod = {
 };
 
 function userAddHandler(server: RpcServer): SingleRequestHandler {
-  return unaryMessages(AuthUserAddRequestSchema, AuthUserAddResponseSchema, async (request, call) => {
+  return unaryMessages("AuthUserAddRequest", "AuthUserAddResponse", async (request, call) => {
     const { name, password, options } = request;
     checkName("user", name);
     // As in etcd, a hash supplied by the client is ignored.
@@ -72,8 +65,8 @@ export const userChangePasswordMethod: RpcMethod = {
 
 function userChangePasswordHandler(server: RpcServer): SingleRequestHandler {
   return unaryMessages(
-    AuthUserChangePasswordRequestSchema,
-    AuthUserChangePasswordResponseSchema,
+    "AuthUserChangePasswordRequest",
+    "AuthUserChangePasswordResponse",
     async ({ name, password, hashedPassword: given }, call) => {
       const hashedPassword = password === "" ? given : await hashPasswordAsAdmin(server, call, password);
       await proposedFor(server, call, proposalOf(authUserChangePassword, { name, hashedPassword }));
@@ -88,7 +81,7 @@ export const roleAddMethod: RpcMethod = {
   access: "at apply",
   learnerServes: "none",
   handler: (server) =>
-    unaryMessages(authRoleAdd.schema, AuthRoleAddResponseSchema, async (request, call, bytes) => {
+    unaryMessages(authRoleAdd.schema, "AuthRoleAddResponse", async (request, call, bytes) => {
       checkName("role", request.name);
       await proposedFor(server, call, { kind: authRoleAdd, request, bytes });
       return { header: responseHeader(server) };

@@ -5,7 +5,6 @@
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import { AuthenticateRequestSchema, AuthenticateResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authenticate } from "../../requests/auth/authenticate.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
@@ -25,38 +24,34 @@ export const authenticateMethod: RpcMethod = {
 };
 
 function authenticateHandler(server: RpcServer): SingleRequestHandler {
-  return unaryMessages(
-    AuthenticateRequestSchema,
-    AuthenticateResponseSchema,
-    async ({ name, password }, call) => {
-      await linearized(server);
-      const { auth } = server;
-      const jobContext = passwordJobContext(call);
-      /** The hash that the password has already been verified against. */
-      let verifiedHash: string | undefined;
-      for (let attempt = 0; attempt < attemptsMax && !call.cancelled; attempt++) {
-        const hash = hashOf(server, call, name);
-        if (hash !== verifiedHash) {
-          if (!(await auth.hasher.matches(password, hash, jobContext)))
-            deny(server, call, name, errors.authFailed());
-          verifiedHash = hash;
-          // The password may have changed while the check was queued.
-          if (hashOf(server, call, name) !== hash) continue;
-        }
-        const { revision } = auth.state;
-        const prefix = auth.tokens.newPrefix();
-        const simpleToken = auth.tokens.replicatedPrefix?.(prefix) ?? prefix;
-        const proposal = proposalOf(authenticate, { name, simpleToken });
-        const grant = await proposed(server, proposal);
-        // After a revision change, the user may have been recreated or the password changed.
-        if (grant.authRevision === revision && auth.state.revision === revision) {
-          return { header: responseHeader(server), token: await auth.tokens.issue({ ...grant, prefix }) };
-        }
-        auth.logger.info("revision when password checked became stale; retrying");
+  return unaryMessages("AuthenticateRequest", "AuthenticateResponse", async ({ name, password }, call) => {
+    await linearized(server);
+    const { auth } = server;
+    const jobContext = passwordJobContext(call);
+    /** The hash that the password has already been verified against. */
+    let verifiedHash: string | undefined;
+    for (let attempt = 0; attempt < attemptsMax && !call.cancelled; attempt++) {
+      const hash = hashOf(server, call, name);
+      if (hash !== verifiedHash) {
+        if (!(await auth.hasher.matches(password, hash, jobContext)))
+          deny(server, call, name, errors.authFailed());
+        verifiedHash = hash;
+        // The password may have changed while the check was queued.
+        if (hashOf(server, call, name) !== hash) continue;
       }
-      throw errors.authOldRevision();
-    },
-  );
+      const { revision } = auth.state;
+      const prefix = auth.tokens.newPrefix();
+      const simpleToken = auth.tokens.replicatedPrefix?.(prefix) ?? prefix;
+      const proposal = proposalOf(authenticate, { name, simpleToken });
+      const grant = await proposed(server, proposal);
+      // After a revision change, the user may have been recreated or the password changed.
+      if (grant.authRevision === revision && auth.state.revision === revision) {
+        return { header: responseHeader(server), token: await auth.tokens.issue({ ...grant, prefix }) };
+      }
+      auth.logger.info("revision when password checked became stale; retrying");
+    }
+    throw errors.authOldRevision();
+  });
 }
 
 /**

@@ -1,22 +1,6 @@
 /** The Auth methods that propose the client's request unchanged. */
-import type { DescMessage, MessageInitShape } from "@bufbuild/protobuf";
-import type { MessageTable } from "../../codec/message-table.ts";
+import type { MessageInit, MessageName } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
-import {
-  AuthDisableResponseSchema,
-  AuthEnableResponseSchema,
-  AuthRoleDeleteResponseSchema,
-  AuthRoleGetResponseSchema,
-  AuthRoleGrantPermissionResponseSchema,
-  AuthRoleListResponseSchema,
-  AuthRoleRevokePermissionResponseSchema,
-  AuthStatusResponseSchema,
-  AuthUserDeleteResponseSchema,
-  AuthUserGetResponseSchema,
-  AuthUserGrantRoleResponseSchema,
-  AuthUserListResponseSchema,
-  AuthUserRevokeRoleResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authDisable } from "../../requests/auth/disable.ts";
 import { authEnable } from "../../requests/auth/enable.ts";
 import { authRoleDelete } from "../../requests/auth/role-delete.ts";
@@ -39,12 +23,12 @@ const statusFields = ({ enabled, revision }: { enabled: boolean; revision: numbe
   enabled,
   authRevision: BigInt(revision),
 });
-const statusMethod = proposingMethod("AuthStatus", authStatus, AuthStatusResponseSchema, statusFields);
+const statusMethod = proposingMethod("AuthStatus", authStatus, "AuthStatusResponse", statusFields);
 
 /** etcd proposes this request. While authentication is enabled it is a read here, so that no anonymous caller writes to the log. */
 const statusHandler: RpcMethod["handler"] = (server, dependencies) => {
   const proposing = statusMethod.handler(server, dependencies);
-  const reading = unaryMessages(authStatus.schema, AuthStatusResponseSchema, async (_, call) => {
+  const reading = unaryMessages(authStatus.schema, "AuthStatusResponse", async (_, call) => {
     await asCaller(server, call, () => linearized(server));
     return { header: responseHeader(server), ...statusFields(server.auth.state) };
   });
@@ -52,29 +36,29 @@ const statusHandler: RpcMethod["handler"] = (server, dependencies) => {
 };
 
 export const proposingMethods: readonly RpcMethod[] = [
-  proposingMethod("AuthEnable", authEnable, AuthEnableResponseSchema),
-  proposingMethod("AuthDisable", authDisable, AuthDisableResponseSchema),
+  proposingMethod("AuthEnable", authEnable, "AuthEnableResponse"),
+  proposingMethod("AuthDisable", authDisable, "AuthDisableResponse"),
   // Open to everyone, because a client must be able to find out whether it has to authenticate.
   { ...statusMethod, access: "anyone", handler: statusHandler },
-  proposingMethod("UserGet", authUserGet, AuthUserGetResponseSchema, (roles) => ({ roles })),
-  proposingMethod("UserList", authUserList, AuthUserListResponseSchema, (users) => ({ users })),
-  proposingMethod("UserDelete", authUserDelete, AuthUserDeleteResponseSchema),
-  proposingMethod("UserGrantRole", authUserGrantRole, AuthUserGrantRoleResponseSchema),
-  proposingMethod("UserRevokeRole", authUserRevokeRole, AuthUserRevokeRoleResponseSchema),
-  proposingMethod("RoleGet", authRoleGet, AuthRoleGetResponseSchema, (permissions) => ({
+  proposingMethod("UserGet", authUserGet, "AuthUserGetResponse", (roles) => ({ roles })),
+  proposingMethod("UserList", authUserList, "AuthUserListResponse", (users) => ({ users })),
+  proposingMethod("UserDelete", authUserDelete, "AuthUserDeleteResponse"),
+  proposingMethod("UserGrantRole", authUserGrantRole, "AuthUserGrantRoleResponse"),
+  proposingMethod("UserRevokeRole", authUserRevokeRole, "AuthUserRevokeRoleResponse"),
+  proposingMethod("RoleGet", authRoleGet, "AuthRoleGetResponse", (permissions) => ({
     perm: permissions.map(({ type, key, rangeEnd }) => ({ permType: type, key, rangeEnd })),
   })),
-  proposingMethod("RoleList", authRoleList, AuthRoleListResponseSchema, (roles) => ({ roles })),
-  proposingMethod("RoleDelete", authRoleDelete, AuthRoleDeleteResponseSchema),
-  proposingMethod("RoleGrantPermission", authRoleGrantPermission, AuthRoleGrantPermissionResponseSchema),
-  proposingMethod("RoleRevokePermission", authRoleRevokePermission, AuthRoleRevokePermissionResponseSchema),
+  proposingMethod("RoleList", authRoleList, "AuthRoleListResponse", (roles) => ({ roles })),
+  proposingMethod("RoleDelete", authRoleDelete, "AuthRoleDeleteResponse"),
+  proposingMethod("RoleGrantPermission", authRoleGrantPermission, "AuthRoleGrantPermissionResponse"),
+  proposingMethod("RoleRevokePermission", authRoleRevokePermission, "AuthRoleRevokePermissionResponse"),
 ];
 
 /** `toFields` converts the apply result to the response fields other than the header. */
-function proposingMethod<Input extends DescMessage, Output extends DescMessage, Result>(
+function proposingMethod<Input extends MessageName, Output extends MessageName, Result>(
   name: string,
   kind: MessageKind<Input, Result>,
-  output: MessageTable<Output>,
+  output: Output,
   toFields: (result: Result) => object = () => ({}),
 ): RpcMethod {
   return {
@@ -89,7 +73,7 @@ function proposingMethod<Input extends DescMessage, Output extends DescMessage, 
           throw isOwnName && statusOf(error).reason === "userEmpty" ? errors.userNotFound() : error;
         });
         // Every Auth response has the header as field 1, which the types cannot express.
-        return { header: responseHeader(server), ...toFields(result) } as unknown as MessageInitShape<Output>;
+        return { header: responseHeader(server), ...toFields(result) } as unknown as MessageInit<Output>;
       }),
   };
 }

@@ -2,16 +2,6 @@
 
 import { createdAt, oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import {
-  CampaignRequestSchema,
-  CampaignResponseSchema,
-  LeaderRequestSchema,
-  LeaderResponseSchema,
-  ProclaimRequestSchema,
-  ProclaimResponseSchema,
-  ResignRequestSchema,
-  ResignResponseSchema,
-} from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";
 import { firstOf } from "../waiters/waiter.ts";
@@ -26,16 +16,12 @@ export const campaignMethod: RpcMethod = {
 };
 
 function campaignHandler(waiters: WaiterQueue): SingleRequestHandler {
-  return concurrencyHandler(
-    CampaignRequestSchema,
-    CampaignResponseSchema,
-    async ({ name, lease, value }, call) => {
-      const { waiter } = await waiters.acquire(call, { name, lease, value }, notLeader);
-      const leader = { name, key: waiter.key, rev: waiter.createRevision, lease: waiter.lease };
-      // As in etcd, the header is that of the transaction that created the key.
-      return { header: waiter.header, leader };
-    },
-  );
+  return concurrencyHandler("CampaignRequest", "CampaignResponse", async ({ name, lease, value }, call) => {
+    const { waiter } = await waiters.acquire(call, { name, lease, value }, notLeader);
+    const leader = { name, key: waiter.key, rev: waiter.createRevision, lease: waiter.lease };
+    // As in etcd, the header is that of the transaction that created the key.
+    return { header: waiter.header, leader };
+  });
 }
 
 /** Election.Proclaim: updates the leader's value without a new election. */
@@ -47,23 +33,19 @@ export const proclaimMethod: RpcMethod = {
 };
 
 function proclaimHandler(waiters: WaiterQueue): SingleRequestHandler {
-  return concurrencyHandler(
-    ProclaimRequestSchema,
-    ProclaimResponseSchema,
-    async ({ leader, value }, call) => {
-      if (!leader) throw missingLeaderKey();
-      const { key, rev, lease } = leader;
-      // Without a lease in the request, etcd attaches a new lease that it never renews. etclite keeps the key's
-      // current lease.
-      const put = { key, value, lease, ignore_lease: lease === 0n };
-      const { succeeded, header } = await waiters.clientFor(call).txn({
-        compare: [createdAt(key, rev)],
-        success: [{ request_put: put }],
-      });
-      if (!succeeded) throw notLeader();
-      return { header };
-    },
-  );
+  return concurrencyHandler("ProclaimRequest", "ProclaimResponse", async ({ leader, value }, call) => {
+    if (!leader) throw missingLeaderKey();
+    const { key, rev, lease } = leader;
+    // Without a lease in the request, etcd attaches a new lease that it never renews. etclite keeps the key's
+    // current lease.
+    const put = { key, value, lease, ignore_lease: lease === 0n };
+    const { succeeded, header } = await waiters.clientFor(call).txn({
+      compare: [createdAt(key, rev)],
+      success: [{ request_put: put }],
+    });
+    if (!succeeded) throw notLeader();
+    return { header };
+  });
 }
 
 /** Election.Leader: returns the current leader. */
@@ -75,7 +57,7 @@ export const leaderMethod: RpcMethod = {
 };
 
 function leaderHandler(waiters: WaiterQueue): SingleRequestHandler {
-  return concurrencyHandler(LeaderRequestSchema, LeaderResponseSchema, async ({ name }, call) => {
+  return concurrencyHandler("LeaderRequest", "LeaderResponse", async ({ name }, call) => {
     const { responses, header } = await waiters
       .clientFor(call)
       .txn({ success: [{ request_range: oldest(prefixOf(name)) }] });
@@ -94,7 +76,7 @@ export const resignMethod: RpcMethod = {
 };
 
 function resignHandler(waiters: WaiterQueue): SingleRequestHandler {
-  return concurrencyHandler(ResignRequestSchema, ResignResponseSchema, async ({ leader }, call) => {
+  return concurrencyHandler("ResignRequest", "ResignResponse", async ({ leader }, call) => {
     if (!leader) throw missingLeaderKey();
     const { key, rev } = leader;
     const { header } = await waiters.clientFor(call).txn({

@@ -2,9 +2,7 @@
 import { oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
 import { decode, encode } from "../../codec/messages.ts";
-import type { ResponseHeader } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
-import { LeaderRequestSchema, LeaderResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
+import type { KeyValue, ResponseHeader } from "../../gen/plain.ts";
 import type { StoreEvent } from "../../mvcc/types.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { serverStreaming } from "../handler.ts";
@@ -24,7 +22,7 @@ export const observeMethod: RpcMethod<ClusterSource> = {
 
 function observeHandler(server: ClusterSource, waiters: WaiterQueue): SingleRequestHandler {
   return serverStreaming((call, message) => {
-    const { name } = decode(LeaderRequestSchema, message);
+    const { name } = decode("LeaderRequest", message);
     new Observer(server, waiters, call, prefixOf(name)).run().catch((error: unknown) => {
       call.fail(asUnknown(error));
     });
@@ -116,7 +114,7 @@ class Observer {
 
   /** Sends a response and resolves when the stream can accept another. */
   async #send({ header, kv }: ObservedLeader): Promise<void> {
-    const message = encode(LeaderResponseSchema, { header, kv });
+    const message = encode("LeaderResponse", { header, kv });
     if (this.#call.cancelled || this.#call.write(message)) return;
     await new Promise<void>((resolve) => {
       this.#drained = resolve;

@@ -1,9 +1,5 @@
 /** Health.Check. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import {
-  HealthCheckRequestSchema,
-  HealthCheckResponseSchema,
-} from "../../gen/tables/grpc/health/v1/health.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
@@ -19,7 +15,7 @@ export const healthCheckMethod: RpcMethod = {
 };
 
 function checkHandler(health: HealthStatus): SingleRequestHandler {
-  return unaryMessages(HealthCheckRequestSchema, HealthCheckResponseSchema, async ({ service }) => {
+  return unaryMessages("HealthCheckRequest", "HealthCheckResponse", async ({ service }) => {
     const status = health.of(service);
     if (status === undefined) throw new EtcdError(GrpcCode.notFound, "unknown service");
     return { status };

@@ -1,4 +1,4 @@
-import { HealthCheckResponse_ServingStatus as Status } from "../../gen/tables/grpc/health/v1/health.ts";
+import { HealthCheckResponse_ServingStatus as Status } from "../../gen/services.ts";
 
 /** Whether client calls are being served. Shared by the gRPC health service, /health and /readyz. */
 export class HealthStatus {

@@ -1,9 +1,6 @@
 /** Health.List. */
-import { create, toBinary } from "../../codec/messages.ts";
-import {
-  HealthCheckResponseSchema,
-  HealthListRequestSchema,
-} from "../../gen/tables/grpc/health/v1/health.ts";
+
+import { toBinary } from "../../codec/messages.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { parse, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
@@ -18,18 +15,8 @@ export const healthListMethod: RpcMethod = {
 
 function listHandler(health: HealthStatus): SingleRequestHandler {
   return unary((call, message) => {
-    parse(HealthListRequestSchema, message);
-    call.respond(Uint8Array.from(health.services.flatMap((service) => entryOf(health, service))));
+    parse("HealthListRequest", message);
+    const statuses = health.services.map((service) => [service, { status: health.of(service)! }] as const);
+    call.respond(toBinary("HealthListResponse", { statuses: Object.fromEntries(statuses) }));
   });
-}
-
-/**
- * Encodes a service's entry in a HealthListResponse, because the table-driven codec does not
- * support maps. Every length fits in one byte.
- */
-function entryOf(health: HealthStatus, service: string): number[] {
-  const status = health.of(service)!;
-  const value = toBinary(HealthCheckResponseSchema, create(HealthCheckResponseSchema, { status }));
-  const entry = [0x0a, service.length, ...Buffer.from(service), 0x12, value.length, ...value];
-  return [0x0a, entry.length, ...entry];
 }

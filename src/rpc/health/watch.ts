@@ -1,10 +1,6 @@
 /** Health.Watch. */
-import { create, toBinary } from "../../codec/messages.ts";
-import {
-  HealthCheckRequestSchema,
-  HealthCheckResponseSchema,
-  HealthCheckResponse_ServingStatus as Status,
-} from "../../gen/tables/grpc/health/v1/health.ts";
+import { toBinary } from "../../codec/messages.ts";
+import { HealthCheckResponse_ServingStatus as Status } from "../../gen/services.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { parse, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
@@ -19,7 +15,7 @@ export const healthWatchMethod: RpcMethod = {
 
 function watchHandler(health: HealthStatus): SingleRequestHandler {
   return unary((call, message) => {
-    const { service } = parse(HealthCheckRequestSchema, message);
+    const { service } = parse("HealthCheckRequest", message);
     const current = health.of(service);
     sendStatus(call, current ?? Status.SERVICE_UNKNOWN);
     if (current !== undefined) call.onCancel(health.watch((status) => sendStatus(call, status), service));
@@ -27,5 +23,5 @@ function watchHandler(health: HealthStatus): SingleRequestHandler {
 }
 
 function sendStatus(call: GrpcCall, status: Status): void {
-  call.write(toBinary(HealthCheckResponseSchema, create(HealthCheckResponseSchema, { status })));
+  call.write(toBinary("HealthCheckResponse", { status }));
 }

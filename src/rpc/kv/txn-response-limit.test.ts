@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { startTestServer } from "../../../test/support/test-server.ts";
-import type { PlainInit } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
+import type { PlainInit } from "../../codec/services.ts";
 import { GrpcCode } from "../../errors/etcd-error.ts";
-import { type TxnRequest, TxnRequestSchema, TxnResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { TxnRequest } from "../../gen/plain.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
@@ -23,8 +23,8 @@ describe("the limit on a transaction's response", () => {
   const txn = async (request: PlainInit<TxnRequest>) => {
     const peer = { address: "test", secure: false };
     const call = new LocalCall(routes, { path: "/etcdserverpb.KV/Txn", metadata: new Map(), peer });
-    await call.send(encode(TxnRequestSchema, request));
-    return decode(TxnResponseSchema, joinParts((await call.next())!));
+    await call.send(encode("TxnRequest", request));
+    return decode("TxnResponse", joinParts((await call.next())!));
   };
   const exists = async (key: string) =>
     (await txn({ success: [get(key)] })).responses[0]!.response_range!.count === 1n;

@@ -1,12 +1,6 @@
 /** The methods that read leases: LeaseTimeToLive and LeaseLeases. */
 import { checkUser } from "../../auth/permission.ts";
 import { hasReason } from "../../errors/etcd-error.ts";
-import {
-  LeaseLeasesRequestSchema,
-  LeaseLeasesResponseSchema,
-  LeaseTimeToLiveRequestSchema,
-  LeaseTimeToLiveResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller } from "../caller.ts";
@@ -24,29 +18,24 @@ export const timeToLiveMethod: RpcMethod<LeaseSource> = {
 };
 
 function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
-  return unaryList(
-    server,
-    LeaseTimeToLiveRequestSchema,
-    LeaseTimeToLiveResponseSchema,
-    async (request, call) => {
-      const id = request.ID as LeaseId;
-      await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
-      try {
-        const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseTimes(id, request.keys);
-        if (request.keys) await checkLeases(server, call, (caller) => checkReadable(server, caller, keys));
-        return {
-          header: responseHeader(server),
-          ID: id,
-          TTL: BigInt(remainingSeconds),
-          grantedTTL: BigInt(grantedTtlSeconds),
-          keys: [...keys],
-        };
-      } catch (error) {
-        if (!hasReason(error, "leaseNotFound")) throw error;
-        return { header: responseHeader(server), ID: id, TTL: -1n };
-      }
-    },
-  );
+  return unaryList(server, "LeaseTimeToLiveRequest", "LeaseTimeToLiveResponse", async (request, call) => {
+    const id = request.ID as LeaseId;
+    await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
+    try {
+      const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseTimes(id, request.keys);
+      if (request.keys) await checkLeases(server, call, (caller) => checkReadable(server, caller, keys));
+      return {
+        header: responseHeader(server),
+        ID: id,
+        TTL: BigInt(remainingSeconds),
+        grantedTTL: BigInt(grantedTtlSeconds),
+        keys: [...keys],
+      };
+    } catch (error) {
+      if (!hasReason(error, "leaseNotFound")) throw error;
+      return { header: responseHeader(server), ID: id, TTL: -1n };
+    }
+  });
 }
 
 /** Lease.LeaseLeases. */
@@ -58,7 +47,7 @@ export const leasesMethod: RpcMethod<LeaseSource> = {
 };
 
 function leasesHandler(server: LeaseSource): SingleRequestHandler {
-  return unaryList(server, LeaseLeasesRequestSchema, LeaseLeasesResponseSchema, async (_request, call) => {
+  return unaryList(server, "LeaseLeasesRequest", "LeaseLeasesResponse", async (_request, call) => {
     const ids = await stepped(server, call, server.lessor.list());
     await checkLeases(server, call, (caller) => checkLeasesReadable(server, caller, ids));
     return { header: responseHeader(server), leases: ids.map((ID) => ({ ID })) };

@@ -1,11 +1,5 @@
 /** The Lock service. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import {
-  LockRequestSchema,
-  LockResponseSchema,
-  UnlockRequestSchema,
-  UnlockResponseSchema,
-} from "../../gen/tables/v3lockpb/v3lock.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";
 import { concurrencyHandler, type WaiterQueue } from "../waiters/waiter-queue.ts";
@@ -21,7 +15,7 @@ export const lockMethod: RpcMethod = {
 };
 
 function lockHandler(waiters: WaiterQueue): SingleRequestHandler {
-  return concurrencyHandler(LockRequestSchema, LockResponseSchema, async ({ name, lease }, call) => {
+  return concurrencyHandler("LockRequest", "LockResponse", async ({ name, lease }, call) => {
     const { waiter, header } = await waiters.acquire(call, { name, lease, value: undefined }, sessionExpired);
     return { header, key: waiter.key };
   });
@@ -38,7 +32,7 @@ export const unlockMethod: RpcMethod = {
 };
 
 function unlockHandler(waiters: WaiterQueue): SingleRequestHandler {
-  return concurrencyHandler(UnlockRequestSchema, UnlockResponseSchema, async ({ key }, call) => {
+  return concurrencyHandler("UnlockRequest", "UnlockResponse", async ({ key }, call) => {
     const { header } = await waiters.clientFor(call).deleteKey(key);
     return { header };
   });

@@ -1,5 +1,4 @@
 /** Maintenance.Defragment: reclaims free space without blocking other requests. */
-import { DefragmentRequestSchema, DefragmentResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { audited } from "../caller.ts";
 import { unaryMessages } from "../handler.ts";
@@ -15,8 +14,8 @@ export const defragmentMethod: RpcMethod<MaintenanceSource> = {
 
 function defragmentHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(
-    DefragmentRequestSchema,
-    DefragmentResponseSchema,
+    "DefragmentRequest",
+    "DefragmentResponse",
     audited(server, async () => {
       await server.defragment();
       return {};

@@ -1,10 +1,6 @@
 /** Maintenance.Downgrade: validates, enables or cancels a downgrade by one minor version. */
 import { errors } from "../../errors/table.ts";
-import {
-  DowngradeRequest_DowngradeAction as Action,
-  DowngradeRequestSchema,
-  DowngradeResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
+import { DowngradeRequest_DowngradeAction as Action } from "../../gen/services.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { audited } from "../caller.ts";
 import { responseHeader, unaryMessages } from "../handler.ts";
@@ -20,8 +16,8 @@ export const downgradeMethod: RpcMethod<MaintenanceSource> = {
 
 function downgradeHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(
-    DowngradeRequestSchema,
-    DowngradeResponseSchema,
+    "DowngradeRequest",
+    "DowngradeResponse",
     audited(server, async ({ action, version }) => {
       const { downgrades } = server;
       if (action === Action.VALIDATE) await downgrades.validate(version);

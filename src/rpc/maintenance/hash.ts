@@ -1,10 +1,4 @@
 /** Maintenance.Hash and Maintenance.HashKV. */
-import {
-  HashKVRequestSchema,
-  HashKVResponseSchema,
-  HashRequestSchema,
-  HashResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { responseHeader, stepped, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
@@ -19,7 +13,7 @@ export const hashMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function hashHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages(HashRequestSchema, HashResponseSchema, async (_request, call) => {
+  return unaryMessages("HashRequest", "HashResponse", async (_request, call) => {
     const { hash, revision } = await stepped(server, call, server.hashAll());
     return { header: responseHeader(server, revision), hash };
   });
@@ -34,7 +28,7 @@ export const hashKvMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function hashKvHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages(HashKVRequestSchema, HashKVResponseSchema, async (request, call) => {
+  return unaryMessages("HashKVRequest", "HashKVResponse", async (request, call) => {
     const result = await stepped(server, call, server.hashKv(Number(request.revision)));
     return {
       header: responseHeader(server, result.currentRevision),

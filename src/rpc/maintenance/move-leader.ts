@@ -1,6 +1,5 @@
 /** Maintenance.MoveLeader: transfers leadership. Must be called on the leader. */
 import { errors } from "../../errors/table.ts";
-import { MoveLeaderRequestSchema, MoveLeaderResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { audited } from "../caller.ts";
@@ -17,8 +16,8 @@ export const moveLeaderMethod: RpcMethod<MembersService> = {
 
 function moveLeaderHandler(server: MembersService): SingleRequestHandler {
   return unaryMessages(
-    MoveLeaderRequestSchema,
-    MoveLeaderResponseSchema,
+    "MoveLeaderRequest",
+    "MoveLeaderResponse",
     audited(server, async ({ targetID }) => {
       if (!server.isLeader) throw errors.notLeader();
       await server.moveLeader(targetID as MemberId);

@@ -6,7 +6,6 @@ import { createHash } from "node:crypto";
 import { checkAdmin } from "../../auth/permission.ts";
 import { encodeUtf8 } from "../../codec/protowire-write.ts";
 import { encodeSnapshotResponse } from "../../codec/snapshot.ts";
-import { SnapshotRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -30,7 +29,7 @@ export const snapshotMethod: RpcMethod<MaintenanceSource> = {
 
 function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
   return serverStreaming((call, message) => {
-    parse(SnapshotRequestSchema, message);
+    parse("SnapshotRequest", message);
     const reader = {
       isCancelled: () => call.cancelled,
       onAborted: (error: Error) => call.fail(statusOf(error)),

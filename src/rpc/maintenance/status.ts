@@ -2,14 +2,7 @@
 
 import { fromBinary } from "../../codec/messages.ts";
 import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
-import {
-  AlarmRequest_AlarmAction,
-  AlarmRequestSchema,
-  AlarmResponseSchema,
-  AlarmType,
-  StatusRequestSchema,
-  StatusResponseSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmRequest_AlarmAction, AlarmType } from "../../gen/services.ts";
 import { alarm } from "../../requests/alarm/alarm.ts";
 import { statusFields } from "../../server/members/member-report.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
@@ -26,7 +19,7 @@ export const statusMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function statusHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages(StatusRequestSchema, StatusResponseSchema, async () => statusFields(server));
+  return unaryMessages("StatusRequest", "StatusResponse", async () => statusFields(server));
 }
 
 /** Maintenance.Alarm: lists, raises and disarms alarms through Raft. */
@@ -43,14 +36,14 @@ const isSame = (a: AlarmMember, b: Pick<AlarmMember, "memberID" | "alarm">): boo
 /** A malformed request counts as a change, so only root gets the handler's decode error. */
 function isList(message: Uint8Array): boolean {
   try {
-    return fromBinary(AlarmRequestSchema, message).action === AlarmRequest_AlarmAction.GET;
+    return fromBinary("AlarmRequest", message).action === AlarmRequest_AlarmAction.GET;
   } catch {
     return false;
   }
 }
 
 function alarmHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages(AlarmRequestSchema, AlarmResponseSchema, async (request, call, bytes) => {
+  return unaryMessages("AlarmRequest", "AlarmResponse", async (request, call, bytes) => {
     const alarms = await proposed(server, { kind: alarm, request, bytes, origin: call });
     if (request.action === AlarmRequest_AlarmAction.DEACTIVATE) {
       const local = server.alarms().filter((raised) => isSame(raised, request));

@@ -5,7 +5,7 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import { create, createFileRegistry, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { apiDescriptionFiles } from "../../../scripts/api-descriptions.ts";
-import { methodsOf } from "../../codec/message-table.ts";
+import { methodsOf } from "../../codec/services.ts";
 import {
   ServerReflectionRequestSchema,
   ServerReflectionResponseSchema,

@@ -2,8 +2,8 @@
  * gRPC server reflection, an etclite extension. It needs no credentials, because it reveals only the published API.
  * The descriptors are loaded when the first stream opens.
  */
-import { methodsOf, type ServiceTable } from "../../codec/message-table.ts";
-import { ServerReflection } from "../../gen/tables/grpc/reflection/v1/reflection.ts";
+import { methodsOf, type Service } from "../../codec/services.ts";
+import { ServerReflection } from "../../gen/services.ts";
 import { StreamBudget } from "../../transport/admission/backpressure.ts";
 import type { StreamRequestHandler } from "../../transport/grpc.ts";
 import type { RpcStreamMethod } from "../method.ts";
@@ -11,13 +11,13 @@ import { statusOfStream } from "../status-of.ts";
 import type { Reflector } from "./reflector.ts";
 
 /** Both versions have the same messages. */
-export const reflectionServices: readonly ServiceTable[] = [
+export const reflectionServices: readonly Service[] = [
   ServerReflection,
   { ...ServerReflection, typeName: "grpc.reflection.v1alpha.ServerReflection" },
 ];
 
 /** Returns the reflection methods of a server that serves `services`. */
-export function reflectionMethods(services: readonly ServiceTable[]): RpcStreamMethod<unknown>[] {
+export function reflectionMethods(services: readonly Service[]): RpcStreamMethod<unknown>[] {
   const handler = () => reflectionHandler(services);
   return reflectionServices
     .flatMap(methodsOf)
@@ -25,7 +25,7 @@ export function reflectionMethods(services: readonly ServiceTable[]): RpcStreamM
 }
 
 /** A stream's requests are paused until the descriptors are loaded, and while its responses are unread. */
-export function reflectionHandler(services: readonly ServiceTable[]): StreamRequestHandler {
+export function reflectionHandler(services: readonly Service[]): StreamRequestHandler {
   return {
     kind: "stream",
     open(call) {

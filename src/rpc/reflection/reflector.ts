@@ -1,14 +1,10 @@
 /** Responds to reflection requests from the descriptors that `npm run gen` has encoded and indexed. */
-import type { PlainInit, ServiceTable } from "../../codec/message-table.ts";
+
 import { decode, encode } from "../../codec/messages.ts";
+import type { PlainInit, Service } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { protoFiles } from "../../gen/descriptors.ts";
-import {
-  type ServerReflectionRequest,
-  ServerReflectionRequestSchema,
-  type ServerReflectionResponse,
-  ServerReflectionResponseSchema,
-} from "../../gen/tables/grpc/reflection/v1/reflection.ts";
+import type { ServerReflectionRequest, ServerReflectionResponse } from "../../gen/plain.ts";
 
 type Result = PlainInit<ServerReflectionResponse>;
 
@@ -19,11 +15,11 @@ const bySymbol = new Map(files.flatMap((file) => file.symbols.map((symbol) => [s
 
 /** The state of one reflection stream. */
 export class Reflector {
-  readonly #services: readonly ServiceTable[];
+  readonly #services: readonly Service[];
   /** As in grpc-go, an import is sent only once per stream. */
   readonly #sent = new Set<File>();
 
-  constructor(services: readonly ServiceTable[]) {
+  constructor(services: readonly Service[]) {
     this.#services = services;
   }
 
@@ -32,9 +28,9 @@ export class Reflector {
    * @throws DecodeError if the request is malformed, EtcdError InvalidArgument if it is empty.
    */
   respond(message: Uint8Array): Uint8Array {
-    const request = decode(ServerReflectionRequestSchema, message);
+    const request = decode("ServerReflectionRequest", message);
     const response = { valid_host: request.host, original_request: request, ...this.#resultOf(request) };
-    return encode(ServerReflectionResponseSchema, response);
+    return encode("ServerReflectionResponse", response);
   }
 
   #resultOf(request: ServerReflectionRequest): Result {

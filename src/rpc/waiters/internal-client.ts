@@ -5,10 +5,10 @@
 import { deleteRange, txn } from "../../client/methods/kv.ts";
 import { leaseGrant, leaseKeepAlive, leaseRevoke } from "../../client/methods/lease.ts";
 import type { Method } from "../../client/methods/method.ts";
-import type { MethodKind, PlainInit } from "../../codec/message-table.ts";
-import { decode, encode } from "../../codec/messages.ts";
+import { decodeResponse, encode } from "../../codec/messages.ts";
+import type { MethodKind, PlainInit } from "../../codec/services.ts";
 import { errors } from "../../errors/table.ts";
-import type { TxnRequest } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { TxnRequest } from "../../gen/plain.ts";
 import type { GrpcCall, GrpcRoutes } from "../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 
@@ -56,7 +56,7 @@ export class InternalClient {
       call.halfClose();
       const response = await call.next();
       if (response === undefined) throw errors.contextCanceled();
-      return decode(output, joinParts(response));
+      return decodeResponse(output, joinParts(response));
     } finally {
       // A stream stays open until its client closes it.
       call.cancel();

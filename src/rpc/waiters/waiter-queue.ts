@@ -6,11 +6,11 @@ import { type Caller, rootName } from "../../auth/caller.ts";
 import { checkRange, checkWrite } from "../../auth/permission.ts";
 import { before } from "../../client/concurrency/waiter-keys.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
-import type { PlainInit, PlainTable } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
+import type { PlainInit, PlainName } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import type { ResponseHeader } from "../../gen/tables/etcdserverpb/rpc.ts";
+import type { PlainMessages, ResponseHeader } from "../../gen/plain.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
@@ -216,10 +216,10 @@ export function asUnknown(error: unknown): EtcdError {
 }
 
 /** Creates the handler of a unary Lock or Election method. */
-export function concurrencyHandler<Request, Response>(
-  input: PlainTable<Request>,
-  output: PlainTable<Response>,
-  handle: (request: Request, call: GrpcCall) => Promise<PlainInit<Response>>,
+export function concurrencyHandler<Input extends PlainName, Output extends PlainName>(
+  input: Input,
+  output: Output,
+  handle: (request: PlainMessages[Input], call: GrpcCall) => Promise<PlainInit<PlainMessages[Output]>>,
 ): SingleRequestHandler {
   return unary((call, bytes) => {
     handle(decode(input, bytes), call).then(

@@ -3,15 +3,9 @@
  * package, whose users may share the queue.
  */
 import { createdAt, keyOf, oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
-import type { PlainInit } from "../../codec/message-table.ts";
-import {
-  Compare_CompareResult,
-  Compare_CompareTarget,
-  type RequestOp,
-  type ResponseHeader,
-  type ResponseOp,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { KeyValue } from "../../gen/tables/mvccpb/kv.ts";
+import type { PlainInit } from "../../codec/services.ts";
+import type { KeyValue, RequestOp, ResponseHeader, ResponseOp } from "../../gen/plain.ts";
+import { Compare_CompareResult, Compare_CompareTarget } from "../../gen/services.ts";
 import type { InternalClient } from "./internal-client.ts";
 
 export interface Waiter {

@@ -6,7 +6,6 @@ import { encode } from "../../codec/messages.ts";
 import { decodeWatchRequest, type WatchCreateRequest, WatchFilter } from "../../codec/watch.ts";
 import { EtcdError, hasReason } from "../../errors/etcd-error.ts";
 import { errors, goStatusText } from "../../errors/table.ts";
-import { WatchRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
@@ -175,7 +174,7 @@ class WatchHandler {
   #auditDenial({ key, rangeEnd }: Pick<WatchCreateRequest, "key" | "rangeEnd">, error: unknown): void {
     if (this.#server.audit === undefined) return;
     const { path, metadata, peer } = this.#call;
-    const request = encode(WatchRequestSchema, { create_request: { key, range_end: rangeEnd } });
+    const request = encode("WatchRequest", { create_request: { key, range_end: rangeEnd } });
     auditDenial(this.#server, { path, metadata, peer, request }, this.#username, EtcdError.from(error));
   }
 

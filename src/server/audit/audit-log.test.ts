@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { encode } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
-import { PutRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { put } from "../../requests/kv/put.ts";
 import type { ProposedRequest, RequestOrigin } from "../../requests/request-kind.ts";
 import { AuditLog } from "./audit-log.ts";
@@ -16,7 +15,7 @@ const origin: RequestOrigin = {
 function setUp() {
   const lines: string[] = [];
   const log = new AuditLog({ write: (line) => void lines.push(line), wallMs: () => 0 });
-  const bytes = encode(PutRequestSchema, { key: Buffer.from("k"), value: Buffer.from("secret") });
+  const bytes = encode("PutRequest", { key: Buffer.from("k"), value: Buffer.from("secret") });
   const proposal = { kind: put, request: put.decode(bytes), bytes, origin } as unknown as ProposedRequest;
   return { log, proposal, records: () => lines.map((line) => JSON.parse(line)) };
 }

@@ -7,11 +7,11 @@
  * member that proposed them.
  */
 
-import { layoutOf, type MessageTable, methodsOf } from "../../codec/message-table.ts";
+import type { DescMessage } from "@bufbuild/protobuf";
+import { schemaOf } from "../../codec/messages.ts";
+import { methodsOf } from "../../codec/services.ts";
 import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { InternalRaftRequestSchema } from "../../gen/tables/etcdserverpb/raft_internal.ts";
-import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../gen/tables/etcdserverpb/rpc.ts";
-import { Explore } from "../../gen/tables/etclitepb/explore.ts";
+import { Auth, Cluster, Explore, KV, Lease, Maintenance, Watch } from "../../gen/services.ts";
 import type { ProposedRequest, RequestKind, RequestOrigin } from "../../requests/request-kind.ts";
 import { textJson } from "./json-text.ts";
 import { KeyChanges } from "./key-changes.ts";
@@ -100,7 +100,7 @@ export class AuditLog {
     if (error !== undefined && result === undefined) {
       if (origin === undefined || !isUncertain(error) || kind.audit === undefined) return;
       const callerFields = this.#callerJson(origin, proposal.caller?.username);
-      const request = requestText(schemaOf(kind), proposal.bytes);
+      const request = requestText(schemaOfKind(kind), proposal.bytes);
       // The request may have been applied, or may still be.
       const outcome = `,"uncertain":${textJson(error.message)}`;
       if (isPermitted(proposal)) this.#write(callerFields + request + outcome);
@@ -189,10 +189,10 @@ function changeJson({ kind, request, bytes }: ProposedRequest, result: unknown):
   const changes = new KeyChanges();
   audit.listChanges?.(changes, request, result);
   const listed = changes.isEmpty ? undefined : `,"changes":${changes}`;
-  return audit.includesRequest?.(request) ? requestText(schemaOf(kind), bytes) + (listed ?? "") : listed;
+  return audit.includesRequest?.(request) ? requestText(schemaOfKind(kind), bytes) + (listed ?? "") : listed;
 }
 
-function requestText(schema: MessageTable | undefined, bytes: Uint8Array | undefined): string {
+function requestText(schema: DescMessage | undefined, bytes: Uint8Array | undefined): string {
   const text = schema && bytes && requestJson(schema, bytes);
   return text === undefined ? "" : `,"request":${text}`;
 }
@@ -204,14 +204,14 @@ const requestOf = (path: string, request: Uint8Array | undefined): string =>
   requestText(inputs().get(path), request);
 
 /** Returns the message schema of a request kind, from its InternalRaftRequest field. */
-const schemaOf = ({ field }: RequestKind<unknown, unknown>): MessageTable | undefined =>
-  layoutOf(InternalRaftRequestSchema).byNumber.get(field)?.message;
+const schemaOfKind = ({ field }: RequestKind<unknown, unknown>): DescMessage | undefined =>
+  schemaOf("InternalRaftRequest").fields.find(({ number }) => number === field)?.message;
 
-let inputsByPath: ReadonlyMap<string, MessageTable> | undefined;
+let inputsByPath: ReadonlyMap<string, DescMessage> | undefined;
 
-function inputs(): ReadonlyMap<string, MessageTable> {
+function inputs(): ReadonlyMap<string, DescMessage> {
   const services = [KV, Watch, Lease, Cluster, Maintenance, Auth, Explore];
-  inputsByPath ??= new Map(services.flatMap(methodsOf).map(({ path, input }) => [path, input]));
+  inputsByPath ??= new Map(services.flatMap(methodsOf).map(({ path, input }) => [path, schemaOf(input)]));
   return inputsByPath;
 }
 

@@ -1,6 +1,7 @@
 /** Formats requests for the audit log: denied ones, and those other than puts and deletes. */
-import { layoutOf, type MessageTable, plainTable } from "../../codec/message-table.ts";
+import type { DescMessage } from "@bufbuild/protobuf";
 import { decode } from "../../codec/messages.ts";
+import type { PlainName } from "../../codec/services.ts";
 import { keyJson, textJson } from "./json-text.ts";
 
 /**
@@ -48,10 +49,9 @@ const itemsMax = 100;
  * Formats a request, for example `{"user":"alice","role":"editor"}`. Returns undefined if it has no loggable
  * field.
  */
-export function requestJson(schema: MessageTable, bytes: Uint8Array): string | undefined {
+export function requestJson(schema: DescMessage, bytes: Uint8Array): string | undefined {
   try {
-    const table = plainTable(schema);
-    const text = messageJson(table, decode(table, bytes) as Fields, { left: itemsMax });
+    const text = messageJson(schema, decode(schema.name as PlainName, bytes) as Fields, { left: itemsMax });
     return text === "{}" ? undefined : text;
   } catch {
     // The request is malformed and was rejected.
@@ -65,19 +65,20 @@ interface Budget {
   left: number;
 }
 
-function messageJson(table: MessageTable, message: Fields, budget: Budget): string {
+function messageJson(schema: DescMessage, message: Fields, budget: Budget): string {
   const members: string[] = [];
-  for (const { name, message: inner, isRepeated, enum: names } of layoutOf(table).fields) {
+  const fields = schema.fields.toSorted((a, b) => a.number - b.number);
+  for (const { name, message: inner, fieldKind, enum: names } of fields) {
     const value = message[name];
     // Enum values are logged even when zero, such as READ for a permission.
     if (!loggableFields.has(name) || (names === undefined && isEmpty(value))) continue;
     const formatItem = (item: unknown): string => {
       if (inner !== undefined) return messageJson(inner, item as Fields, budget);
-      if (names !== undefined) return textJson(nameOf(names.numbers, item as number));
+      if (names !== undefined) return textJson(names.value[item as number]?.name ?? String(item));
       return scalarJson(name, item);
     };
     members.push(
-      `"${name}":${isRepeated ? listJson(value as readonly unknown[], formatItem, budget) : formatItem(value)}`,
+      `"${name}":${fieldKind === "list" ? listJson(value as readonly unknown[], formatItem, budget) : formatItem(value)}`,
     );
   }
   return `{${members.join(",")}}`;
@@ -105,6 +106,3 @@ function scalarJson(name: string, value: unknown): string {
   }
   return typeof value === "string" ? textJson(value) : String(value);
 }
-
-const nameOf = (numbers: Readonly<Record<string, number>>, value: number): string =>
-  Object.entries(numbers).find(([, number]) => number === value)?.[0] ?? String(value);

@@ -3,8 +3,8 @@
  * concurrently; the first to add the root user determines its password.
  */
 
-import type { DescMessage, MessageInitShape } from "@bufbuild/protobuf";
 import { rootName } from "../../auth/caller.ts";
+import type { MessageInit, MessageName } from "../../codec/messages.ts";
 import { type EtcdError, hasReason } from "../../errors/etcd-error.ts";
 import { authEnable } from "../../requests/auth/enable.ts";
 import { authUserAdd } from "../../requests/auth/user-add.ts";
@@ -69,10 +69,10 @@ async function addRoot(
   }
 }
 
-function propose<Desc extends DescMessage>(
+function propose<Name extends MessageName>(
   server: EnablingServer,
-  kind: MessageKind<Desc, void>,
-  init: MessageInitShape<Desc>,
+  kind: MessageKind<Name, void>,
+  init: MessageInit<Name>,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     // Propose as root, in case another member has enabled authentication in the meantime.

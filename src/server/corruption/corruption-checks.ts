@@ -1,6 +1,6 @@
 /** Schedules the corruption checks and acts on their results. */
 
-import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmType } from "../../gen/services.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId } from "../../lib/ids.ts";

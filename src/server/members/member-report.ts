@@ -4,13 +4,13 @@
 import type { MessageInit } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
 import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
-import { AlarmType, type StatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmType } from "../../gen/services.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { MemberVersions } from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { ReplicatedLog } from "../../replication/log.ts";
 
-export type StatusFields = MessageInit<typeof StatusResponseSchema>;
+export type StatusFields = MessageInit<"StatusResponse">;
 
 /** The only problem with which a member still counts in a quorum. Peers compare the text, so it must not change. */
 export const corruptDataProblem = "its data is corrupt or unreadable";

@@ -8,7 +8,7 @@
  */
 import type { BackendSizes } from "../../backend/backend.ts";
 import { errors } from "../../errors/table.ts";
-import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmType } from "../../gen/services.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";

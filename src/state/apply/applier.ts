@@ -10,7 +10,7 @@ import { type Entry, EntryType } from "../../codec/raftpb/entry.ts";
 import type { V2Request } from "../../codec/v2-request.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
+import { AlarmType } from "../../gen/services.ts";
 import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
 import { fromV2 } from "../../requests/from-v2.ts";

@@ -12,16 +12,6 @@ import { encodeLeaseGrantRequest, encodeLeaseId } from "../../codec/lease.ts";
 import { encode } from "../../codec/messages.ts";
 import { EntryType } from "../../codec/raftpb/entry.ts";
 import { openStopped } from "../../datadir/open-stopped.ts";
-import {
-  AuthEnableRequestSchema,
-  AuthRoleAddRequestSchema,
-  AuthUserAddRequestSchema,
-  AuthUserGrantRoleRequestSchema,
-  CompactionRequestSchema,
-  DeleteRangeRequestSchema,
-  PutRequestSchema,
-  TxnRequestSchema,
-} from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
@@ -68,21 +58,21 @@ async function proposeRandom(server: BackedUpServer, random: Prng, step: number)
   const key = bytesOf(`key ${random.below(30)}`);
   const value = bytesOf(`value ${step}`);
   const lease = BigInt(1 + random.below(5));
-  const put = (of = 0n) => encode(PutRequestSchema, { key, value, lease: of });
+  const put = (of = 0n) => encode("PutRequest", { key, value, lease: of });
   const actions = [
     () => server.propose(requestKinds.put, put()),
     () => server.propose(requestKinds.put, put()),
     () => server.propose(requestKinds.put, put(lease)),
-    () => server.propose(requestKinds.deleteRange, encode(DeleteRangeRequestSchema, { key })),
+    () => server.propose(requestKinds.deleteRange, encode("DeleteRangeRequest", { key })),
     () =>
       server.propose(
         requestKinds.deleteRange,
-        encode(DeleteRangeRequestSchema, { key, range_end: bytesOf("key 3") }),
+        encode("DeleteRangeRequest", { key, range_end: bytesOf("key 3") }),
       ),
     () =>
       server.propose(
         requestKinds.txn,
-        encode(TxnRequestSchema, {
+        encode("TxnRequest", {
           success: [{ request_put: { key, value } }, { request_put: { key: bytesOf("both"), value } }],
         }),
       ),
@@ -96,27 +86,26 @@ async function proposeRandom(server: BackedUpServer, random: Prng, step: number)
       const revision = Math.max(1, server.test.server.store.revision - random.below(20));
       return server.propose(
         requestKinds.compaction,
-        encode(CompactionRequestSchema, { revision: BigInt(revision) }),
+        encode("CompactionRequest", { revision: BigInt(revision) }),
       );
     },
     () =>
       server.propose(
         requestKinds.authUserAdd,
-        encode(AuthUserAddRequestSchema, { name: `user ${step}`, hashedPassword: "hash" }),
+        encode("AuthUserAddRequest", { name: `user ${step}`, hashedPassword: "hash" }),
       ),
-    () =>
-      server.propose(requestKinds.authRoleAdd, encode(AuthRoleAddRequestSchema, { name: `role ${step}` })),
+    () => server.propose(requestKinds.authRoleAdd, encode("AuthRoleAddRequest", { name: `role ${step}` })),
   ];
   await random.pick(actions)();
 }
 
 async function enableAuth(server: BackedUpServer): Promise<void> {
-  const root = encode(AuthUserAddRequestSchema, { name: "root", hashedPassword: "hash" });
+  const root = encode("AuthUserAddRequest", { name: "root", hashedPassword: "hash" });
   await server.propose(requestKinds.authUserAdd, root);
-  await server.propose(requestKinds.authRoleAdd, encode(AuthRoleAddRequestSchema, { name: "root" }));
-  const grant = encode(AuthUserGrantRoleRequestSchema, { user: "root", role: "root" });
+  await server.propose(requestKinds.authRoleAdd, encode("AuthRoleAddRequest", { name: "root" }));
+  const grant = encode("AuthUserGrantRoleRequest", { user: "root", role: "root" });
   assert.equal(await server.propose(requestKinds.authUserGrantRole, grant), undefined);
-  assert.equal(await server.propose(requestKinds.authEnable, encode(AuthEnableRequestSchema, {})), undefined);
+  assert.equal(await server.propose(requestKinds.authEnable, encode("AuthEnableRequest", {})), undefined);
 }
 
 describe("a restore from a backup", () => {
@@ -177,10 +166,10 @@ describe("a restore from a backup", () => {
     const server = await BackedUpServer.start();
     await server.snapshot();
     const key = bytesOf("a");
-    await server.propose(requestKinds.put, encode(PutRequestSchema, { key, value: key }));
-    const noSuchKey = encode(DeleteRangeRequestSchema, { key: bytesOf("none") });
+    await server.propose(requestKinds.put, encode("PutRequest", { key, value: key }));
+    const noSuchKey = encode("DeleteRangeRequest", { key: bytesOf("none") });
     await server.propose(requestKinds.deleteRange, noSuchKey);
-    await server.propose(requestKinds.txn, encode(TxnRequestSchema, { failure: [] }));
+    await server.propose(requestKinds.txn, encode("TxnRequest", { failure: [] }));
     await server.propose(
       requestKinds.leaseGrant,
       encodeLeaseGrantRequest({ id: 1n as LeaseId, ttlSeconds: 1000 }),
@@ -189,8 +178,8 @@ describe("a restore from a backup", () => {
     await server.propose(requestKinds.deleteRange, noSuchKey);
     const { server: running } = server.test;
     const wanted = { ...stateOf(running.store), index: running.raftStatus().appliedIndex };
-    await server.propose(requestKinds.deleteRange, encode(DeleteRangeRequestSchema, { key }));
-    await server.propose(requestKinds.put, encode(PutRequestSchema, { key, value: key }));
+    await server.propose(requestKinds.deleteRange, encode("DeleteRangeRequest", { key }));
+    await server.propose(requestKinds.put, encode("PutRequest", { key, value: key }));
     server.second();
     await server.endFile();
     const { state, point, next } = await restore(server.target, { goal: { revision: 2 as Revision } });
@@ -201,7 +190,7 @@ describe("a restore from a backup", () => {
   it("bumps the revision above that of an earlier restore", async () => {
     const server = await BackedUpServer.start();
     await server.snapshot();
-    const put = encode(PutRequestSchema, { key: bytesOf("a"), value: bytesOf("1") });
+    const put = encode("PutRequest", { key: bytesOf("a"), value: bytesOf("1") });
     await server.propose(requestKinds.put, put);
     server.second();
     await server.endFile();
@@ -249,10 +238,7 @@ describe("a restore from a backup", () => {
   it("is not affected if the first read of every file returns a wrong byte", async () => {
     const server = await BackedUpServer.start();
     await server.snapshot();
-    await server.propose(
-      requestKinds.put,
-      encode(PutRequestSchema, { key: bytesOf("a"), value: bytesOf("1") }),
-    );
+    await server.propose(requestKinds.put, encode("PutRequest", { key: bytesOf("a"), value: bytesOf("1") }));
     await server.endFile();
     const { target } = server;
     const expected = await restore(target);
@@ -273,7 +259,7 @@ describe("a restore from a backup", () => {
   it("fails instead of restoring another point if the only snapshot after a gap is corrupt", async () => {
     const server = await BackedUpServer.start();
     await server.snapshot();
-    const put = encode(PutRequestSchema, { key: bytesOf("a"), value: bytesOf("1") });
+    const put = encode("PutRequest", { key: bytesOf("a"), value: bytesOf("1") });
     await server.propose(requestKinds.put, put);
     await server.snapshot();
     const { files } = server.target;

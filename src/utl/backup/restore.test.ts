@@ -17,7 +17,6 @@ import { DirectoryTarget } from "../../backup/directory-target.ts";
 import { readAll } from "../../backup/target.ts";
 import { encodeTimelineFile } from "../../backup/timeline-file.ts";
 import { encode } from "../../codec/messages.ts";
-import { DeleteRangeRequestSchema, PutRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
 import { runUtl } from "../main.ts";
 import { BackedUpServer } from "./testing/backed-up-server.ts";
@@ -45,7 +44,7 @@ const lastLine = (text: string) => text.trimEnd().split("\n").at(-1);
 async function createBackups(dir: string): Promise<void> {
   const server = await BackedUpServer.start();
   const put = (key: string) =>
-    server.propose(requestKinds.put, encode(PutRequestSchema, { key: bytesOf(key), value: bytesOf("1") }));
+    server.propose(requestKinds.put, encode("PutRequest", { key: bytesOf(key), value: bytesOf("1") }));
   await server.snapshot();
   await put("a");
   server.second();
@@ -54,7 +53,7 @@ async function createBackups(dir: string): Promise<void> {
   await server.endFile();
   server.second();
   const zero = new Uint8Array(1);
-  const all = encode(DeleteRangeRequestSchema, { key: zero, range_end: zero });
+  const all = encode("DeleteRangeRequest", { key: zero, range_end: zero });
   await server.propose(requestKinds.deleteRange, all);
   server.second();
   await server.endFile();

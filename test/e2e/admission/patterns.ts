@@ -4,11 +4,6 @@
  */
 import { connect, type Socket } from "node:net";
 import { encode } from "../../../src/codec/messages.ts";
-import {
-  PutRequestSchema,
-  RangeRequestSchema,
-  WatchRequestSchema,
-} from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import { encodeFields, type Field } from "../../../src/transport/hpack/encoder.ts";
 import { clientPreface } from "../../../src/transport/http2/protocol.ts";
 import {
@@ -100,7 +95,7 @@ const tokenFields = (token: string | undefined): Field[] => (token === undefined
 const grpcHead = (path: string, token?: string, more: readonly Field[] = []) =>
   encodeFields([...grpcFields(path), ...tokenFields(token), ...more]);
 const putOf = (bytes: number) =>
-  grpcMessage(encode(PutRequestSchema, { key: largeKey, value: Buffer.alloc(bytes) }));
+  grpcMessage(encode("PutRequest", { key: largeKey, value: Buffer.alloc(bytes) }));
 const postHead = (path: string, bytes: number, token?: string) =>
   `POST ${path} HTTP/1.1\r\nHost: localhost\r\n${token ? `Authorization: ${token}\r\n` : ""}Content-Length: ${bytes}\r\n\r\n`;
 
@@ -198,7 +193,7 @@ export const patterns: Readonly<Record<string, (target: Target) => void>> = {
   },
 
   "slow-readers": ({ clientPort, token }) => {
-    const request = grpcMessage(encode(RangeRequestSchema, bigList));
+    const request = grpcMessage(encode("RangeRequest", bigList));
     keep(3, clientPort, (socket) => {
       socket.write(http2(socket, true).stream(grpcHead(rangePath, token), request, true));
       readSlowly(socket, 375_000);
@@ -208,16 +203,14 @@ export const patterns: Readonly<Record<string, (target: Target) => void>> = {
   "user-decoded-headers": (target) => largeHeads(target, target.token),
   "user-connect-pieces": (target) => connectPieces(target, target.token),
   "user-watchers": ({ clientPort, token }) => {
-    const create = grpcMessage(
-      encode(WatchRequestSchema, { create_request: { key: Buffer.alloc(4_000, "w") } }),
-    );
+    const create = grpcMessage(encode("WatchRequest", { create_request: { key: Buffer.alloc(4_000, "w") } }));
     keep(1, clientPort, (socket) => {
       socket.write(http2(socket, true).stream(grpcHead(watchPath, token), none, false));
       every(20, socket, () => times(10, () => frameBytes(0, 0, 1, create)));
     });
   },
   "user-unread-gets": ({ clientPort, token }) => {
-    const request = grpcMessage(encode(RangeRequestSchema, { key: largeKey }));
+    const request = grpcMessage(encode("RangeRequest", { key: largeKey }));
     keep(100, clientPort, (socket) => {
       const { stream } = http2(socket, false);
       socket.write(times(5, () => stream(grpcHead(rangePath, token), request, true)));
@@ -225,7 +218,7 @@ export const patterns: Readonly<Record<string, (target: Target) => void>> = {
   },
   "user-unread-replays": ({ clientPort, token }) => {
     const create = grpcMessage(
-      encode(WatchRequestSchema, { create_request: { ...bigList, start_revision: 1n } }),
+      encode("WatchRequest", { create_request: { ...bigList, start_revision: 1n } }),
     );
     keep(100, clientPort, (socket) =>
       socket.write(http2(socket, false).stream(grpcHead(watchPath, token), create, false)),

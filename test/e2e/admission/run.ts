@@ -16,7 +16,6 @@ import { put, range } from "../../../src/client/methods/kv.ts";
 import { leaseGrant, leaseTimeToLive } from "../../../src/client/methods/lease.ts";
 import { status } from "../../../src/client/methods/maintenance.ts";
 import { encode } from "../../../src/codec/messages.ts";
-import { LeaseKeepAliveRequestSchema } from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import { killOnExit } from "../../support/exec.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { httpGet } from "../../support/http.ts";
@@ -97,7 +96,7 @@ async function holdLease(server: ServerProcess, endMs: number): Promise<void> {
   try {
     const { ID } = await client.unary(leaseGrant, { TTL: 3n });
     const stream = renewals.call("/etcdserverpb.Lease/LeaseKeepAlive", () => {}, { token });
-    await repeat(endMs, 1_000, async () => stream.send(encode(LeaseKeepAliveRequestSchema, { ID })));
+    await repeat(endMs, 1_000, async () => stream.send(encode("LeaseKeepAliveRequest", { ID })));
     assert.ok((await client.unary(leaseTimeToLive, { ID })).TTL >= 0n, "a lease was lost");
   } finally {
     client.close();

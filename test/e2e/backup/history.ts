@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Client } from "../../../src/client/client.ts";
 import { Watcher } from "../../../src/client/watcher.ts";
-import type { KeyValue } from "../../../src/gen/tables/mvccpb/kv.ts";
+import type { KeyValue } from "../../../src/gen/plain.ts";
 import { eventually } from "../../support/report.ts";
 
 interface Change {

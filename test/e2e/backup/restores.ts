@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { encode } from "../../../src/codec/messages.ts";
 import { decodeRangeRequest } from "../../../src/codec/range.ts";
 import { openStopped } from "../../../src/datadir/open-stopped.ts";
-import { RangeRequestSchema } from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import { MvccStore } from "../../../src/mvcc/store.ts";
 import { mustExec } from "../../support/exec.ts";
@@ -106,7 +105,7 @@ async function keysOf(dir: string): Promise<Map<string, string>> {
   try {
     const store = new MvccStore({ backend, leases: { has: () => false } });
     const zero = new Uint8Array(1);
-    const all = decodeRangeRequest(encode(RangeRequestSchema, { key: zero, range_end: zero }));
+    const all = decodeRangeRequest(encode("RangeRequest", { key: zero, range_end: zero }));
     return new Map(
       finish(store.range(all)).kvs.map(({ key, value, createRevision, modRevision, version, lease }) => {
         const row = { value, create_revision: createRevision, mod_revision: modRevision, version, lease };

@@ -1,12 +1,13 @@
 /** The data that makes responses large, and the client that sets up each case. */
-import { methodsOf, type PlainTable, type TableMethod } from "../../../src/codec/message-table.ts";
+
 import { decode } from "../../../src/codec/messages.ts";
+import { methodsOf, type NameOf, type ServiceMethod } from "../../../src/codec/services.ts";
 import { extensionServices, services } from "../../../src/rpc/services.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { requestBytesMax, toProtobuf } from "./protocols.ts";
 
 /** Every method of the server, by `Service/Method`. */
-export const methods: ReadonlyMap<string, TableMethod> = new Map(
+export const methods: ReadonlyMap<string, ServiceMethod> = new Map(
   [...services, ...extensionServices]
     .flatMap(methodsOf)
     .map((method) => [method.path.split(".").at(-1)!, method]),
@@ -45,7 +46,7 @@ export class Fixture {
     const method = methods.get(name)!;
     const metadata = this.token === "" ? {} : { token: this.token };
     const response = await this.#client.unary(method.path, toProtobuf(method, request), 120_000, metadata);
-    return decode(method.output as PlainTable<Response>, response);
+    return decode(method.output as NameOf<Response>, response);
   }
 
   async populate(): Promise<void> {

@@ -1,15 +1,15 @@
 /** A minimal client for each protocol of the client port. They count response bytes and do not decode messages. */
 import { once } from "node:events";
 import { request as httpRequest, type IncomingMessage } from "node:http";
-import type { PlainTable, TableMethod } from "../../../src/codec/message-table.ts";
 import { encode } from "../../../src/codec/messages.ts";
+import type { NameOf, ServiceMethod } from "../../../src/codec/services.ts";
 import { gatewayPaths } from "../../../src/http/json/paths.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 
 export interface Call {
   readonly url: string;
   readonly token: string;
-  readonly method: TableMethod;
+  readonly method: ServiceMethod;
   /** A plain message with the field names of the .proto file. */
   readonly request: object;
   /** The client cancels the call once it has received this many bytes. */
@@ -18,7 +18,7 @@ export interface Call {
 
 export interface Protocol {
   readonly name: string;
-  serves(method: TableMethod): boolean;
+  serves(method: ServiceMethod): boolean;
   /** Resolves to the number of response bytes; rejects with the server's error message. */
   call(call: Call): Promise<number>;
 }
@@ -26,8 +26,8 @@ export interface Protocol {
 /** The default `--max-request-bytes`, less what a Raft entry adds to a request. */
 export const requestBytesMax = 1536 * 1024 - 1024;
 
-export const toProtobuf = (method: TableMethod, request: object): Uint8Array =>
-  encode(method.input as PlainTable<object>, request);
+export const toProtobuf = (method: ServiceMethod, request: object): Uint8Array =>
+  encode(method.input as NameOf<object>, request);
 
 /** Every request is padded to the maximum size with an unknown field, which is legal in both encodings. */
 const paddingOf = (message: Uint8Array) => Buffer.alloc(Math.max(0, requestBytesMax - message.length));
@@ -107,7 +107,7 @@ const grpc: Protocol = {
   },
 };
 
-const gatewayPathOf = ({ path }: TableMethod): string | undefined =>
+const gatewayPathOf = ({ path }: ServiceMethod): string | undefined =>
   Object.entries(gatewayPaths).find(([, name]) => `/${name}` === path)?.[0];
 
 const gateway: Protocol = {

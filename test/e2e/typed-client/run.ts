@@ -147,9 +147,13 @@ async function checkNative(target: string, server: string): Promise<void> {
 async function checkChromium(): Promise<void> {
   const script = join(dir, "page.js");
   const bun = join(repository, "node_modules", ".bin", "bun");
-  await mustExec(bun, ["scripts/browser-client.ts", script, join(import.meta.dirname, "page.ts")], {
-    cwd: repository,
-  });
+  await mustExec(
+    bun,
+    ["build", "--target=browser", "--minify", `--outfile=${script}`, join(import.meta.dirname, "page.ts")],
+    {
+      cwd: repository,
+    },
+  );
   const site = createServer((request, response) => {
     const isScript = request.url === "/page.js";
     response.setHeader("Content-Type", isScript ? "text/javascript" : "text/html; charset=utf-8");

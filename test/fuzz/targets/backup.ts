@@ -13,11 +13,6 @@ import { MemoryTarget } from "../../../src/backup/testing/memory-target.ts";
 import { encodeTimelineFile } from "../../../src/backup/timeline-file.ts";
 import { encodeLeaseGrantRequest } from "../../../src/codec/lease.ts";
 import { encode } from "../../../src/codec/messages.ts";
-import {
-  DeleteRangeRequestSchema,
-  PutRequestSchema,
-  TxnRequestSchema,
-} from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { Replay } from "../../../src/replication/raft/replay.ts";
@@ -42,10 +37,10 @@ async function originalFiles(): Promise<Map<string, Uint8Array>> {
     requestKinds.leaseGrant,
     encodeLeaseGrantRequest({ id: 1n as LeaseId, ttlSeconds: 60 }),
   );
-  await server.propose(requestKinds.put, encode(PutRequestSchema, { key, value: key, lease: 1n }));
+  await server.propose(requestKinds.put, encode("PutRequest", { key, value: key, lease: 1n }));
   server.second();
-  await server.propose(requestKinds.txn, encode(TxnRequestSchema, { success: [{ request_put: { key } }] }));
-  await server.propose(requestKinds.deleteRange, encode(DeleteRangeRequestSchema, { key }));
+  await server.propose(requestKinds.txn, encode("TxnRequest", { success: [{ request_put: { key } }] }));
+  await server.propose(requestKinds.deleteRange, encode("DeleteRangeRequest", { key }));
   server.second();
   await server.endFile();
   return server.target.files;

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode } from "../../../src/codec/messages.ts";
 import { withoutWaitHints } from "../../../src/ctl/testing/run-ctl.ts";
-import { PutRequestSchema, TxnRequestSchema } from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcHandler } from "../../../src/transport/grpc.ts";
 import { TestServer } from "../../../src/transport/testing/test-server.ts";
 import { exec } from "../../support/exec.ts";
@@ -27,11 +26,11 @@ describe("invalid UTF-8 bytes", () => {
     });
     const server = await TestServer.start({
       routes: new Map([
-        ["/etcdserverpb.KV/Put", route((message) => keep(decode(PutRequestSchema, message)))],
+        ["/etcdserverpb.KV/Put", route((message) => keep(decode("PutRequest", message)))],
         [
           "/etcdserverpb.KV/Txn",
           route((message) => {
-            for (const { request_put } of decode(TxnRequestSchema, message).success) keep(request_put);
+            for (const { request_put } of decode("TxnRequest", message).success) keep(request_put);
           }),
         ],
       ]),

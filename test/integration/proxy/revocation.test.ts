@@ -2,11 +2,6 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode, encode } from "../../../src/codec/messages.ts";
 import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
-import {
-  AuthenticateRequestSchema,
-  AuthenticateResponseSchema,
-  WatchRequestSchema,
-} from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { withProxy } from "./with-proxy.ts";
@@ -27,16 +22,16 @@ describe("watches of different users through the proxy", () => {
       await admin("auth", "enable");
       const client = new GrpcClient(`http://127.0.0.1:${proxy.port}`);
       const watchAs = async (name: string) => {
-        const login = encode(AuthenticateRequestSchema, { name, password: "pw" });
+        const login = encode("AuthenticateRequest", { name, password: "pw" });
         const { token } = decode(
-          AuthenticateResponseSchema,
+          "AuthenticateResponse",
           await client.unary("/etcdserverpb.Auth/Authenticate", login),
         );
         const responses: Uint8Array[] = [];
         const call = client.call("/etcdserverpb.Watch/Watch", (message) => responses.push(message), {
           token,
         });
-        call.send(encode(WatchRequestSchema, { create_request: { key: Buffer.from("k") } }));
+        call.send(encode("WatchRequest", { create_request: { key: Buffer.from("k") } }));
         await waitFor("the watch", () => responses.length === 1);
         return { call, responses };
       };

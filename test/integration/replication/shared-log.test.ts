@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { AlarmType } from "../../../src/gen/tables/etcdserverpb/rpc.ts";
+import { AlarmType } from "../../../src/gen/services.ts";
 import { createLogger } from "../../../src/lib/logger.ts";
 import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
 import { alarmChange } from "../../../src/requests/alarm/alarm.ts";

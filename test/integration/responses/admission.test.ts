@@ -3,15 +3,6 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
 import { decode, encode } from "../../../src/codec/messages.ts";
-import {
-  AuthStatusResponseSchema,
-  AuthUserAddRequestSchema,
-  AuthUserGrantRoleRequestSchema,
-  PutRequestSchema,
-  TxnRequestSchema,
-  WatchRequestSchema,
-  WatchResponseSchema,
-} from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { BoundedServer, limits } from "./bounded-server.ts";
@@ -19,7 +10,7 @@ import { BoundedServer, limits } from "./bounded-server.ts";
 const key = Buffer.from("k");
 const none = new Uint8Array(0);
 const putPath = "/etcdserverpb.KV/Put";
-const put = encode(PutRequestSchema, { key });
+const put = encode("PutRequest", { key });
 let nextId = 1;
 
 async function call(client: RawClient, path: string, message: Uint8Array) {
@@ -35,8 +26,8 @@ describe("a caller without an identity", () => {
     server = await BoundedServer.start();
     const root = await server.readingClient();
     const auth = (name: string, message: Uint8Array) => call(root, `/etcdserverpb.Auth/${name}`, message);
-    await auth("UserAdd", encode(AuthUserAddRequestSchema, { name: "root", options: { no_password: true } }));
-    await auth("UserGrantRole", encode(AuthUserGrantRoleRequestSchema, { user: "root", role: "root" }));
+    await auth("UserAdd", encode("AuthUserAddRequest", { name: "root", options: { no_password: true } }));
+    await auth("UserGrantRole", encode("AuthUserGrantRoleRequest", { user: "root", role: "root" }));
     assert.equal((await auth("AuthEnable", none)).error, "");
   });
   after(() => server?.stop());
@@ -44,7 +35,7 @@ describe("a caller without an identity", () => {
   it("adds nothing to the log", async () => {
     const client = await server.readingClient();
     const { commitIndex } = server.server.raftStatus();
-    const txn = encode(TxnRequestSchema, { success: [{ request_put: { key } }] });
+    const txn = encode("TxnRequest", { success: [{ request_put: { key } }] });
     for (const [path, message] of [
       [putPath, put],
       ["/etcdserverpb.KV/DeleteRange", put],
@@ -55,7 +46,7 @@ describe("a caller without an identity", () => {
       assert.match((await call(client, path, message)).error, /user name is empty/, path);
     }
     const { message } = await call(client, "/etcdserverpb.Auth/AuthStatus", none);
-    assert.equal(decode(AuthStatusResponseSchema, message!).enabled, true);
+    assert.equal(decode("AuthStatusResponse", message!).enabled, true);
     assert.equal(server.server.raftStatus().commitIndex, commitIndex);
   });
 
@@ -92,12 +83,10 @@ describe("a connection with too many watchers", () => {
     after(() => server.stop());
     const [greedy, other] = [await server.readingClient(), await server.readingClient()];
     const watchPath = "/etcdserverpb.Watch/Watch";
-    const create = grpcMessage(
-      encode(WatchRequestSchema, { create_request: { key: Buffer.alloc(9_000, 1) } }),
-    );
+    const create = grpcMessage(encode("WatchRequest", { create_request: { key: Buffer.alloc(9_000, 1) } }));
     const reasonOf = async (client: RawClient, count: number) => {
       const message = await client.until("a response", () => grpcMessages(client.bodyOf(1))[count - 1]);
-      return decode(WatchResponseSchema, message).cancel_reason;
+      return decode("WatchResponse", message).cancel_reason;
     };
     for (const client of [greedy, other]) client.call(1, watchPath);
     for (let count = 0; count < 100; count++) greedy.data(1, create, false);
@@ -106,7 +95,7 @@ describe("a connection with too many watchers", () => {
     assert.equal(await reasonOf(other, 1), "");
     assert.equal((await call(greedy, putPath, put)).error, "");
     for (const watch_id of [0n, 1n, 2n])
-      greedy.data(1, grpcMessage(encode(WatchRequestSchema, { cancel_request: { watch_id } })), false);
+      greedy.data(1, grpcMessage(encode("WatchRequest", { cancel_request: { watch_id } })), false);
     greedy.data(1, create, false);
     assert.equal(await reasonOf(greedy, 104), "");
     for (const client of [greedy, other]) client.reset(1);

@@ -1,6 +1,7 @@
 /** Scenarios around the installation of a leader's snapshot, and the etcd bugs that they detect. */
-import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import { create, toBinary } from "@bufbuild/protobuf";
 import type { Caller } from "../../../src/auth/caller.ts";
+import type { MessageInit, MessageName } from "../../../src/codec/messages.ts";
 import { PutRequestSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { authEnable } from "../../../src/requests/auth/enable.ts";
@@ -32,9 +33,9 @@ export async function authenticateMeanwhile(seed: number, onServer: Plant = () =
       }),
     );
   };
-  const change = <Desc extends DescMessage>(
-    kind: MessageKind<Desc, void>,
-    init: MessageInitShape<Desc>,
+  const change = <Name extends MessageName>(
+    kind: MessageKind<Name, void>,
+    init: MessageInit<Name>,
   ): Promise<void> => submit(proposalOf(kind, init));
   const write = (key: string, caller: Caller | undefined) => {
     const bytes = toBinary(PutRequestSchema, create(PutRequestSchema, { key: bytesOf(key) }));

@@ -7,7 +7,6 @@ import { range } from "../../../client/methods/kv.ts";
 import { prefixEnd } from "../../../client/prefix-end.ts";
 import { Watcher } from "../../../client/watcher.ts";
 import { encode } from "../../../codec/messages.ts";
-import { MemberListResponseSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { SingleRequestHandler } from "../../../transport/grpc.ts";
 
@@ -102,7 +101,7 @@ export function memberListHandler(address: string, known: KnownProxies | undefin
       const registered = known?.all ?? [];
       const proxies = registered.length > 0 ? registered : [{ name: hostname(), address }];
       const members = proxies.map((proxy) => ({ name: proxy.name, clientURLs: [proxy.address] }));
-      call.respond(encode(MemberListResponseSchema, { members }));
+      call.respond(encode("MemberListResponse", { members }));
     },
   };
 }

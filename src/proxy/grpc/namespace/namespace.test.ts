@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode, encode } from "../../../codec/messages.ts";
-import { RangeRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
 import { Namespace } from "./namespace.ts";
 import { rangeRequest } from "./shapes.ts";
 
@@ -18,8 +17,8 @@ describe("Namespace", () => {
       ["\x7f", "abc", "\0", "\x7fabc", "\x80"],
     ];
     for (const [prefix, key, end, expectedKey, expectedEnd] of cases) {
-      const message = encode(RangeRequestSchema, { key: bytes(key), range_end: bytes(end), limit: 7n });
-      const edited = decode(RangeRequestSchema, new Namespace(prefix).edit(message, rangeRequest));
+      const message = encode("RangeRequest", { key: bytes(key), range_end: bytes(end), limit: 7n });
+      const edited = decode("RangeRequest", new Namespace(prefix).edit(message, rangeRequest));
       assert.deepEqual(
         [text(edited.key), text(edited.range_end), edited.limit],
         [expectedKey, expectedEnd, 7n],
@@ -30,7 +29,7 @@ describe("Namespace", () => {
   it("preserves unknown fields", () => {
     // Field 100, a varint, before and after the key.
     const unknown = Uint8Array.of(0xa0, 0x06, 0x05);
-    const message = Buffer.concat([unknown, encode(RangeRequestSchema, { key: bytes("k") }), unknown]);
+    const message = Buffer.concat([unknown, encode("RangeRequest", { key: bytes("k") }), unknown]);
     const edited = new Namespace("p").edit(message, rangeRequest);
     assert.equal(text(edited), text(Buffer.concat([unknown, bytes("\x0a\x02pk"), unknown])));
   });

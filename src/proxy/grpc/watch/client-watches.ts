@@ -11,7 +11,6 @@ import {
 } from "../../../codec/watch.ts";
 import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
 import { errors, goStatusText } from "../../../errors/table.ts";
-import { RangeRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../../transport/grpc.ts";
 import { callUnary } from "../call-unary.ts";
 import { toRequestError } from "../forward.ts";
@@ -129,7 +128,7 @@ export class ClientWatches {
     const response = await callUnary(
       this.#hub.upstream,
       "/etcdserverpb.KV/Range",
-      encode(RangeRequestSchema, request),
+      encode("RangeRequest", request),
       {
         metadata: identityOf(this.#call.metadata),
         signal: this.#closed.signal,

@@ -4,11 +4,11 @@
  */
 import type { OpenCall } from "../../../client/call-channel.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
-import type { PlainInit } from "../../../codec/message-table.ts";
 import { encode } from "../../../codec/messages.ts";
+import type { PlainInit } from "../../../codec/services.ts";
 import type { EncodedEvents } from "../../../codec/watch-events.ts";
 import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
-import { type WatchRequest, WatchRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
+import type { WatchRequest } from "../../../gen/plain.ts";
 import type { Field } from "../../../transport/hpack/encoder.ts";
 import type { Upstream } from "../upstream.ts";
 import { noHeader, readWatchResponse, type UpstreamResponse } from "./upstream-response.ts";
@@ -185,14 +185,14 @@ export class WatchSession {
   }
 
   #send(request: PlainInit<WatchRequest>): void {
-    this.#call?.send(encode(WatchRequestSchema, request));
+    this.#call?.send(encode("WatchRequest", request));
   }
 
   #sendCreate(call: OpenCall, broadcast: UpstreamWatch): void {
     const { key, rangeEnd, noPut, noDelete, prevKv } = broadcast.group.options;
     this.#pendingCreates.push({ broadcast, isCanceled: false });
     call.send(
-      encode(WatchRequestSchema, {
+      encode("WatchRequest", {
         create_request: {
           key,
           range_end: rangeEnd,

@@ -14,7 +14,6 @@ import { withFullTtl } from "../../../codec/lease-row.ts";
 import { encode } from "../../../codec/messages.ts";
 import type { Entry } from "../../../codec/raftpb/entry.ts";
 import { decodeRangeRequest } from "../../../codec/range.ts";
-import { RangeRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
 import { leaseBucket } from "../../../lease/lessor.ts";
 import { finish } from "../../../lib/steps.ts";
 import type { KeyValueStore } from "../../../mvcc/types.ts";
@@ -59,7 +58,7 @@ export function stateOf(store: Pick<KeyValueStore, "readMeta" | "hashByRevision"
     }),
   );
   const zero = new Uint8Array(1);
-  const all = encode(RangeRequestSchema, { key: zero, range_end: zero });
+  const all = encode("RangeRequest", { key: zero, range_end: zero });
   const { kvs } = finish(store.range(decodeRangeRequest(all)));
   const keys = kvs.map((kv) => Buffer.from(encodeKeyValue(kv)).toString("latin1")).join("\n");
   return { revision: hashRevision, hash, compactRevision, keys, rows: rows.sort().join("\n") };

@@ -1,0 +1,2 @@
+/** Evaluates `schemas.ts` at the first call. */
+export default function loadSchemas(): typeof import("./schemas.ts");
