@@ -22,8 +22,8 @@ describe("the fuzzing table", () => {
     assert.equal(recordedResult(table, "b"), undefined);
   });
 
-  it("is in docs/reference/reliability.md, with all targets", () => {
-    const document = readFileSync(join(repository, "docs/reference/reliability.md"), "utf8");
+  it("is in test/fuzz/RESULTS.md, with all targets", () => {
+    const document = readFileSync(join(repository, "test/fuzz/RESULTS.md"), "utf8");
     for (const [target, about] of Object.entries(targetDescriptions))
       assert.ok(document.includes(`| \`${target}\` | ${about} | `), target);
   });

@@ -1,7 +1,7 @@
-/** Reads and writes the fuzzing table in docs/reference/reliability.md, which also records results across hosts. */
+/** Reads and writes the fuzzing table in test/fuzz/RESULTS.md, which also records results across hosts. */
 import type { Progress } from "./progress.ts";
 
-export const heading = "## Fuzzing\n";
+export const heading = "# Fuzzing results\n";
 
 /** The result of a target that reached its goal without a failure. */
 export interface FuzzResult {

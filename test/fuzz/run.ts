@@ -39,7 +39,7 @@ if (values.help) {
   --target NAME   run only this target; may be repeated. Targets: ${targetNames.join(", ")}
   --minutes N     CPU minutes per target (1)
   --quiet N       continue until no new code is reached for N minutes (0)
-  --continue      count earlier runs on the same code, and record results in docs/reference/reliability.md
+  --continue      count earlier runs on the same code, and record results in test/fuzz/RESULTS.md
   --seed N        random seed (default: random)
   --jobs N        targets to run in parallel (default: number of CPUs)
   --replay FILE   run --target on one failing input saved in .scratch/fuzz`);
@@ -72,7 +72,7 @@ if (values.replay !== undefined) {
   process.exit(await new Promise<number>((resolve) => child.once("exit", (code) => resolve(code ?? 1))));
 }
 console.log(`seed ${seed}`);
-const page = join(repository, "docs/reference/reliability.md");
+const page = join(repository, "test/fuzz/RESULTS.md");
 const results = new Map(
   targetNames.flatMap((target) => {
     const result = recordedResult(readFileSync(page, "utf8"), target);
@@ -107,7 +107,7 @@ async function fuzz(target: string): Promise<void> {
   const result = results.get(target);
   if (values.continue && result && isOver(result.progress, goal)) {
     executions += result.progress.executions;
-    report.pass(target, `recorded in docs/reference/reliability.md on ${result.date}`);
+    report.pass(target, `recorded in test/fuzz/RESULTS.md on ${result.date}`);
     return;
   }
   const file = join(dir, `${target}.json`);

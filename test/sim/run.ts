@@ -37,7 +37,7 @@ if (values.help) {
   --shared-log    one to three members on a shared log, whose store fails, fails over and loses entries
   --keep-going    continue after a failing seed
   --verbose       print the members' logs
-  --bugs          injects etcd's past bugs, checks that each is detected, and updates docs/reference/reliability.md`);
+  --bugs          injects etcd's past bugs, checks that each is detected, and updates test/sim/etcd-bugs/RESULTS.md`);
   process.exit(0);
 }
 

@@ -92,7 +92,7 @@ export const guarantees: readonly Guarantee[] = [
   },
   {
     statement: "The tests detect etcd's past bugs.",
-    method: "An equivalent of [each bug](#detecting-etcds-past-bugs) is injected.",
+    method: "An equivalent of [each bug](../../test/sim/etcd-bugs/RESULTS.md) is injected.",
     command: "npm run suite -- sim --bugs",
     pattern: /^found (\d+) of (\d+)$/m,
     summary: "$1 of $2 detected",

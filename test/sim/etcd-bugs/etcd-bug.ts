@@ -4,12 +4,12 @@ export interface EtcdBugText {
   readonly issue: number;
   /** The title in etcd's list. */
   readonly name: string;
-  /** One sentence describing the injected bug, for docs/reference/reliability.md. */
+  /** One sentence describing the injected bug, for test/sim/etcd-bugs/RESULTS.md. */
   readonly equivalent: string;
 }
 
 export interface EtcdBug extends EtcdBugText {
-  /** The test that detects it, for docs/reference/reliability.md. */
+  /** The test that detects it, for test/sim/etcd-bugs/RESULTS.md. */
   readonly detector: string;
   /** What one attempt consists of. */
   readonly unit: "clusters" | "histories";

@@ -1,4 +1,4 @@
-/** Checks that the equivalent of each etcd bug is detected, and that docs/reference/reliability.md lists them all. */
+/** Checks that the equivalent of each etcd bug is detected, and that test/sim/etcd-bugs/RESULTS.md lists them all. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -23,9 +23,9 @@ describe("etcd's past bugs are detected:", () => {
     });
   }
 
-  it("all are listed in docs/reference/reliability.md", () => {
+  it("all are listed in test/sim/etcd-bugs/RESULTS.md", () => {
     const section =
-      readFileSync(join(repository, "docs/reference/reliability.md"), "utf8").split(heading)[1] ?? "";
+      readFileSync(join(repository, "test/sim/etcd-bugs/RESULTS.md"), "utf8").split(heading)[1] ?? "";
     for (const bug of etcdBugs) {
       assert.ok(section.includes(rowStart(bug)), `npm run suite -- sim --bugs: ${bug.name}`);
     }

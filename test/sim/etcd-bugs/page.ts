@@ -1,7 +1,7 @@
-/** The table of etcd's bugs in docs/reference/reliability.md. */
+/** The table of etcd's bugs in test/sim/etcd-bugs/RESULTS.md. */
 import type { EtcdBug, Found } from "./etcd-bug.ts";
 
-export const heading = "## Detecting etcd's past bugs\n";
+export const heading = "# Detecting etcd's past bugs\n";
 
 export function tableOf(results: readonly { readonly bug: EtcdBug; readonly found: Found }[]): string {
   const rows = results.map(

@@ -1,6 +1,6 @@
 /**
  * `npm run suite -- sim --bugs`: searches for each of etcd's bugs from seed 1, and writes the results to
- * docs/reference/reliability.md.
+ * test/sim/etcd-bugs/RESULTS.md.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -23,7 +23,7 @@ export async function findEtcdBugs(): Promise<boolean> {
   }
   console.log(`found ${results.length} of ${etcdBugs.length}`);
   if (results.length < etcdBugs.length) return false;
-  const page = join(repository, "docs/reference/reliability.md");
+  const page = join(repository, "test/sim/etcd-bugs/RESULTS.md");
   writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(results), heading));
   return true;
 }
