@@ -335,7 +335,7 @@ peer-transport-security:
 
 # -------- Auth --------
 
-# Auth token type: 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or a pre-shared token (see
+# 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or a pre-shared token (see
 # docs/operations/authentication.md).
 auth-token: 'simple'
 
@@ -345,12 +345,11 @@ bcrypt-cost: 10
 # Lifetime in seconds of a simple token after its last use, or of a token issued with --auth-token-persistent.
 auth-token-ttl: 300
 
-# Keep auth tokens valid across restarts and changes to roles or other users. Requires --auth-token=jwt,...
-# (docs/operations/authentication.md). (etclite only)
+# Keep auth tokens valid across restarts and changes to roles or other users. Requires JWTs (--auth-token). (etclite
+# only)
 auth-token-persistent: false
 
-# Enable authentication at startup. A generated root password is printed once or written to a file (see
-# docs/operations/authentication.md). (etclite only)
+# Enable authentication at startup. A generated root password is printed once or written to a file. (etclite only)
 enable-authorization: false
 
 # File containing the password for the root user that --enable-authorization creates. (etclite only)
@@ -450,8 +449,8 @@ max-learners: 1
 # Interval at which the leader checks whether a downgrade has completed (0: disabled).
 downgrade-check-time: '5s'
 
-# Number of entries retained for lagging followers, in up to 1 GiB of WAL. A follower that lags further receives a
-# snapshot, unless this is at least 5000 and its backlog is smaller than the database.
+# Number of entries retained for lagging followers, in up to 1 GiB of WAL. A follower that lags further may get a
+# snapshot.
 snapshot-catchup-entries: 5000
 
 # -------- Unsafe --------

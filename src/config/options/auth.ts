@@ -4,7 +4,7 @@ import { bool, integer, type OptionTable, text } from "../option.ts";
 export const authOptions = {
   authToken: text("auth-token", {
     default: "simple",
-    help: "Auth token type: 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or a pre-shared token (see docs/operations/authentication.md).",
+    help: "'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or a pre-shared token (see docs/operations/authentication.md).",
     // The value may be a pre-shared token for root.
     secret: true,
   }),
@@ -20,12 +20,12 @@ export const authOptions = {
   authTokenPersistent: bool("auth-token-persistent", {
     default: false,
     isExtension: true,
-    help: "Keep auth tokens valid across restarts and changes to roles or other users. Requires --auth-token=jwt,... (docs/operations/authentication.md).",
+    help: "Keep auth tokens valid across restarts and changes to roles or other users. Requires JWTs (--auth-token).",
   }),
   enableAuthorization: bool("enable-authorization", {
     default: false,
     isExtension: true,
-    help: "Enable authentication at startup. A generated root password is printed once or written to a file (see docs/operations/authentication.md).",
+    help: "Enable authentication at startup. A generated root password is printed once or written to a file.",
   }),
   rootPasswordFile: text("root-password-file", {
     default: "",

@@ -50,7 +50,7 @@ export const featureOptions = {
   }),
   snapshotCatchupEntries: integer("snapshot-catchup-entries", "uint64", {
     default: 5_000,
-    help: "Number of entries retained for lagging followers, in up to 1 GiB of WAL. A follower that lags further receives a snapshot, unless this is at least 5000 and its backlog is smaller than the database.",
+    help: "Number of entries retained for lagging followers, in up to 1 GiB of WAL. A follower that lags further may get a snapshot.",
   }),
 } satisfies OptionTable;
 
