@@ -2,9 +2,6 @@
  * etcd's "trace" log line: a time breakdown of any request that took longer than 100 ms from arrival to
  * response, including the wait for a quorum. ("apply request took too long" covers only reading and
  * applying.)
- *
- * When everything is slow, every request would be traced, so lines are sampled as etcd's logger samples them:
- * the first 100 per second, then every 100th.
  */
 import type { RangeRequest, TxnResponse } from "../../codec/kv.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -15,8 +12,6 @@ import type { ProposedRequest, RequestAttributes } from "../../requests/request-
 /** etcd's threshold, which is not configurable. */
 export const traceAfterMs = 100;
 
-const linesPerSecond = 100;
-const sampleRate = 100;
 /** Keys are truncated to this length. */
 const keyBytesMax = 1024;
 
@@ -45,8 +40,6 @@ export interface SlowTracesOptions {
 export class SlowTraces {
   readonly #options: SlowTracesOptions;
   #lastId = 0;
-  #second = 0;
-  #linesInSecond = 0;
 
   constructor(options: SlowTracesOptions) {
     this.#options = options;
@@ -120,7 +113,7 @@ export class SlowTraces {
   write({ operation, startMs, endMs, fields, steps }: TracedRequest): void {
     const { logger, clock } = this.#options;
     const wallMs = clock.wallMs();
-    if (!logger.enabled("info") || !this.#mayWrite(wallMs)) return;
+    if (!logger.enabled("info")) return;
     this.#lastId = (this.#lastId + 1) % 2 ** 31;
     const tookMs = endMs - startMs;
     const shown = longSteps(steps, startMs, traceAfterMs / (steps.length + 1));
@@ -134,16 +127,6 @@ export class SlowTraces {
       steps: shown,
       step_count: shown.length,
     });
-  }
-
-  #mayWrite(wallMs: number): boolean {
-    const second = Math.floor(wallMs / 1000);
-    if (second !== this.#second) {
-      this.#second = second;
-      this.#linesInSecond = 0;
-    }
-    const count = ++this.#linesInSecond;
-    return count <= linesPerSecond || (count - linesPerSecond) % sampleRate === 0;
   }
 }
 
