@@ -53,7 +53,7 @@ describe("single-member server", () => {
   it("does not bootstrap if the store has data but the WAL is missing", async () => {
     const backend = new MemoryBackend();
     await backend.write(new HistoryBuilder().put("a", "1").generation());
-    await assert.rejects(startTestServer({ backend }), /its WAL is missing: .*--wal-dir/);
+    await assert.rejects(startTestServer({ backend }), /its WAL is missing from its directory: .*--wal-dir/);
   });
 
   it("applies puts in order, one revision each", async () => {

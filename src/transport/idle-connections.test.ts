@@ -146,10 +146,18 @@ describe("clients that do not read", () => {
     }
     await advanceUntil("two responses to be dropped", () => sendBudget.usedBytes < bodyBytes + 1_000_000);
     for (const client of clients) client.socket.resume();
-    const [kept, second, third] = clients as [RawClient, RawClient, RawClient];
-    assert.deepEqual([await second.resetCode(1), await third.resetCode(1)], [11, 11]);
-    assert.equal((await kept.response(1)).body.length, bodyBytes + 5);
-    await assertServes(second, 3);
+    // The kernel's buffers decide which backlog is the largest, and that one is kept.
+    const ends = clients.map((client) =>
+      client.until("a reset or trailers", () =>
+        client.frames.find(({ type, flags, streamId }) => streamId === 1 && (type === 3 || flags & 1)),
+      ),
+    );
+    const types = (await Promise.all(ends)).map(({ type }) => type);
+    const [kept, second, third] = [1, 3].flatMap((type) => clients.filter((_, at) => types[at] === type));
+    assert.deepEqual(types.sort(), [1, 3, 3]);
+    assert.deepEqual([await second!.resetCode(1), await third!.resetCode(1)], [11, 11]);
+    assert.equal((await kept!.response(1)).body.length, bodyBytes + 5);
+    await assertServes(second!, 3);
     for (const client of clients) client.destroy();
     await server.stop();
   });

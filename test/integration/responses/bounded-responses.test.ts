@@ -156,13 +156,16 @@ describe("unread responses", () => {
     const { scheduler } = server.server;
     const client = await server.stalledClient();
     const calls = 20;
-    for (let i = 0; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
-    await waitFor("reads to block", () => scheduler.active > 0 && server.ports.sendBudget.waitingCalls > 0);
+    // A stream always stops in the middle of its read. A unary read may finish first, or wait before it starts.
+    client.unary(1, "/etcdserverpb.KV/RangeStream", rangeMessage(all("l")));
+    await waitFor("the stream to block", () => server.ports.sendBudget.pendingBytes > 0);
+    for (let i = 1; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
+    await waitFor("reads to block", () => server.ports.sendBudget.waitingCalls > 0);
     await compact();
     server.read(client);
     const codes = new Set<string | undefined>();
     for (let i = 0; i < calls; i++) codes.add((await client.response(2 * i + 1)).trailers["grpc-status"]);
-    assert.deepEqual([...codes].sort(), ["0", "11"]);
+    assert.deepEqual([...codes], ["11", "0"]);
     client.destroy();
     await waitFor("all memory to be released", () => server.usedBytes === 0 && scheduler.active === 0);
   });
