@@ -212,6 +212,7 @@ class AppliesBeforeCommit extends RawNode {
 export const bugs: readonly InjectedBug[] = [
   {
     name: "vote with a lost WAL tail",
+    firstSeed: 57,
     size: 3,
     losesTails: true,
     faults: ["isolate leader"],

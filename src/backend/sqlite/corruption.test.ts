@@ -315,7 +315,8 @@ describe("a full disk", () => {
     const before = store.sizes();
     assert.ok(before.inUseBytes < before.totalBytes / 2);
     await assert.rejects(store.defragment(), (error) => error instanceof BackendIoError && error.diskFull);
-    assert.deepEqual(store.sizes(), before);
+    // Other processes change the disk's free space.
+    assert.deepEqual({ ...store.sizes(), spareBytes: 0 }, { ...before, spareBytes: 0 });
     await store.write(builder.put("after").generation());
     isFull = false;
     await store.defragment();

@@ -100,7 +100,7 @@ describe("the gRPC proxy", () => {
   });
 
   it("reports its own health and metrics and those of the servers", async () => {
-    await withProxy([], async ({ get, client }) => {
+    await withProxy(["--advertise-client-url=127.0.0.1:1"], async ({ get, client }) => {
       await client.unary(range, { key: bytes("k") });
       assert.deepEqual(await get("/health"), { status: 200, text: '{"health":"true","reason":""}' });
       // Nothing listens on the proxy's advertised address in this test.
