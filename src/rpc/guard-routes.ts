@@ -18,7 +18,7 @@ export interface GuardedServer {
   readonly servesAll: boolean;
   readonly isLearner: boolean;
   readonly hasLeader: boolean;
-  readonly log?: Pick<ReplicatedLog, "name" | "outage">;
+  readonly log?: Pick<ReplicatedLog, "name" | "outage" | "isStuck">;
   readonly auth: { readonly isPendingEnable: boolean };
   readonly electionTimeoutMs: number;
   after(delayMs: number, callback: () => void): Timer;
@@ -94,7 +94,9 @@ export class RouteGuard {
     const { isLearner, auth } = this.#server;
     if (auth.isPendingEnable) return errors.unhealthy();
     if (isLearner && learnerServes === "none") return errors.notSupportedForLearner();
-    return lacksLeader(this.#server) && requiresLeader(call) ? errors.noLeader() : undefined;
+    if (!requiresLeader(call)) return undefined;
+    if (lacksLeader(this.#server)) return errors.noLeader();
+    return missesEvents(this.#server, call) ? errors.unhealthy() : undefined;
   }
 
   #watch(call: GrpcCall): void {
@@ -109,6 +111,7 @@ export class RouteGuard {
   #schedulePoll(): void {
     this.#server.after(this.#server.electionTimeoutMs, () => {
       for (const call of this.#streamsRequiringLeader) {
+        if (missesEvents(this.#server, call)) call.fail(errors.unhealthy());
         if (call.cancelled || call.isOver) this.#streamsRequiringLeader.delete(call);
       }
       this.#pollsWithoutLeader = this.#server.hasLeader ? 0 : this.#pollsWithoutLeader + 1;
@@ -128,5 +131,9 @@ function serves(learnerServes: LearnerServes, message: Uint8Array): boolean {
 }
 
 const lacksLeader = (server: GuardedServer): boolean => !server.hasLeader && server.log?.outage !== "cluster";
+
+/** Such a watch would be silent although the member has a leader. After `unhealthy`, clientv3 resumes it on another member. */
+const missesEvents = ({ hasLeader, log }: GuardedServer, { path }: GrpcCall): boolean =>
+  path === "/etcdserverpb.Watch/Watch" && hasLeader && log?.isStuck === true;
 
 const requiresLeader = (call: GrpcCall): boolean => call.metadata.get("hasleader") === "true";

@@ -219,6 +219,17 @@ export class RaftLog implements ReplicatedLog, EntrySource {
     return this.snapshotSpace.problem ?? this.#recovery.problem;
   }
 
+  get isStuck(): boolean {
+    return this.#cannotRead || (!this.isLeader && this.stalledMs > requestTimeoutMs(this.#options.settings));
+  }
+
+  /** A follower without disk space cannot catch up. Its reads fail at once, so that the client retries elsewhere. */
+  get #cannotRead(): boolean {
+    const { diskSpace, settings } = this.#options;
+    const isFull = diskSpace.isFull && !this.isLeader && this.stalledMs > electionTimeoutMs(settings);
+    return isFull || this.#recovery.isBlocked || this.snapshotSpace.problem !== undefined;
+  }
+
   start(): void {
     const { node, clock, remotes } = this.#options;
     const cluster = this.#cluster;
@@ -247,11 +258,7 @@ export class RaftLog implements ReplicatedLog, EntrySource {
   }
 
   readIndex(ready: () => void, failed: (error: EtcdError) => void): void {
-    const { diskSpace, settings } = this.#options;
-    // A follower without disk space cannot catch up. Fail at once, so that the client retries elsewhere.
-    const isStuck = diskSpace.isFull && !this.isLeader && this.stalledMs > electionTimeoutMs(settings);
-    if (isStuck || this.#recovery.isBlocked || this.snapshotSpace.problem !== undefined)
-      failed(errors.unhealthy());
+    if (this.#cannotRead) failed(errors.unhealthy());
     else if (this.#isStopped || this.#isRemoved) failed(errors.stopped());
     else this.#reads.add(ready, failed);
   }

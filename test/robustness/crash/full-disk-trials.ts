@@ -5,6 +5,8 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { Client } from "../../../src/client/client.ts";
+import { watch } from "../../../src/client/methods/watch.ts";
 import { flagsOf, leaderOf, MemberProcess, until } from "../../integration/processes/member-process.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { freePort } from "../../support/ports.ts";
@@ -56,7 +58,7 @@ export async function fullDiskTrials(report: Report, options: TrialOptions): Pro
     timeoutMs,
   );
   await report.check(
-    "a follower with a full disk rejects linearizable reads and catches up once space is freed",
+    "a follower with a full disk rejects linearizable reads and watches, and catches up once space is freed",
     () => onDisks(options, ["four", "five", "six"], fillFollowerDisk),
     timeoutMs,
   );
@@ -214,6 +216,9 @@ async function fillFollowerDisk(mounted: readonly MemberOnDisk[]): Promise<void>
   await Promise.all(members.map((member) => member.ready()));
   const leader = await leaderOf(members);
   const { member: follower, disk } = mounted.find(({ member }) => member !== leader)!;
+  const client = new Client({ endpoints: [follower.url] });
+  const openWatch = () => client.duplex(watch, { requireLeader: true, timeoutMs: 60_000 });
+  const watching = await openWatch();
   await disk.fill(0);
   await leader.put("first", "1");
   const read = (key: string, serializable: boolean) =>
@@ -225,6 +230,9 @@ async function fillFollowerDisk(mounted: readonly MemberOnDisk[]): Promise<void>
       (error: Error) => /unhealthy cluster/.test(error.message),
     );
   });
+  for (const stream of [watching, await openWatch()])
+    await assert.rejects(stream.next(), /unhealthy cluster/);
+  client.close();
   assert.equal((await read("first", true)).kvs?.length, 1);
   await leader.put("last", "1");
   await disk.free();
