@@ -50,9 +50,12 @@ const backoff = { firstMs: 1_000, factor: 1.6, maxMs: 120_000, jitter: 0.2 } as 
 const staggerMs = 250;
 /**
  * A connection is replaced when its member has been unavailable for `firstMs`. The time doubles with each replacement,
- * because a cluster without a quorum has no better member. Failures more than `gapMs` apart are separate outages.
+ * because a cluster without a quorum has no better member. An outage is over after a successful call and `gapMs` without
+ * a failure.
  */
 const redial = { firstMs: 2_000, maxMs: 30_000, gapMs: 30_000 } as const;
+/** A connection that is lost sooner than this after the handshake is followed by a delay, like a failed attempt. */
+const shortLivedMs = 1_000;
 const noKeepAlive: KeepAlive = { timeMs: 0, timeoutMs: 20_000 };
 
 /** Maintains the connection to one endpoint. */
@@ -63,6 +66,8 @@ class Subchannel {
   lastError: string | undefined;
   /** Set when `onConnect` has stopped the retries. */
   isAbandoned = false;
+  /** Whether a call has succeeded since the member was last unavailable. */
+  hasServed = true;
   readonly #options: ChannelOptions;
   readonly #onChange: (subchannel: Subchannel) => void;
   readonly #closed = new AbortController();
@@ -99,7 +104,8 @@ class Subchannel {
   onUnavailable(): void {
     const now = performance.now();
     const outage = this.#outage;
-    const isNew = now - outage.lastMs > redial.gapMs;
+    const isNew = this.hasServed && now - outage.lastMs > redial.gapMs;
+    this.hasServed = false;
     outage.lastMs = now;
     if (!isNew && now < outage.redialAtMs) return;
     outage.waitMs = isNew ? redial.firstMs : Math.min(redial.maxMs, 2 * outage.waitMs);
@@ -120,7 +126,7 @@ class Subchannel {
         replaced?.drain();
         this.#options.onConnect?.(this.endpoint, undefined);
         this.lastError = undefined;
-        waitMs = firstRetryMs;
+        const readyMs = performance.now();
         this.#onChange(this);
         this.#options.onChange?.();
         await new Promise<void>((resolve) => {
@@ -128,7 +134,10 @@ class Subchannel {
           void connection.retired.then(resolve);
         });
         this.#options.onChange?.();
-        continue;
+        if (performance.now() - readyMs >= shortLivedMs) {
+          waitMs = firstRetryMs;
+          continue;
+        }
       } catch (error) {
         if (this.#closed.signal.aborted) return;
         this.lastError = (error as Error).message;
@@ -274,6 +283,7 @@ export class Channel implements CallChannel {
           const isUnavailable =
             error?.code === GrpcCode.unavailable || error?.reason === "notSupportedForLearner";
           if (isUnavailable && connection.isUsable) picked.onUnavailable();
+          else if (error === undefined) picked.hasServed = true;
           listener.onEnd(error, isUnprocessed);
         },
       },
@@ -370,7 +380,9 @@ export class Channel implements CallChannel {
 
 /** Waits for the server preface, with a timeout because the listener may not be an HTTP/2 server. */
 async function waitUntilReady(connection: ClientConnection): Promise<void> {
-  const timer = new IoAwareTimer(connectTimeoutMs, () => connection.close());
+  const timer = new IoAwareTimer(connectTimeoutMs, () =>
+    connection.close(new EtcdError(GrpcCode.unavailable, "error reading server preface: i/o timeout")),
+  );
   try {
     await connection.ready;
   } finally {

@@ -88,6 +88,8 @@ export class Watch implements AsyncIterable<WatchEvent> {
   id: bigint | undefined;
   /** The member's revision when it last created the watch; undefined until then. */
   createdRevision: bigint | undefined;
+  /** The cluster that first created the watch. 0 if that is unknown: etcd's gRPC proxy may leave it out. */
+  clusterId = 0n;
   /** Whether the watch was taken off the stream until its consumer has caught up. */
   isSuspended = false;
   unreadBytes = 0;
@@ -350,7 +352,7 @@ export class Watcher {
   }
 
   /**
-   * Handles a create response, and fails the watch if the cluster has been restored or reset: the server accepts a
+   * Handles a create response, and fails the watch if the cluster has been restored or replaced: the server accepts a
    * future revision, and would skip all changes before it. Returns the new value of `confirmed`.
    */
   async #onCreated(response: WatchResponse, confirmed: bigint, signal: AbortSignal): Promise<bigint> {
@@ -360,14 +362,20 @@ export class Watcher {
     watch.onCreated(response.watch_id, response.header?.revision ?? 0n);
     this.#byId.set(response.watch_id, watch);
     if (watch.ended.aborted) this.#cancel(watch);
-    const known = watch.knownRevision ?? 0n;
-    if (known <= watch.createdRevision! || known <= confirmed) return confirmed;
+    const known = watch.knownRevision;
+    if (known === undefined) return confirmed;
+    const rollBack = (message: string) =>
+      watch.push(canceledEvent(message, new CompactedError(undefined, message)));
+    const clusterId = response.header?.cluster_id || watch.clusterId;
+    watch.clusterId ||= clusterId;
+    if (clusterId !== watch.clusterId) rollBack("the cluster was replaced by one with another ID");
+    if (watch.ended.aborted || known <= watch.createdRevision! || known <= confirmed) return confirmed;
     // A linearizable read rules out a member that only lags.
     const request = { key: watch.request.key, count_only: true };
     const options = { signal, requireLeader: true, failsOver: true };
     const { revision } = (await this.#client.unary(rangeMethod, request, options)).header!;
-    const message = `the cluster was rolled back to revision ${revision}, but the watch had reached ${known}`;
-    if (revision < known) watch.push(canceledEvent(message, new CompactedError(undefined, message)));
+    if (revision < known)
+      rollBack(`the cluster was rolled back to revision ${revision}, but the watch had reached ${known}`);
     return revision;
   }
 

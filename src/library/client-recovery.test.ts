@@ -7,7 +7,7 @@ import { decode, encode } from "../codec/messages.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { waitFor } from "../transport/testing/wait-for.ts";
-import { type ConnectOptions, connect, TimeoutError } from "./client.ts";
+import { type ConnectOptions, connect, type Leadership, TimeoutError } from "./client.ts";
 import { Etcd } from "./index.ts";
 import { cluster, watch } from "./methods.ts";
 
@@ -36,6 +36,34 @@ describe("a client with one endpoint", { timeout }, () => {
       );
     });
   }
+
+  it("dials again if its calls are rare and short", async (context) => {
+    await using healthy = await scripted({ "KV/Range": emptyRange });
+    await using broken = await scripted({ "KV/Range": (call) => call.fail(errors.noLeader()) });
+    using balancer = await proxyTo(broken.url);
+    await using client = await connectTo(balancer.url);
+    balancer.target = healthy.url;
+    const now = performance.now.bind(performance);
+    let minutes = 0;
+    context.mock.method(performance, "now", () => now() + minutes * 60_000);
+    while (await client.kv.get("k", { timeoutMs: 50 }).catch(() => true)) assert.ok(++minutes < 100);
+  });
+
+  it("backs off from a server that closes each connection after the handshake", async () => {
+    await using etcd = await Etcd.start({ memory: true });
+    using proxy = await proxyTo(etcd.endpoint);
+    await using _client = await connectTo(proxy.url);
+    const handshakes: number[] = [];
+    proxy.filter = (chunk, isRequest, to) => {
+      if (isRequest) return true;
+      if (!to.writableEnded) handshakes.push(performance.now());
+      if (!to.writableEnded) to.end(chunk);
+      return false;
+    };
+    proxy.disconnect();
+    await waitFor("three handshakes", () => handshakes.length >= 3);
+    assert.ok(handshakes[2]! - handshakes[0]! > 100);
+  });
 
   it("reports its state and the errors that it retries, also to hooks that throw", async () => {
     await using etcd = await Etcd.start({ memory: true });
@@ -204,6 +232,26 @@ describe("a view", { timeout }, () => {
     proxy.disconnect();
     assert.deepEqual(await next(), ["c"]);
   });
+
+  it("loads its keys again from another cluster that has a later revision", async () => {
+    await using old = await Etcd.start({ memory: true });
+    await using other = await Etcd.start({ memory: true, initialClusterToken: "other" });
+    using proxy = await proxyTo(old.endpoint);
+    await using client = await connectTo(proxy.url);
+    await old.client.kv.put("a", "");
+    const view = await client.view("");
+    for (const key of ["b", "c"]) await other.client.kv.put(key, "");
+    proxy.target = other.endpoint;
+    proxy.disconnect();
+    await waitFor("a key of the other cluster", () => view.get("c") !== undefined);
+    assert.equal(
+      view
+        .list()
+        .map(({ key }) => key)
+        .join(),
+      "b,c",
+    );
+  });
 });
 
 describe("close", { timeout }, () => {
@@ -226,6 +274,39 @@ describe("close", { timeout }, () => {
 });
 
 describe("lead", { timeout }, () => {
+  for (const how of ["signal", "close"]) {
+    it(`admits no successor until the work has returned, after ${how}`, async () => {
+      await using etcd = await Etcd.start({ memory: true });
+      await using client = await connectTo(etcd.endpoint);
+      const election = etcd.client.election("e");
+      const stop = new AbortController();
+      const leaders = new Set<string | undefined>();
+      let closed: Promise<void> | undefined;
+      const work = async (term: Leadership): Promise<void> => {
+        if (how === "close") closed = client.close();
+        else stop.abort();
+        await term.lost;
+        // Each pass is a round trip, in which a revocation would arrive.
+        await using observer = await connectTo(etcd.endpoint);
+        for (let pass = 0; pass < 20; pass++) leaders.add((await observer.election("e").leader())?.value);
+      };
+      await client.election("e").lead("me", work, { signal: stop.signal, ttlSeconds: 600 });
+      await closed;
+      assert.deepEqual([...leaders], ["me"]);
+      assert.equal(await election.leader(), undefined);
+    });
+  }
+
+  it("prints the first error of its work if there is no hook, also on an embedded server", async (context) => {
+    const warn = context.mock.method(console, "warn", () => {});
+    await using etcd = await Etcd.start({ memory: true });
+    const [stop, bug] = [new AbortController(), new TypeError("a bug")];
+    let terms = 0;
+    const work = () => (++terms === 1 ? Promise.reject(bug) : stop.abort());
+    await etcd.client.election("e").lead("me", work, { signal: stop.signal });
+    assert.equal(warn.mock.calls[0]?.arguments[1], bug.stack);
+  });
+
   it("rejects if the server denies its first campaign", async () => {
     await using server = await scripted({
       "Lease/LeaseGrant": (call) => call.fail(errors.permissionDenied()),

@@ -4,6 +4,7 @@
  */
 
 import { EtcdClient } from "../client/api/etcd-client.ts";
+import { Hooks } from "../client/api/hooks.ts";
 import type { CallChannel, CallOptions, OpenCall, StreamListener } from "../client/call-channel.ts";
 import { ConnectionClosingError } from "../client/client-error.ts";
 import { RpcClient, type User } from "../client/rpc-client.ts";
@@ -23,7 +24,7 @@ export interface LocalServer {
 
 /** Creates a client for a server in this process. */
 export function inProcessClient(server: LocalServer, user: User | undefined): EtcdClient {
-  return new EtcdClient(new RpcClient(new LocalChannel(server), { user }));
+  return new EtcdClient(new RpcClient(new LocalChannel(server), { user, onRetry: new Hooks({}).onRetry }));
 }
 
 class LocalChannel implements CallChannel {

@@ -10,7 +10,7 @@ export interface HookOptions {
   readonly onStateChange?: ((state: ConnectionState) => unknown) | undefined;
   /**
    * Called for each error that the client retries instead of throwing it, several times a second during an outage.
-   * Default: `console.warn` once errors have lasted for 10 s, and then every 10 minutes.
+   * Default: `console.warn`, at most every 10 minutes while errors continue. The cluster's errors must last for 10 s first.
    */
   readonly onRetry?: ((error: Error) => unknown) | undefined;
 }
@@ -51,11 +51,14 @@ export class Hooks {
     const { onRetry } = this.#options;
     call(onRetry, error);
     const now = performance.now();
-    if (now - this.#lastErrorMs > warning.gapMs) this.#warnAtMs = now + warning.afterMs;
+    // A bug in the application's own function is no outage, and may recur too rarely to look like one.
+    const isOutage = error instanceof ClientError;
+    if (now - this.#lastErrorMs > warning.gapMs) this.#warnAtMs = now + (isOutage ? warning.afterMs : 0);
     this.#lastErrorMs = now;
     if (onRetry !== undefined || now < this.#warnAtMs) return;
     this.#warnAtMs = now + warning.intervalMs;
-    console.warn(`etclite/client keeps retrying: ${error.message}`);
+    // Not the error itself: the properties of an HTTP library's error can hold credentials.
+    console.warn(`etclite/client keeps retrying: ${error.message}`, ...(isOutage ? [] : [error.stack]));
   };
 }
 

@@ -72,6 +72,8 @@ export interface OwnedSession {
   readonly session: Session;
   /** Stops the renewals and revokes the lease. Idempotent. See `HeldLease.release`. */
   release(): Promise<void>;
+  /** `close` stops the renewals at once, but revokes the lease only when these have settled. */
+  readonly users: Promise<unknown>[];
 }
 
 export async function openSession(
@@ -86,11 +88,13 @@ export async function openSession(
   const { closing } = space.connection;
   let released: Promise<void> | undefined;
   const release = () => (released ??= space.connection.beforeClose(revoke(space, session)));
-  childController(closing, session.signal).signal.addEventListener(
-    "abort",
-    () => closing.aborted && release(),
-  );
-  if (!closing.aborted) return { session, release };
+  const users: Promise<unknown>[] = [];
+  childController(closing, session.signal).signal.addEventListener("abort", () => {
+    if (!closing.aborted) return;
+    session.orphan();
+    void space.connection.beforeClose(Promise.allSettled(users).then(release));
+  });
+  if (!closing.aborted) return { session, release, users };
   session.orphan();
   throw closedError();
 }

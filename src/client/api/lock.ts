@@ -179,7 +179,8 @@ export class Election {
   /**
    * Campaigns until `signal` aborts or the client is closed, and calls `work` for each term as the leader. A term
    * lasts until `term.signal` aborts, even if `work` returns earlier. The next campaign starts once `work` has
-   * returned, so terms never overlap. If `work` throws, the error goes to `onRetry` and the candidate resigns.
+   * returned, so terms never overlap. After `signal` or `close`, too, the candidate resigns only then, unless its lease
+   * expires first. If `work` throws, the error goes to `onRetry` and the candidate resigns.
    * @throws ClientError if the server rejects the first campaign, for example with `permissionDenied`.
    */
   async lead(value: Bytes, work: (term: Leadership) => unknown, options: LeadOptions = {}): Promise<void> {
@@ -192,10 +193,14 @@ export class Election {
     let isFirst = true;
     let rejection: ClientError | undefined;
     const step = async (): Promise<void> => {
-      const term = await this.campaign(value, { ttlSeconds, signal: stop.signal });
+      const campaign = { ttlSeconds, signal: stop.signal };
+      const acquired = (await acquire(this.#space, this.#queue, { value, waits: true }, campaign))!;
+      const term = new Leadership(acquired);
       isFirst = false;
-      const resign = () => pause(cleanupWaitMs, undefined, term.resign());
-      stop.signal.addEventListener("abort", resign);
+      const returned = Promise.withResolvers<void>();
+      acquired.users.push(returned.promise);
+      const endTerm = () => acquired.session.orphan();
+      stop.signal.addEventListener("abort", endTerm);
       try {
         if (!stop.signal.aborted) await Promise.all([work(term), term.lost]);
         if (term.signal.reason instanceof LeaseLostError) throw term.signal.reason;
@@ -205,8 +210,9 @@ export class Election {
           ? term.signal.reason
           : error;
       } finally {
-        stop.signal.removeEventListener("abort", resign);
-        await resign();
+        stop.signal.removeEventListener("abort", endTerm);
+        returned.resolve();
+        await pause(cleanupWaitMs, undefined, term.resign());
       }
     };
     await repeat(step, stop.signal, (error) => {

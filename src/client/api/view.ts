@@ -18,7 +18,7 @@ import {
 import { KeyValues } from "./kv.ts";
 import { deleted, untilCreated } from "./watcher.ts";
 
-/** `timeoutMs` and `signal` apply only until the view has loaded. */
+/** `timeoutMs` applies to each request of every load. `signal` applies only until the view has first loaded. */
 export interface ViewOptions extends KeyRange, CallOptions {}
 
 /** One character per byte, so that binary keys stay distinct and sort in the server's order. */
@@ -53,11 +53,12 @@ export class View implements AsyncIterable<KeyValue[]>, AsyncDisposable {
     checkOptions(options, { ...callRules, ...rangeRules });
     const view = new View(space, key, options);
     const { signal } = view.#closed;
+    const { timeoutMs } = options;
     await view.#load(options).catch((error: unknown) => {
       view.close();
       throw error;
     });
-    const step = async () => view.#follow(view.#watch ?? (await view.#load({ signal })));
+    const step = async () => view.#follow(view.#watch ?? (await view.#load({ timeoutMs, signal })));
     void repeat(step, signal, (error) => space.rpc.reportRetry(error));
     return view;
   }

@@ -256,8 +256,8 @@ export class ClientConnection {
   }
 
   /** Closes the connection immediately and fails all its calls. */
-  close(): void {
-    this.#end(new ConnectionClosingError());
+  close(error: EtcdError = new ConnectionClosingError()): void {
+    this.#end(error);
   }
 
   #end(error: EtcdError): void {
