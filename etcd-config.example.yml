@@ -158,7 +158,7 @@ initial-cluster-state: 'new'
 
 # With --initial-cluster-state auto, replace corrupt data with a snapshot from a peer. The corrupt data is
 # quarantined. (etclite only)
-replace-damaged-data: true
+replace-corrupt-data: true
 
 # Cluster token for bootstrapping. A unique token per cluster prevents members of different clusters from being
 # confused.

@@ -114,7 +114,7 @@ const raftOnly: readonly FieldName[] = [
   "initialClusterState",
   "initialClusterToken",
   "initialElectionTickAdvance",
-  "replaceDamagedData",
+  "replaceCorruptData",
   "strictReconfigCheck",
   "preVote",
   "maxLearners",

@@ -104,7 +104,7 @@ function releaseFrames(error: unknown): void {
 
 const isReplaceable = (config: Config, error: unknown): error is Error =>
   config.sharedLog === ""
-    ? config.initialClusterState === "auto" && config.replaceDamagedData && isLostData(error)
+    ? config.initialClusterState === "auto" && config.replaceCorruptData && isLostData(error)
     : error instanceof RestartError || isLostData(error);
 
 /**

@@ -28,7 +28,7 @@ export const clusteringOptions = {
     default: "new",
     help: "'new' bootstraps a cluster and 'existing' joins one; both are ignored once the member has data. 'auto' decides at each start.",
   }),
-  replaceDamagedData: bool("replace-damaged-data", {
+  replaceCorruptData: bool("replace-corrupt-data", {
     default: true,
     isExtension: true,
     help: "With --initial-cluster-state auto, replace corrupt data with a snapshot from a peer. The corrupt data is quarantined.",

@@ -53,7 +53,7 @@ export async function startAuto<T>(
       urlsByName: hrefs(parseInitialCluster(config.initialCluster)),
       token: config.initialClusterToken,
     },
-    replacesData: config.replaceDamagedData,
+    replacesData: config.replaceCorruptData,
     forceNewCluster: config.forceNewCluster,
     record:
       config.storageBackend === "memory"

@@ -38,7 +38,7 @@ export interface AutoStart {
 /** The disk, network and server of one member. `Data` is an open data directory. */
 export interface AutoHost<Data, Server> {
   readonly flags: AutoFlags;
-  /** `--replace-damaged-data`. */
+  /** `--replace-corrupt-data`. */
   readonly replacesData: boolean;
   readonly forceNewCluster: boolean;
   readonly record: RecordStore;
