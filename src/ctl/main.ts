@@ -2,14 +2,14 @@
 import { type Command, runCommand } from "../lib/command-line/command.ts";
 import { ConnectionHints } from "./connection-hints.ts";
 import { runnerFor } from "./define-command.ts";
+import { authCommands } from "./definitions/auth.ts";
+import { extensionCommands } from "./definitions/extensions.ts";
+import { kvCommands } from "./definitions/kv.ts";
+import { maintenanceCommands } from "./definitions/maintenance.ts";
+import { concurrencyCommands, utilityCommands } from "./definitions/utility.ts";
 import { Exit, QuietExit } from "./exit.ts";
 import { globalFlags } from "./global-flags.ts";
 import type { CtlIo } from "./io.ts";
-import { authCommands } from "./tree/auth.ts";
-import { extensionCommands } from "./tree/extensions.ts";
-import { kvCommands } from "./tree/kv.ts";
-import { maintenanceCommands } from "./tree/maintenance.ts";
-import { concurrencyCommands, utilityCommands } from "./tree/utility.ts";
 
 export interface CtlOptions {
   /** Lists the etclite extensions in help. They work either way. */

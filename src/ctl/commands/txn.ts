@@ -12,7 +12,7 @@ import { splitLine, takeQuoted } from "../go-unquote.ts";
 import type { CtlIo } from "../io.ts";
 import { delRequest, getRequest, type ParsedArgs, putRequest } from "../operations.ts";
 import { bytesOf, parseInteger } from "../words.ts";
-import * as tree from "./kv-flags.ts";
+import * as definitions from "./kv-flags.ts";
 
 export async function txn(call: CtlCall): Promise<undefined> {
   const { io, flags } = call;
@@ -70,21 +70,21 @@ async function requestFrom(io: CtlIo, line: string): Promise<PlainInit<RequestOp
     };
   const commands: readonly Command[] = [
     {
-      use: tree.putUse,
-      short: tree.putShort,
-      flags: tree.putFlags,
+      use: definitions.putUse,
+      short: definitions.putShort,
+      flags: definitions.putFlags,
       run: make(async (call) => ({ request_put: await putRequest(call, io) })),
     },
     {
-      use: tree.getUse,
-      short: tree.getShort,
-      flags: tree.getFlags,
+      use: definitions.getUse,
+      short: definitions.getShort,
+      flags: definitions.getFlags,
       run: make(async (call) => ({ request_range: getRequest(call) })),
     },
     {
-      use: tree.delUse,
-      short: tree.delShort,
-      flags: tree.delFlags,
+      use: definitions.delUse,
+      short: definitions.delShort,
+      flags: definitions.delFlags,
       run: make(async (call) => ({ request_delete_range: await delRequest(call, io) })),
     },
   ];
