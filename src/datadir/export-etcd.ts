@@ -22,9 +22,9 @@ import { chownTreeToDirOwner, diskForOwner } from "../runtime/dir-owner.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
 import { systemClock } from "../runtime/system-clock.ts";
+import { MemoryBackendPair } from "../state/snapshot/backend-pair.ts";
 import { encodeRaftData } from "../state/snapshot/raft-data.ts";
 import { bucketsAt, copyPlainBuckets } from "../state/snapshot/store-buckets.ts";
-import { MemorySlots } from "../state/snapshot/store-slots.ts";
 import { openWal, walExists } from "../wal/open.ts";
 import type { WalContents } from "../wal/wal.ts";
 import { databaseIn, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
@@ -148,7 +148,7 @@ async function publish(staging: string, to: string): Promise<void> {
 async function readUnapplied(dir: string, backend: Backend, logger: Logger): Promise<WalContents> {
   const walFiles = { dir, disk: diskForOwner(dir), clock: systemClock };
   const { wal, contents } = await reconcile({
-    stores: new MemorySlots(() => backend),
+    stores: new MemoryBackendPair(() => backend),
     walFiles,
     openWal: (metadata, from) => openWal({ ...walFiles, metadata }, from),
     logger,

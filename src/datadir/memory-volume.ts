@@ -6,14 +6,14 @@ import { MemoryBackend } from "../backend/memory/memory-backend.ts";
 import type { Entry } from "../codec/raftpb/entry.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { systemClock } from "../runtime/system-clock.ts";
-import { MemorySlots, type StoreSlots } from "../state/snapshot/store-slots.ts";
+import { type BackendPair, MemoryBackendPair } from "../state/snapshot/backend-pair.ts";
 import { emptyLogState, type LogState } from "../wal/log-state.ts";
 import { MemoryWal } from "../wal/memory-wal.ts";
 import type { OpenedWal } from "../wal/open.ts";
 import type { Wal, WalBatch } from "../wal/wal.ts";
 
 export class MemoryVolume {
-  readonly #stores = new RetainedSlots(() => new MemoryBackend());
+  readonly #stores = new RetainedBackendPair(() => new MemoryBackend());
   #wal: RetainedWal | undefined;
 
   get hasWal(): boolean {
@@ -21,7 +21,7 @@ export class MemoryVolume {
   }
 
   /** The previous user of the volume must have closed the stores. */
-  openStores(): StoreSlots {
+  openStores(): BackendPair {
     for (const store of [this.#stores.current, this.#stores.next])
       (store as MemoryBackend | undefined)?.reopen();
     return this.#stores;
@@ -39,7 +39,7 @@ export class MemoryVolume {
   }
 }
 
-class RetainedSlots extends MemorySlots {
+class RetainedBackendPair extends MemoryBackendPair {
   /** Keeps the next store, because the WAL may already have the record of its snapshot. */
   override async close(): Promise<void> {
     await this.next?.close();

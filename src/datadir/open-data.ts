@@ -15,7 +15,7 @@ import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { systemMemory } from "../runtime/system-memory.ts";
-import { MemorySlots, type StoreSlots } from "../state/snapshot/store-slots.ts";
+import { type BackendPair, MemoryBackendPair } from "../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import { MemoryWal } from "../wal/memory-wal.ts";
 import { type OpenedWal, openWal, walExists } from "../wal/open.ts";
@@ -24,14 +24,14 @@ import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
 import { databaseIn, isBeingAdopted, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
+import { openBackendPair } from "./file-backend-pair.ts";
 import type { MemoryVolume } from "./memory-volume.ts";
 import { checkLogKind, convertToRaft, writeMarker } from "./shared-log-marker.ts";
 import { rejectIncomplete } from "./staging.ts";
-import { openStoreSlots } from "./store-slots.ts";
 import { bindWal, isWalBound, lockWalDir, unbindWal, verifyWalBinding } from "./wal-binding.ts";
 
 export interface DataDir {
-  readonly stores: StoreSlots;
+  readonly stores: BackendPair;
   /** Monitors free space on the disks that hold the data directory and the WAL. */
   readonly diskMonitor: DiskSpaceMonitor;
   /** `member` in the data directory. Undefined with `--storage-backend memory`. */
@@ -138,9 +138,9 @@ export async function openData(
   }
 }
 
-function openStores(config: Config, dir: string, reserveBytes: number, logger: Logger): Promise<StoreSlots> {
+function openStores(config: Config, dir: string, reserveBytes: number, logger: Logger): Promise<BackendPair> {
   const { readerCacheBytes, writerCacheBytes } = memoryBudget(config, systemMemory().bytes);
-  return openStoreSlots(dir, (storeDir, isBulkLoad) =>
+  return openBackendPair(dir, (storeDir, isBulkLoad) =>
     openBackend({
       kind: "sqlite",
       dir: storeDir,
@@ -160,7 +160,7 @@ async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): P
   logger.warn("data is not persisted: with --storage-backend memory all data is lost when the server stops");
   const { MemoryBackend } = await import("../backend/memory/memory-backend.ts");
   const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
-  const stores = volume?.openStores() ?? new MemorySlots(() => new MemoryBackend());
+  const stores = volume?.openStores() ?? new MemoryBackendPair(() => new MemoryBackend());
   const nothing = { hardState: undefined, snapshot: undefined, entries: [] };
   return {
     stores,
@@ -180,7 +180,7 @@ async function openInMemory(logger: Logger, volume: MemoryVolume | undefined): P
   };
 }
 
-const closeStores = (stores: StoreSlots): Promise<void> =>
+const closeStores = (stores: BackendPair): Promise<void> =>
   stores.close().finally(() => stores.current.close());
 
 /** Creates and locks the data and WAL directories. Rejects if they are in use, incomplete, or do not belong together. */

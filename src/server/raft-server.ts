@@ -3,7 +3,7 @@ import type { ClusterId, MemberId } from "../lib/ids.ts";
 import { bootstrapRaft, type RaftBootstrapOptions, type Recovery } from "../replication/raft/bootstrap.ts";
 import type { RaftSettings } from "../replication/raft/options.ts";
 import type { RaftLog } from "../replication/raft/raft-log.ts";
-import type { StoreSlots } from "../state/snapshot/store-slots.ts";
+import type { BackendPair } from "../state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../state/store/disk-space-monitor.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import { lastWrittenRevision, unknownStart } from "./audit/timelines.ts";
@@ -57,7 +57,7 @@ export async function createRaftServer(options: RaftServerOptions): Promise<Raft
  */
 async function markAuditTimeline(
   audit: AuditLog,
-  stores: StoreSlots,
+  stores: BackendPair,
   { state: { cluster }, identity, lastIndex }: Recovery,
 ): Promise<void> {
   const { appliedIndex, revision } = stores.current.position;

@@ -9,7 +9,7 @@ import { finish } from "../lib/steps.ts";
 import { FakeClock, settle } from "../lib/testing/fake-clock.ts";
 import { createServerMetrics } from "../metrics/server-metrics.ts";
 import { openState } from "./load-state.ts";
-import { MemorySlots } from "./snapshot/store-slots.ts";
+import { MemoryBackendPair } from "./snapshot/backend-pair.ts";
 import { StateMachine } from "./state-machine.ts";
 import { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
 
@@ -26,7 +26,7 @@ const member = { clusterId: 1n as ClusterId, localId: 1n as MemberId, maxLearner
 /** Returns a state machine that has switched to a snapshot's store, and loads it in the next iteration. */
 async function startRestore() {
   const clock = new FakeClock();
-  const stores = new MemorySlots(() => new MemoryBackend());
+  const stores = new MemoryBackendPair(() => new MemoryBackend());
   const options = {
     state: finish(openState(stores.current, { ...member, settings, logger })),
     stores,

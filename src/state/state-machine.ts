@@ -29,9 +29,9 @@ import { ApplyTimer } from "./apply/apply-timer.ts";
 import { type Proposal, Proposals } from "./apply/proposal.ts";
 import { CooperativeScheduler } from "./cooperative-scheduler.ts";
 import { type LoadedState, loadConfirmed, loadState } from "./load-state.ts";
+import type { BackendPair } from "./snapshot/backend-pair.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "./snapshot/database-snapshot.ts";
 import { fillNextStore, type SnapshotFile } from "./snapshot/next-store.ts";
-import type { StoreSlots } from "./snapshot/store-slots.ts";
 import { Storage, type StorageOptions, type StorageSettings } from "./storage.ts";
 import type { DiskSpaceMonitor } from "./store/disk-space-monitor.ts";
 import { WatchDriver } from "./watch-driver.ts";
@@ -50,7 +50,7 @@ export interface StateMachineSettings extends StorageSettings {
 export interface StateMachineOptions {
   /** The state that was loaded from `stores.current`. */
   readonly state: LoadedState;
-  readonly stores: StoreSlots;
+  readonly stores: BackendPair;
   readonly diskSpace: DiskSpaceMonitor;
   readonly settings: StateMachineSettings;
   readonly clock: Clock;

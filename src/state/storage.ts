@@ -13,8 +13,8 @@ import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import type { MvccStore } from "../mvcc/store.ts";
 import type { Proposals } from "./apply/proposal.ts";
 import type { CooperativeScheduler } from "./cooperative-scheduler.ts";
+import type { BackendPair } from "./snapshot/backend-pair.ts";
 import { SnapshotFactory } from "./snapshot/database-snapshot.ts";
-import type { StoreSlots } from "./snapshot/store-slots.ts";
 import { CompactionHashes } from "./store/compaction-hashes.ts";
 import { type CompactionPaceSettings, CompactionRunner } from "./store/compaction-runner.ts";
 import { DiskAdmission } from "./store/disk-admission.ts";
@@ -45,7 +45,7 @@ export interface StorageOptions {
   readonly scheduler: CooperativeScheduler;
   readonly diskSpace: DiskSpaceMonitor;
   readonly proposals: Proposals;
-  readonly stores: Pick<StoreSlots, "createTemporaryFile">;
+  readonly stores: Pick<BackendPair, "createTemporaryFile">;
   /** Whether the entries being applied may have been committed more than a second ago. */
   readonly isBehind: () => boolean;
   /** Called with true when the overlay exceeds its limit, and with false when it has capacity again. */

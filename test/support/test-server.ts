@@ -25,7 +25,7 @@ import { noPeers } from "../../src/server/peers.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../src/server/raft-server.ts";
 import { createRaftServer } from "../../src/server/raft-server.ts";
 import { openState } from "../../src/state/load-state.ts";
-import { MemorySlots } from "../../src/state/snapshot/store-slots.ts";
+import { MemoryBackendPair } from "../../src/state/snapshot/backend-pair.ts";
 import { DiskSpaceMonitor } from "../../src/state/store/disk-space-monitor.ts";
 import { MemoryWal } from "../../src/wal/memory-wal.ts";
 import type { Wal, WalContents } from "../../src/wal/wal.ts";
@@ -128,7 +128,7 @@ export function testServerOptions(clock: Clock, fatal: Error[], backend?: Backen
     clock,
     logger: silentLogger,
     metrics: createServerMetrics(new Metrics()),
-    stores: new MemorySlots(() => new MemoryBackend({}), backend),
+    stores: new MemoryBackendPair(() => new MemoryBackend({}), backend),
     hasWal: false,
     openWal: newWal(new MemoryWal(clock)),
     initialClusterState: "new",

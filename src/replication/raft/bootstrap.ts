@@ -17,7 +17,7 @@ import type { RaftConfig } from "../../raft/config.ts";
 import { freshStart, type RaftStart } from "../../raft/log/start.ts";
 import { RawNode } from "../../raft/raw-node.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
-import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
+import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import type { OpenedWal } from "../../wal/open.ts";
 import type { WalFiles } from "../../wal/salvage.ts";
 import type { Wal, WalBatch, WalContents } from "../../wal/wal.ts";
@@ -40,7 +40,7 @@ import { reconcile } from "./reconcile.ts";
 
 export interface RaftBootstrapOptions extends RaftEnvironment {
   readonly settings: RaftSettings & OpenStateOptions["settings"];
-  readonly stores: StoreSlots;
+  readonly stores: BackendPair;
   /** Whether a WAL exists, or is known to have existed in `walFiles`. */
   readonly hasWal: boolean;
   /** Undefined for a WAL in memory. */

@@ -12,8 +12,8 @@ import { membershipBuckets } from "../../membership/cluster.ts";
 import { storedConfState } from "../../membership/conf-state-row.ts";
 import { computeClusterId, memberFromRow } from "../../membership/member.ts";
 import { jumpRevisions } from "../../mvcc/types.ts";
+import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import { bumpedTo } from "../../state/snapshot/file-rows.ts";
-import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
 import { type OpenedWal, walExists } from "../../wal/open.ts";
 import {
   isUnreadable,
@@ -28,7 +28,7 @@ import { sha1 } from "../initial-members.ts";
 import { membersAfter } from "./force-new-cluster.ts";
 
 export interface ReconcileOptions {
-  readonly stores: StoreSlots;
+  readonly stores: BackendPair;
   /** Undefined for a WAL in memory. */
   readonly walFiles?: WalFiles | undefined;
   readonly openWal: (metadata: Uint8Array, from: RaftIndex) => Promise<OpenedWal>;

@@ -16,7 +16,7 @@ import { createServerMetrics } from "../../metrics/server-metrics.ts";
 import { applyChange } from "../../raft/confchange/changer.ts";
 import type { EntryRejections } from "../../state/apply/apply-context.ts";
 import { openState } from "../../state/load-state.ts";
-import { MemorySlots } from "../../state/snapshot/store-slots.ts";
+import { MemoryBackendPair } from "../../state/snapshot/backend-pair.ts";
 import { type EntrySource, StateMachine, type StateMachineSettings } from "../../state/state-machine.ts";
 import { DiskSpaceMonitor } from "../../state/store/disk-space-monitor.ts";
 
@@ -70,7 +70,7 @@ export class Replay implements EntrySource {
       settings,
       clock,
       logger,
-      stores: new MemorySlots(() => backend),
+      stores: new MemoryBackendPair(() => backend),
       diskSpace: new DiskSpaceMonitor(clock, logger, []),
       metrics: createServerMetrics(new Metrics()),
       random64: () => 0n,

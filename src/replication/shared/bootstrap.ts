@@ -3,7 +3,7 @@
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import { type LoadedState, loadConfirmed, type OpenStateOptions, openState } from "../../state/load-state.ts";
-import type { StoreSlots } from "../../state/snapshot/store-slots.ts";
+import type { BackendPair } from "../../state/snapshot/backend-pair.ts";
 import { firstTerm } from "../initial-members.ts";
 import { electionTimeoutMs, type LogFactory, requestTimeoutMs, type Timing } from "../log.ts";
 import { windowBytesMax } from "../proposal-window.ts";
@@ -126,7 +126,7 @@ export interface SharedMemberOptions
     Pick<OpenStateOptions, "clusterId" | "maxLearners" | "minLeaseTtlSeconds">,
     Pick<LogNodeConfig, "historyBytesMax" | "randomBelow"> {
   readonly settings: SharedLogOptions["settings"] & OpenStateOptions["settings"];
-  readonly stores: StoreSlots;
+  readonly stores: BackendPair;
   readonly prepared: PreparedMember;
   /** Overrides the construction of the node, for tests. */
   readonly createLogNode?: (config: LogNodeConfig) => LogNode;
@@ -236,7 +236,7 @@ async function readMembers(options: PrepareOptions): Promise<ListedMembers | und
 }
 
 /** Switches to the next store if it is complete. It holds committed state, so nothing else needs to record the switch. */
-async function useNextStore(stores: StoreSlots): Promise<void> {
+async function useNextStore(stores: BackendPair): Promise<void> {
   if (stores.next === undefined) return stores.dropNext();
   await stores.useNext().close();
   await stores.removeOld();

@@ -8,9 +8,9 @@ import type { Revision } from "../../lib/ids.ts";
 import { finish, isPause } from "../../lib/steps.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { MvccStore } from "../../mvcc/store.ts";
+import { MemoryBackendPair } from "./backend-pair.ts";
 import { type DatabaseSnapshot, SnapshotFactory, type SnapshotReader } from "./database-snapshot.ts";
 import { importDatabase } from "./import-database.ts";
-import { MemorySlots } from "./store-slots.ts";
 import { openBytes, restOf } from "./testing/snapshot-file.ts";
 
 class Reader implements SnapshotReader {
@@ -108,7 +108,7 @@ describe("a snapshot of a running server", () => {
   /** Opens a snapshot of about 3 MB, reads one chunk, and runs a physical compaction that removes most of the history. */
   async function compactDuringSnapshot(createTemporaryFile: () => Promise<DiskFile>) {
     const backend = new MemoryBackend();
-    const stores = Object.assign(new MemorySlots(() => new MemoryBackend(), backend), {
+    const stores = Object.assign(new MemoryBackendPair(() => new MemoryBackend(), backend), {
       createTemporaryFile,
     });
     const test = await startTestServer({ backend, stores });

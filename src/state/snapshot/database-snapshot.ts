@@ -67,7 +67,7 @@ export interface SnapshotFactoryOptions {
     isCancelled: () => boolean,
   ) => void;
   readonly monotonicMs: () => number;
-  /** As `StoreSlots.createTemporaryFile`. */
+  /** As `BackendPair.createTemporaryFile`. */
   readonly createTemporaryFile?: ((bytes: number) => Promise<DiskFile>) | undefined;
 }
 

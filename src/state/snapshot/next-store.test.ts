@@ -7,8 +7,8 @@ import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { indexes, putRequest, term } from "../../mvcc/testing/requests.ts";
 import { RevisionTimes } from "../store/revision-times.ts";
+import { MemoryBackendPair } from "./backend-pair.ts";
 import { fillNextStore } from "./next-store.ts";
-import { MemorySlots } from "./store-slots.ts";
 import { openBytes, snapshotOf } from "./testing/snapshot-file.ts";
 
 const secondMs = 1000;
@@ -45,7 +45,7 @@ describe("a leader's snapshot", () => {
     await leader.put(1600);
     clock.nowMs += 1000 * secondMs;
 
-    const stores = new MemorySlots(() => new MemoryBackend(), own.backend);
+    const stores = new MemoryBackendPair(() => new MemoryBackend(), own.backend);
     const metadata = { index: 5000 as RaftIndex, term: 1 as Term, confState: emptyConfState };
     await fillNextStore(
       { stores, logger: silentLogger, clock: { monotonicMs: () => 0, wallMs: () => clock.nowMs } },

@@ -8,10 +8,10 @@ import type { Logger } from "../../lib/logger.ts";
 import { Cluster } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import { copyTimes } from "../store/revision-times.ts";
+import type { BackendPair } from "./backend-pair.ts";
 import { memberBuckets } from "./etcd-buckets.ts";
 import { type ImportOptions, importDatabase } from "./import-database.ts";
 import { loadRaftData } from "./raft-data.ts";
-import type { StoreSlots } from "./store-slots.ts";
 
 /** A snapshot's position in the log, and its database file. */
 export interface SnapshotFile extends Pick<ImportOptions, "onProgress"> {
@@ -24,7 +24,7 @@ export interface SnapshotFile extends Pick<ImportOptions, "onProgress"> {
 }
 
 export interface NextStoreOptions {
-  readonly stores: StoreSlots;
+  readonly stores: BackendPair;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly logger: Logger;
 }

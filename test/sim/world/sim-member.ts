@@ -29,15 +29,15 @@ import type { Events } from "./events.ts";
 import { MemberClock } from "./member-clock.ts";
 import type { Network, Station } from "./network.ts";
 import { type AutoInputs, SimAutoHost } from "./sim-auto-host.ts";
-import { SimPeers } from "./sim-peers.ts";
 import {
-  emptySlots,
-  openSlots,
-  type SimSlots,
-  type SlotImages,
-  slotsAfterKill,
-  slotsAfterLoss,
-} from "./sim-slots.ts";
+  emptyImages,
+  imagesAfterKill,
+  imagesAfterLoss,
+  openSimBackendPair,
+  type PairImages,
+  type SimBackendPair,
+} from "./sim-backend-pair.ts";
+import { SimPeers } from "./sim-peers.ts";
 
 export type SimServer = RaftServer | SharedServer;
 
@@ -95,7 +95,7 @@ export class SimMember implements Station {
   readonly #random: Prng;
   readonly #keepEntries: number;
   #disk = new FaultDisk();
-  #slots = emptySlots();
+  #images = emptyImages();
   /** Changes on each start and crash. Callbacks of an earlier incarnation are ignored. */
   incarnation = 0;
   #isRunning = false;
@@ -106,7 +106,7 @@ export class SimMember implements Station {
   server: SimServer | undefined;
   /** Set once the member serves clients. */
   routes: GrpcRoutes | undefined;
-  stores: SimSlots | undefined;
+  stores: SimBackendPair | undefined;
   /** The Raft core of the latest process that had one. */
   node: RawNode | undefined;
   /** Set when a fault makes the disk lose synced writes, until the member has recovered. */
@@ -115,13 +115,13 @@ export class SimMember implements Station {
   /** Used with `--initial-cluster-state auto`. */
   readonly auto: SimAutoHost;
   /** An earlier state of the disks, for a rollback. */
-  #image: { readonly disk: FaultDisk; readonly slots: SlotImages } | undefined;
+  #image: { readonly disk: FaultDisk; readonly images: PairImages } | undefined;
   /** Whether the member was permanently removed from the cluster. */
   isGone = false;
   /** If set, the process is never restarted. */
   staysDown = false;
   /** The member's disks while they are unmounted. */
-  #unmounted: { readonly disk: FaultDisk; readonly slots: SlotImages } | undefined;
+  #unmounted: { readonly disk: FaultDisk; readonly images: PairImages } | undefined;
   /** `--initial-cluster`: peer URLs by name. */
   initialCluster: ReadonlyMap<string, readonly string[]>;
   /** The error code with which the next WAL write fails. */
@@ -246,7 +246,7 @@ export class SimMember implements Station {
     const random = this.#random;
     this.#disk.hook = undefined;
     this.#disk = kind === "power" ? this.#disk.afterPowerLoss(random) : this.#disk.afterKill();
-    this.#slots = kind === "power" ? slotsAfterLoss(this.#slots, random) : slotsAfterKill(this.#slots);
+    this.#images = kind === "power" ? imagesAfterLoss(this.#images, random) : imagesAfterKill(this.#images);
   }
 
   /** Marks the data as unusable for the next process. */
@@ -263,7 +263,7 @@ export class SimMember implements Station {
 
   replaceDisk(): void {
     this.#disk = new FaultDisk();
-    this.#slots = emptySlots();
+    this.#images = emptyImages();
     this.#image = undefined;
     this.hasLostWrites = false;
     this.id = undefined;
@@ -275,7 +275,7 @@ export class SimMember implements Station {
 
   /** Unmounts the disks, so that the next process finds empty directories. The member must be down. */
   unmount(): void {
-    this.#unmounted = { disk: this.#disk, slots: this.#slots };
+    this.#unmounted = { disk: this.#disk, images: this.#images };
     this.loseDisk();
   }
 
@@ -284,21 +284,21 @@ export class SimMember implements Station {
     if (this.#unmounted === undefined) return;
     this.auto.lost = undefined;
     this.#disk = this.#unmounted.disk;
-    this.#slots = this.#unmounted.slots;
+    this.#images = this.#unmounted.images;
     this.#unmounted = undefined;
   }
 
   /** Saves the current disk state. The member must be down. */
   keepImage(): void {
-    this.#image = { disk: this.#disk.afterKill(), slots: slotsAfterKill(this.#slots) };
+    this.#image = { disk: this.#disk.afterKill(), images: imagesAfterKill(this.#images) };
   }
 
   /** Restores the saved disk state; false if there is none. The member must be down. */
   rollBack(): boolean {
     if (this.#image === undefined) return false;
-    const { disk, slots } = this.#image;
+    const { disk, images } = this.#image;
     this.#disk = disk.afterKill();
-    this.#slots = slotsAfterKill(slots);
+    this.#images = imagesAfterKill(images);
     this.id = undefined;
     this.hasLostWrites = true;
     return true;
@@ -358,7 +358,7 @@ export class SimMember implements Station {
     const isOver = () => this.incarnation !== incarnation || !this.#isRunning;
     const disk = this.#openDisk(isOver);
     const delay = () => this.#delay(isOver);
-    const stores = await openSlots(this.#slots, delay, (store) => {
+    const stores = await openSimBackendPair(this.#images, delay, (store) => {
       store.failsReads = () => this.failsReads;
       hooks.onStore(store, this);
     });

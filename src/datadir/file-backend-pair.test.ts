@@ -7,11 +7,11 @@ import type { Backend } from "../backend/backend.ts";
 import { BackendClosedError } from "../backend/errors.ts";
 import { openBackend } from "../backend/open.ts";
 import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
-import { openStoreSlots } from "./store-slots.ts";
+import { openBackendPair } from "./file-backend-pair.ts";
 
 let dir: string;
 before(async () => {
-  dir = await mkdtemp(join(tmpdir(), "store-slots-"));
+  dir = await mkdtemp(join(tmpdir(), "backend-pair-"));
 });
 after(() => rm(dir, { recursive: true, force: true }));
 
@@ -43,59 +43,59 @@ async function fill(backend: Backend, index: number): Promise<void> {
 const indexOf = (backend: Backend | undefined) => backend?.position.appliedIndex;
 
 /** Closes the backends without cleanup, to approximate a killed process. */
-async function closeAll(slots: { current: Backend; next: Backend | undefined }): Promise<void> {
-  await slots.next?.close();
-  await slots.current.close();
+async function closeAll(pair: { current: Backend; next: Backend | undefined }): Promise<void> {
+  await pair.next?.close();
+  await pair.current.close();
 }
 
 /** Each test opens about a dozen backends, each with its own thread. */
 const slow = { timeout: 60_000 };
 
-describe("backend slots", () => {
+describe("backend pair", () => {
   it("start with one backend that survives a restart", slow, async () => {
     const dir = await freshDir();
-    const slots = await openStoreSlots(dir, open);
-    assert.equal(slots.next, undefined);
-    await fill(slots.current, 5);
-    await slots.dropNext();
-    await closeAll(slots);
+    const pair = await openBackendPair(dir, open);
+    assert.equal(pair.next, undefined);
+    await fill(pair.current, 5);
+    await pair.dropNext();
+    await closeAll(pair);
     assert.deepEqual(await readdir(dir), ["store"]);
-    const again = await openStoreSlots(dir, open);
+    const again = await openBackendPair(dir, open);
     assert.equal(indexOf(again.current), 5);
     await closeAll(again);
   });
 
   it("can be swapped repeatedly, removing the old backend", slow, async () => {
     const dir = await freshDir();
-    let slots = await openStoreSlots(dir, open);
-    await fill(slots.current, 5);
+    let pair = await openBackendPair(dir, open);
+    await fill(pair.current, 5);
     for (const index of [20, 30, 40]) {
-      const next = await slots.createNext();
-      assert.equal(slots.next, undefined, "not before it is complete");
+      const next = await pair.createNext();
+      assert.equal(pair.next, undefined, "not before it is complete");
       await fill(next, index);
-      await slots.completeNext();
-      assert.equal(slots.next, next);
-      const old = slots.useNext();
-      assert.equal(slots.current, next);
+      await pair.completeNext();
+      assert.equal(pair.next, next);
+      const old = pair.useNext();
+      assert.equal(pair.current, next);
       await old.close();
-      await slots.removeOld();
+      await pair.removeOld();
       assert.equal((await readdir(dir)).length, 1);
-      await closeAll(slots);
-      slots = await openStoreSlots(dir, open);
-      assert.equal(indexOf(slots.current), index);
+      await closeAll(pair);
+      pair = await openBackendPair(dir, open);
+      assert.equal(indexOf(pair.current), index);
     }
-    await closeAll(slots);
+    await closeAll(pair);
   });
 
   it("discard an incomplete backend after a crash", slow, async () => {
     const dir = await freshDir();
-    const slots = await openStoreSlots(dir, open);
-    await fill(slots.current, 5);
-    const next = await slots.createNext();
+    const pair = await openBackendPair(dir, open);
+    await fill(pair.current, 5);
+    const next = await pair.createNext();
     await fill(next, 20);
     await next.close();
-    await slots.current.close();
-    const again = await openStoreSlots(dir, open);
+    await pair.current.close();
+    const again = await openBackendPair(dir, open);
     assert.equal(indexOf(again.current), 5);
     assert.equal(again.next, undefined);
     assert.deepEqual(await readdir(dir), ["store"]);
@@ -104,12 +104,12 @@ describe("backend slots", () => {
 
   it("order two complete backends by applied index", slow, async () => {
     const dir = await freshDir();
-    const slots = await openStoreSlots(dir, open);
-    await fill(slots.current, 5);
-    await fill(await slots.createNext(), 20);
-    await slots.completeNext();
-    await closeAll(slots);
-    const again = await openStoreSlots(dir, open);
+    const pair = await openBackendPair(dir, open);
+    await fill(pair.current, 5);
+    await fill(await pair.createNext(), 20);
+    await pair.completeNext();
+    await closeAll(pair);
+    const again = await openBackendPair(dir, open);
     assert.deepEqual([indexOf(again.current), indexOf(again.next)], [5, 20]);
     const old = again.useNext();
     await old.close();
@@ -118,48 +118,48 @@ describe("backend slots", () => {
     await fill(await again.createNext(), 30);
     await again.completeNext();
     await closeAll(again);
-    const last = await openStoreSlots(dir, open);
+    const last = await openBackendPair(dir, open);
     assert.deepEqual([indexOf(last.current), indexOf(last.next)], [20, 30]);
     await last.dropNext();
     assert.deepEqual(await readdir(dir), ["store.2"]);
     await closeAll(last);
-    await closeAll(await openStoreSlots(dir, open));
+    await closeAll(await openBackendPair(dir, open));
     assert.deepEqual(await readdir(dir), ["store"]);
   });
 
   it("are not modified by a stopped server's pending work", slow, async () => {
     const dir = await freshDir();
-    const ended = await openStoreSlots(dir, open);
+    const ended = await openBackendPair(dir, open);
     await fill(ended.current, 5);
     await fill(await ended.createNext(), 20);
     await ended.completeNext();
     await ended.close();
     await ended.current.close();
     // Another server in the same process now owns the directory.
-    const slots = await openStoreSlots(dir, open);
-    assert.equal(indexOf(slots.next), 20);
-    await fill(await slots.createNext(), 40);
-    await slots.completeNext();
+    const pair = await openBackendPair(dir, open);
+    assert.equal(indexOf(pair.next), 20);
+    await fill(await pair.createNext(), 40);
+    await pair.completeNext();
     const before = await readdir(dir);
     await ended.dropNext();
     await ended.removeOld();
     await assert.rejects(ended.createNext(), BackendClosedError);
     await assert.rejects(ended.completeNext(), BackendClosedError);
     assert.deepEqual(await readdir(dir), before);
-    await closeAll(slots);
+    await closeAll(pair);
   });
 
   it("finish an interrupted removal", slow, async () => {
     const dir = await freshDir();
-    const slots = await openStoreSlots(dir, open);
-    await fill(slots.current, 5);
-    await fill(await slots.createNext(), 20);
-    await slots.completeNext();
-    await closeAll(slots);
+    const pair = await openBackendPair(dir, open);
+    await fill(pair.current, 5);
+    await fill(await pair.createNext(), 20);
+    await pair.completeNext();
+    await closeAll(pair);
     // Simulate a crash after the marker was written, during deletion.
     await writeFile(join(dir, "store.unfinished"), "");
     await rm(join(dir, "store"), { recursive: true });
-    const again = await openStoreSlots(dir, open);
+    const again = await openBackendPair(dir, open);
     assert.equal(indexOf(again.current), 20);
     assert.deepEqual(await readdir(dir), ["store"]);
     await closeAll(again);

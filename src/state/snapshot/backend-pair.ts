@@ -1,11 +1,11 @@
 /**
- * Holds a member's stores: the current one and, while a leader's snapshot is being installed, the next one.
+ * Holds a member's backends: the current one and, while a leader's snapshot is being installed, the next one.
  * After a crash, the WAL determines which of the two is current (see replication/raft/bootstrap.ts).
  */
 import type { Backend } from "../../backend/backend.ts";
 import type { DiskFile } from "../../lib/disk.ts";
 
-export interface StoreSlots {
+export interface BackendPair {
   readonly current: Backend;
   /** Name of the current store in error messages: its file path, if it has one. */
   readonly displayName: string;
@@ -30,8 +30,8 @@ export interface StoreSlots {
   createTemporaryFile?(bytes: number): Promise<DiskFile>;
 }
 
-/** Store slots that do not outlive the process. `create` returns an empty store. */
-export class MemorySlots implements StoreSlots {
+/** A pair that does not outlive the process. `create` returns an empty store. */
+export class MemoryBackendPair implements BackendPair {
   readonly displayName = "the store";
   readonly #create: () => Backend;
   #current: Backend;

@@ -1,7 +1,7 @@
-/** An in-memory equivalent of `datadir/store-slots.ts` for a simulated member's stores. */
+/** An in-memory equivalent of `datadir/file-backend-pair.ts` for a simulated member's stores. */
 import type { Backend } from "../../../src/backend/backend.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
-import type { StoreSlots } from "../../../src/state/snapshot/store-slots.ts";
+import type { BackendPair } from "../../../src/state/snapshot/backend-pair.ts";
 import {
   type Delay,
   type DurableStore,
@@ -13,25 +13,25 @@ import {
 } from "./durable-store.ts";
 
 /** The stores on a member's disk. */
-export interface SlotImages {
+export interface PairImages {
   stores: StoreImage[];
   /** A store that is still being filled; a crash discards it. */
   unfinished: StoreImage | undefined;
 }
 
-export function emptySlots(): SlotImages {
+export function emptyImages(): PairImages {
   return { stores: [], unfinished: undefined };
 }
 
-export function slotsAfterLoss(images: SlotImages, random: Prng): SlotImages {
+export function imagesAfterLoss(images: PairImages, random: Prng): PairImages {
   return { stores: images.stores.map((image) => imageAfterLoss(image, random)), unfinished: undefined };
 }
 
-export function slotsAfterKill(images: SlotImages): SlotImages {
+export function imagesAfterKill(images: PairImages): PairImages {
   return { stores: images.stores.map(imageAfterKill), unfinished: undefined };
 }
 
-interface Slot {
+interface OpenImage {
   readonly image: StoreImage;
   readonly store: DurableStore;
 }
@@ -40,38 +40,38 @@ interface Slot {
  * Opens the stores in `images`, creating an empty one if there is none. Calls `onStore` for each store opened
  * now or later.
  */
-export async function openSlots(
-  images: SlotImages,
+export async function openSimBackendPair(
+  images: PairImages,
   delay: Delay,
   onStore: (store: DurableStore) => void,
-): Promise<SimSlots> {
+): Promise<SimBackendPair> {
   images.unfinished = undefined;
   if (images.stores.length === 0) images.stores.push(emptyImage());
-  const slots: Slot[] = [];
-  for (const image of images.stores) slots.push({ image, store: await openDurableStore(image, delay) });
-  slots.sort((a, b) => a.store.position.appliedIndex - b.store.position.appliedIndex);
-  for (const { store } of slots) onStore(store);
-  return new SimSlots({ images, delay, onStore, current: slots[0]!, next: slots[1] });
+  const opened: OpenImage[] = [];
+  for (const image of images.stores) opened.push({ image, store: await openDurableStore(image, delay) });
+  opened.sort((a, b) => a.store.position.appliedIndex - b.store.position.appliedIndex);
+  for (const { store } of opened) onStore(store);
+  return new SimBackendPair({ images, delay, onStore, current: opened[0]!, next: opened[1] });
 }
 
-interface SimSlotsOptions {
-  readonly images: SlotImages;
+interface SimBackendPairOptions {
+  readonly images: PairImages;
   readonly delay: Delay;
   readonly onStore: (store: DurableStore) => void;
-  readonly current: Slot;
-  readonly next: Slot | undefined;
+  readonly current: OpenImage;
+  readonly next: OpenImage | undefined;
 }
 
-export class SimSlots implements StoreSlots {
+export class SimBackendPair implements BackendPair {
   readonly displayName = "the store";
-  readonly #images: SlotImages;
+  readonly #images: PairImages;
   readonly #delay: Delay;
   readonly #onStore: (store: DurableStore) => void;
-  #current: Slot;
-  #next: Slot | undefined;
+  #current: OpenImage;
+  #next: OpenImage | undefined;
   #old: StoreImage | undefined;
 
-  constructor({ images, delay, onStore, current, next }: SimSlotsOptions) {
+  constructor({ images, delay, onStore, current, next }: SimBackendPairOptions) {
     this.#images = images;
     this.#delay = delay;
     this.#onStore = onStore;

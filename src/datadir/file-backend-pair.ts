@@ -9,7 +9,7 @@ import { BackendClosedError } from "../backend/errors.ts";
 import type { DiskFile } from "../lib/disk.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
-import type { StoreSlots } from "../state/snapshot/store-slots.ts";
+import type { BackendPair } from "../state/snapshot/backend-pair.ts";
 
 const names = ["store", "store.2"] as const;
 type Name = (typeof names)[number];
@@ -20,7 +20,7 @@ type Name = (typeof names)[number];
  */
 const spareBytesMax = 128 * 1024 * 1024;
 
-interface Slot {
+interface NamedBackend {
   readonly name: Name;
   readonly backend: Backend;
 }
@@ -32,10 +32,10 @@ interface Slot {
 export type OpenStore = (dir: string, isBulkLoad: boolean) => Promise<Backend>;
 
 /** Opens the backends in `dir`, and removes any that is incomplete. */
-export async function openStoreSlots(dir: string, open: OpenStore): Promise<FileSlots> {
+export async function openBackendPair(dir: string, open: OpenStore): Promise<FileBackendPair> {
   const present: Name[] = [];
   for (const name of names) {
-    if (await exists(incompleteMarker(dir, name))) await removeSlot(dir, name);
+    if (await exists(incompleteMarker(dir, name))) await removeBackend(dir, name);
     else if (await exists(join(dir, name))) present.push(name);
   }
   if (present.length === 1 && present[0] === names[1]) {
@@ -44,30 +44,30 @@ export async function openStoreSlots(dir: string, open: OpenStore): Promise<File
     await nodeDisk.syncDir(dir);
     present[0] = names[0];
   }
-  const slots: Slot[] = [];
+  const opened: NamedBackend[] = [];
   try {
     for (const name of present.length > 0 ? present : [names[0]]) {
-      slots.push({ name, backend: await open(join(dir, name), false) });
+      opened.push({ name, backend: await open(join(dir, name), false) });
     }
   } catch (error) {
-    await Promise.all(slots.map(({ backend }) => backend.close()));
+    await Promise.all(opened.map(({ backend }) => backend.close()));
     throw error;
   }
   // A leader's snapshot is always newer than the backend that it replaces.
-  slots.sort((a, b) => a.backend.position.appliedIndex - b.backend.position.appliedIndex);
-  return new FileSlots(dir, open, slots[0]!, slots[1]);
+  opened.sort((a, b) => a.backend.position.appliedIndex - b.backend.position.appliedIndex);
+  return new FileBackendPair(dir, open, opened[0]!, opened[1]);
 }
 
-export class FileSlots implements StoreSlots {
+export class FileBackendPair implements BackendPair {
   readonly #dir: string;
   readonly #open: OpenStore;
-  #current: Slot;
-  #next: Slot | undefined;
+  #current: NamedBackend;
+  #next: NamedBackend | undefined;
   #complete: boolean;
   /** Set by `close`. Another server may own the directory afterwards. */
   #isReleased = false;
 
-  constructor(dir: string, open: OpenStore, current: Slot, next: Slot | undefined) {
+  constructor(dir: string, open: OpenStore, current: NamedBackend, next: NamedBackend | undefined) {
     this.#dir = dir;
     this.#open = open;
     this.#current = current;
@@ -107,7 +107,7 @@ export class FileSlots implements StoreSlots {
 
   async dropNext(): Promise<void> {
     await this.#closeNext();
-    if (!this.#isReleased) await removeSlot(this.#dir, this.#otherName);
+    if (!this.#isReleased) await removeBackend(this.#dir, this.#otherName);
   }
 
   close(): Promise<void> {
@@ -135,7 +135,7 @@ export class FileSlots implements StoreSlots {
   removeOld(): Promise<void> {
     // Another snapshot may already be filling the old slot.
     if (this.#next !== undefined || this.#isReleased) return Promise.resolve();
-    return removeSlot(this.#dir, this.#otherName);
+    return removeBackend(this.#dir, this.#otherName);
   }
 
   async createTemporaryFile(bytes: number): Promise<DiskFile> {
@@ -164,7 +164,7 @@ export class FileSlots implements StoreSlots {
 const incompleteMarker = (dir: string, name: Name): string => join(dir, `${name}.unfinished`);
 
 /** Removes the marker last, so that the next start cleans up after a crash during removal. */
-async function removeSlot(dir: string, name: Name): Promise<void> {
+async function removeBackend(dir: string, name: Name): Promise<void> {
   if (!(await exists(join(dir, name))) && !(await exists(incompleteMarker(dir, name)))) return;
   await writeFile(incompleteMarker(dir, name), "");
   await nodeDisk.syncDir(dir);
