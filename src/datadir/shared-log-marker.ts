@@ -12,7 +12,7 @@ import { type ClusterId, type MemberId, noMember, type RaftIndex } from "../lib/
 import { storedConfState } from "../membership/conf-state-row.ts";
 import { formatId } from "../membership/member.ts";
 import { planJoin, sharesUrl, storedMembers } from "../replication/shared/members.ts";
-import type { LostState } from "../replication/shared/restart-error.ts";
+import type { LostPosition } from "../replication/shared/restart-error.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { exists } from "../runtime/exists.ts";
 import { randomU64 } from "../runtime/random.ts";
@@ -26,7 +26,7 @@ export interface SharedLogMarker {
   /** The ID that the member chose at its last start, if any. */
   readonly memberId?: MemberId;
   /** Set from the discovery that the log has lost entries until the cluster has moved past them. */
-  readonly lost?: LostState | undefined;
+  readonly lostPosition?: LostPosition | undefined;
 }
 
 const fileName = "shared-log.json";
@@ -39,11 +39,12 @@ const pathIn = (memberDir: string): string => join(memberDir, fileName);
 export async function readMarker(memberDir: string): Promise<SharedLogMarker | undefined> {
   const path = pathIn(memberDir);
   try {
-    const { clusterId, memberId, lost } = JSON.parse(await readFile(path, "utf8"));
+    const { clusterId, memberId, lostPosition, lost } = JSON.parse(await readFile(path, "utf8"));
     return {
       clusterId: BigInt(`0x${clusterId}`) as ClusterId,
       memberId: BigInt(`0x${memberId}`) as MemberId,
-      lost,
+      // Earlier builds stored it as `lost`.
+      lostPosition: lostPosition ?? lost,
     };
   } catch (error) {
     // Opening the data directory reports why it is inaccessible.
@@ -57,9 +58,9 @@ export async function readMarker(memberDir: string): Promise<SharedLogMarker | u
 /** Replaces the marker atomically. The result is durable when this resolves. */
 export async function writeMarker(
   memberDir: string,
-  { clusterId, memberId = noMember, lost }: SharedLogMarker,
+  { clusterId, memberId = noMember, lostPosition }: SharedLogMarker,
 ): Promise<void> {
-  const stored = { clusterId: formatId(clusterId), memberId: formatId(memberId), lost };
+  const stored = { clusterId: formatId(clusterId), memberId: formatId(memberId), lostPosition };
   await replaceFile(nodeDisk, memberDir, fileName, `${JSON.stringify(stored)}\n`);
 }
 

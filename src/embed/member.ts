@@ -63,7 +63,7 @@ export interface MemberOptions {
   /** Aborts the wait for other members with `--initial-cluster-state auto`, and for the store of a shared log. */
   readonly signal?: AbortSignal | undefined;
   /** With `--initial-cluster-state auto` or `--shared-log`: the error that stopped this member's previous run. */
-  readonly lost?: Error | undefined;
+  readonly restartCause?: Error | undefined;
   /** With `--shared-log`: holds the metrics that continue when the member restarts within its process. */
   readonly lastingMetrics?: Metrics | undefined;
   /** Set only for a member of a local cluster with fault injection. See local/DESIGN.md. */

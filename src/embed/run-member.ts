@@ -71,14 +71,14 @@ async function runReplacingData(
   lastingMetrics: Metrics,
 ): Promise<void> {
   const { config, logger, signal } = options;
-  for (let lost: Error | undefined; ; ) {
-    const member = await startMember({ config, logger, peers: true, signal, lost, lastingMetrics });
+  for (let restartCause: Error | undefined; ; ) {
+    const member = await startMember({ config, logger, peers: true, signal, restartCause, lastingMetrics });
     try {
       return await supervise(member, options, stopRequested);
     } catch (error) {
       if (!isReplaceable(config, error)) throw error;
       releaseFrames(error);
-      lost = error;
+      restartCause = error;
     }
   }
 }

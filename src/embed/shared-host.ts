@@ -29,7 +29,7 @@ export interface SharedHostOptions {
   readonly logger: Logger;
   readonly signal?: AbortSignal | undefined;
   /** Why the member stopped, if this process has run it before. */
-  readonly lost?: Error | undefined;
+  readonly restartCause?: Error | undefined;
   /** Receives the metrics of the shared log. */
   readonly lastingMetrics: Metrics;
 }
@@ -50,8 +50,11 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
   const logger = options.logger.at("shared-log");
   const marker = config.storageBackend === "memory" ? undefined : await checkLogKind(config);
   // Record a loss of entries at once: the wait for the store may be long, and the backend may lack the latest entries.
-  if (marker !== undefined && options.lost instanceof DivergedError)
-    await writeMarker(join(resolve(config.dataDir), "member"), { ...marker, lost: options.lost.lost });
+  if (marker !== undefined && options.restartCause instanceof DivergedError)
+    await writeMarker(join(resolve(config.dataDir), "member"), {
+      ...marker,
+      lostPosition: options.restartCause.lostPosition,
+    });
   const { sharedLog: url, sharedLogPasswordFile: passwordFile, electionTimeoutMs } = config;
   const open = () => openLogStore({ url, passwordFile, timeoutMs: 3 * electionTimeoutMs, logger });
   const [store, bulkStore] = [await open(), await open()];
@@ -67,12 +70,12 @@ export async function prepareShared(options: SharedHostOptions): Promise<SharedS
   try {
     const retry = { settings: settingsOf(config), clock: systemClock, logger, signal, random64: randomU64 };
     // A member that restarts within its process may have no marker.
-    const mayCreate = config.initialClusterState === "new" && options.lost === undefined;
+    const mayCreate = config.initialClusterState === "new" && options.restartCause === undefined;
     const clusterId = await findCluster(store, marker?.clusterId, { ...retry, sharedMetrics, mayCreate });
     const found = { store, bulkStore, clusterId, marker, sharedMetrics };
     const start = await prepareData(options, found).catch((error: Error) => {
       if (!isLostData(error)) throw error;
-      return prepareData({ ...options, lost: error }, found);
+      return prepareData({ ...options, restartCause: error }, found);
     });
     return { ...start, data: { ...start.data, close: () => start.data.close().finally(closeStores) } };
   } catch (error) {
@@ -94,9 +97,10 @@ interface FoundLog {
 }
 
 async function prepareData(options: SharedHostOptions, found: FoundLog): Promise<SharedStart> {
-  const { config, signal, lost: cause } = options;
+  const { config, signal, restartCause: cause } = options;
   const logger = options.logger.at("shared-log");
-  const lost = (cause instanceof RestartError ? cause.lost : undefined) ?? found.marker?.lost;
+  const lostPosition =
+    (cause instanceof RestartError ? cause.lostPosition : undefined) ?? found.marker?.lostPosition;
   if (cause !== undefined) logger.warn("restarting the member", { reason: cause.message });
   if (cause instanceof DivergedError || isLostData(cause)) {
     found.sharedMetrics.rebuilds[cause instanceof DivergedError ? "lostWrites" : "corruption"].inc();
@@ -124,11 +128,11 @@ async function prepareData(options: SharedHostOptions, found: FoundLog): Promise
     });
     const marker = { clusterId: found.clusterId, memberId: prepared.plan.id };
     const mark = async (changed: SharedLogMarker) => data.memberDir && writeMarker(data.memberDir, changed);
-    await mark({ ...marker, lost });
+    await mark({ ...marker, lostPosition });
     // If the marker stays, the next start repeats a request that has no further effect.
     const onRecovered = () => void mark(marker).catch(() => {});
     const historyBytesMax = 2 * memoryBudgetOf(config).raftLogBytes;
-    const shared = { ...found, prepared, lost, onRecovered, historyBytesMax, randomBelow: randomInt };
+    const shared = { ...found, prepared, lostPosition, onRecovered, historyBytesMax, randomBelow: randomInt };
     return { data, createServer: (serverOptions) => createSharedServer({ ...serverOptions, ...shared }) };
   } catch (error) {
     await data.close();

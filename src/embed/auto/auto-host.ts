@@ -39,8 +39,8 @@ export async function startAuto<T>(
     config,
     logger,
     signal,
-    lost,
-  }: { config: Config; logger: Logger; signal?: AbortSignal | undefined; lost?: Error | undefined },
+    restartCause,
+  }: { config: Config; logger: Logger; signal?: AbortSignal | undefined; restartCause?: Error | undefined },
   start: (data: DataDir, auto: AutoStart) => Promise<T>,
 ): Promise<T> {
   const log = logger.at("bootstrap");
@@ -72,7 +72,7 @@ export async function startAuto<T>(
     discover: () => discover(config, logger),
     start,
   };
-  const started = await runAutoBootstrap(host, lost);
+  const started = await runAutoBootstrap(host, restartCause);
   if (started === undefined) throw signal!.reason;
   return started;
 }

@@ -14,15 +14,15 @@ import type { Proposals } from "../../state/apply/proposal.ts";
 import type { LogListener } from "../log.ts";
 import type { LogNode } from "./log-node.ts";
 import { isDeparture, type JoinPlan } from "./members.ts";
-import { type LostState, RestartError } from "./restart-error.ts";
+import { type LostPosition, RestartError } from "./restart-error.ts";
 
 /** Time for a removed leader to transfer leadership, and for the response to MemberRemove to be sent. */
 const exitDelayMs = 1000;
 
 export interface AdmissionOptions {
   readonly plan: JoinPlan;
-  readonly lost: LostState | undefined;
-  /** Called once the cluster has moved past `lost`. */
+  readonly lostPosition: LostPosition | undefined;
+  /** Called once the cluster has moved past `lostPosition`. */
   readonly onRecovered: () => void;
   readonly node: LogNode;
   readonly proposals: Proposals;
@@ -33,7 +33,7 @@ export interface AdmissionOptions {
 export class Admission {
   readonly #options: AdmissionOptions;
   #hasJoined = false;
-  #lost: LostState | undefined;
+  #lostPosition: LostPosition | undefined;
   #isJumpPending = false;
   #isComplete = false;
   /** Set once this member has proposed its own removal. */
@@ -41,7 +41,7 @@ export class Admission {
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
-    this.#lost = options.lost;
+    this.#lostPosition = options.lostPosition;
   }
 
   /** Whether this member may serve clients and propose their requests. */
@@ -50,25 +50,25 @@ export class Admission {
   }
 
   /** The loss that the cluster has yet to move past, if any. */
-  get lost(): LostState | undefined {
-    return this.#lost;
+  get lostPosition(): LostPosition | undefined {
+    return this.#lostPosition;
   }
 
   /** Takes the next step, if one is possible. */
   advance(): void {
     const { node, proposals, clock, listener, onRecovered } = this.#options;
     if (this.#isComplete || !this.#hasJoined || this.#isJumpPending) return;
-    if (this.#lost === undefined) {
+    if (this.#lostPosition === undefined) {
       this.#isComplete = true;
       listener.replayed();
       return;
     }
-    if (!node.acceptsProposals || node.last.term <= this.#lost.term) return;
-    const request = proposalOf(revisionJump, { revision: BigInt(this.#lost.revision) });
+    if (!node.acceptsProposals || node.last.term <= this.#lostPosition.term) return;
+    const request = proposalOf(revisionJump, { revision: BigInt(this.#lostPosition.revision) });
     const entry = proposals.entry(request, clock.monotonicMs(), (error) => {
       this.#isJumpPending = false;
       if (error) return;
-      this.#lost = undefined;
+      this.#lostPosition = undefined;
       onRecovered();
     });
     this.#isJumpPending = true;
@@ -79,11 +79,11 @@ export class Admission {
   /** Call for each membership change that is applied, with the current revision. A rejected change has the node ID `noMember`. */
   changeApplied(change: ConfChange, revision: Revision): void {
     const { plan, node, clock, listener } = this.#options;
-    const restart = (reason: string) => listener.failed(new RestartError(reason, this.#lost));
+    const restart = (reason: string) => listener.failed(new RestartError(reason, this.#lostPosition));
     if (change.nodeId === everyMember) {
       // The restore mark has made the jump already. The request for revision 0 has no further effect.
-      if (this.#lost && this.#lost.revision < revision)
-        this.#lost = { ...this.#lost, revision: 0 as Revision };
+      if (this.#lostPosition && this.#lostPosition.revision < revision)
+        this.#lostPosition = { ...this.#lostPosition, revision: 0 as Revision };
       if (this.#hasJoined && !this.isLeaving) restart("the shared log has been marked as restored");
     } else if (change.id === plan.changeId) {
       if (this.#hasJoined) return;

@@ -158,7 +158,7 @@ export async function openSharedMember(options: SharedMemberOptions): Promise<Sh
     id: plan.id,
     applied: { index, term },
     join: plan.entries,
-    lostTerm: options.lost?.term ?? (0 as Term),
+    lostTerm: options.lostPosition?.term ?? (0 as Term),
     electionTicks: settings.electionTicks,
     requestTicks: requestTimeoutMs(settings) / settings.tickMs,
     idleTicks: idleMs / settings.tickMs,

@@ -1,8 +1,8 @@
 /** The errors with which a member of a shared log asks to be restarted. */
 import type { Revision, Term } from "../../lib/ids.ts";
 
-/** The state that a member had reached when the log lost some of its entries. */
-export interface LostState {
+/** The position that a member had reached when the log lost some of its entries. */
+export interface LostPosition {
   readonly revision: Revision;
   readonly term: Term;
 }
@@ -10,11 +10,11 @@ export interface LostState {
 /** The member must start again, and may keep its data: it then joins again, and imports a snapshot if it needs one. */
 export class RestartError extends Error {
   /** Set while the cluster has yet to move past a loss of entries. */
-  readonly lost: LostState | undefined;
+  readonly lostPosition: LostPosition | undefined;
 
-  constructor(message: string, lost: LostState | undefined) {
+  constructor(message: string, lostPosition: LostPosition | undefined) {
     super(message);
-    this.lost = lost;
+    this.lostPosition = lostPosition;
   }
 }
 

@@ -52,7 +52,8 @@ export interface SharedLogSettings extends Timing {
 
 export type SharedPeers = PeerSetOptions["peers"] & { send(messages: readonly Message[]): void };
 
-export interface SharedLogOptions extends Pick<AdmissionOptions, "plan" | "lost" | "onRecovered" | "node"> {
+export interface SharedLogOptions
+  extends Pick<AdmissionOptions, "plan" | "lostPosition" | "onRecovered" | "node"> {
   /** Used only for the node's calls. The log closes both stores. */
   readonly store: LogStore;
   /** Used for snapshots, trimming and backups. */
@@ -413,7 +414,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
     } catch (error) {
       // The startup bypasses a corrupt record with a snapshot.
       if (error instanceof CorruptLogError)
-        this.#listener.failed(new RestartError(error.message, this.#admission.lost));
+        this.#listener.failed(new RestartError(error.message, this.#admission.lostPosition));
       else this.#listener.failed(error instanceof Error ? error : new Error(String(error)));
     } finally {
       this.#isRunning = false;
@@ -496,16 +497,16 @@ export class SharedLog implements ReplicatedLog, EntrySource {
 
   #errorFor(mismatch: Mismatch): RestartError {
     const { index, term } = this.#node.last;
-    const { lost } = this.#admission;
+    const { lostPosition } = this.#admission;
     if (mismatch === "trimmed")
-      return new RestartError(`the shared log has been trimmed past entry ${index}`, lost);
+      return new RestartError(`the shared log has been trimmed past entry ${index}`, lostPosition);
     const { revision } = this.#machine.storage.store;
     return new DivergedError(
       `the shared log has lost entries that this member has applied, up to index ${index} and revision ${revision}: ` +
         "the database has failed over to a lagging replica, or was restored",
       {
-        revision: Math.max(revision, lost?.revision ?? 0) as Revision,
-        term: Math.max(term, lost?.term ?? 0) as Term,
+        revision: Math.max(revision, lostPosition?.revision ?? 0) as Revision,
+        term: Math.max(term, lostPosition?.term ?? 0) as Term,
       },
     );
   }

@@ -163,7 +163,7 @@ export function sharedLog(
       clusterId,
       prepared,
       bulkStore: database.connect(),
-      lost: undefined,
+      lostPosition: undefined,
       onRecovered() {},
       historyBytesMax: 5000,
       randomBelow: options.raft.randomBelow,

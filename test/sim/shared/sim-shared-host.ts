@@ -8,7 +8,7 @@ import { findCluster, prepareMember } from "../../../src/replication/shared/boot
 import type { LogNode, LogNodeConfig } from "../../../src/replication/shared/log-node.ts";
 import {
   DivergedError,
-  type LostState,
+  type LostPosition,
   type RestartError,
 } from "../../../src/replication/shared/restart-error.ts";
 import type { RaftServerOptions } from "../../../src/server/raft-server.ts";
@@ -33,7 +33,7 @@ export interface SimSharedHostOptions {
 interface Marker {
   readonly clusterId: ClusterId;
   readonly memberId: MemberId;
-  readonly lost: LostState | undefined;
+  readonly lostPosition: LostPosition | undefined;
 }
 
 /** The time of a durable change to the data directory. */
@@ -63,7 +63,7 @@ export class SimSharedHost {
 
   /** Takes the marker from a copy of another host's data directory. */
   copyMarker(other: SimSharedHost): void {
-    this.#marker = other.#marker && { ...other.#marker, lost: undefined };
+    this.#marker = other.#marker && { ...other.#marker, lostPosition: undefined };
   }
 
   /** Deletes the data directory. The member must be down. */
@@ -78,12 +78,12 @@ export class SimSharedHost {
     const [store, bulkStore] = [database.connect(member), database.connect(member)];
     const clock = member.clock!;
     const sync = () => new Promise<void>((resolve) => clock.after(syncMs, resolve));
-    const mark = async ({ lost, ...ids }: Marker) => {
+    const mark = async ({ lostPosition, ...ids }: Marker) => {
       await sync();
-      this.#marker = { ...ids, lost: this.#options.omitted === "marker" ? undefined : lost };
+      this.#marker = { ...ids, lostPosition: this.#options.omitted === "marker" ? undefined : lostPosition };
     };
-    const lost = this.#withOmissions(cause?.lost ?? this.#marker?.lost);
-    if (cause instanceof DivergedError) await mark({ ...this.#marker!, lost });
+    const lostPosition = this.#withOmissions(cause?.lostPosition ?? this.#marker?.lostPosition);
+    if (cause instanceof DivergedError) await mark({ ...this.#marker!, lostPosition });
     let defaults = await open();
     const clusterId = await findCluster(store, this.#marker?.clusterId, { ...defaults, mayCreate: true });
     if (cause instanceof DivergedError) {
@@ -102,23 +102,23 @@ export class SimSharedHost {
       tailBytes: 1_000,
     });
     const ids = { clusterId, memberId: prepared.plan.id };
-    await mark({ ...ids, lost });
+    await mark({ ...ids, lostPosition });
     return createSharedServer({
       ...options,
       clusterId,
       prepared,
-      lost,
-      onRecovered: () => void mark({ ...ids, lost: undefined }),
+      lostPosition,
+      onRecovered: () => void mark({ ...ids, lostPosition: undefined }),
       historyBytesMax,
       randomBelow: options.raft.randomBelow,
       createLogNode,
     });
   }
 
-  #withOmissions(lost: LostState | undefined): LostState | undefined {
+  #withOmissions(lostPosition: LostPosition | undefined): LostPosition | undefined {
     const { omitted } = this.#options;
-    if (lost === undefined || omitted === "revision jump") return undefined;
-    return omitted === "higher term" ? { ...lost, term: 0 as Term } : lost;
+    if (lostPosition === undefined || omitted === "revision jump") return undefined;
+    return omitted === "higher term" ? { ...lostPosition, term: 0 as Term } : lostPosition;
   }
 }
 

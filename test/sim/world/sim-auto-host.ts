@@ -33,7 +33,7 @@ export class SimAutoHost {
   /** The published status, while the bootstrap listener is open. */
   status: Unjoined | undefined;
   /** The error that makes the data unusable for the next process, if any. */
-  lost: Error | undefined;
+  restartCause: Error | undefined;
   /** The split-brain monitor of the most recently started server. */
   monitor: SplitBrainMonitor | undefined;
   /** `--initial-cluster-token`. */
@@ -87,7 +87,7 @@ export class SimAutoHost {
         prepareReplacement: () => member.disk.makeDir(recordDir),
         quarantine: async () => {
           member.replaceDisk();
-          this.lost = undefined;
+          this.restartCause = undefined;
         },
         listen: async () => ({ publish, callers, close: async () => publish(undefined) }),
         discover: async () => ({
@@ -97,7 +97,7 @@ export class SimAutoHost {
         }),
         start: (options, start) => this.#start(options, inputs.patchStart(start), client),
       },
-      this.lost,
+      this.restartCause,
     );
   }
 

@@ -251,13 +251,13 @@ export class SimMember implements Station {
 
   /** Marks the data as unusable for the next process. */
   loseData(error: Error): void {
-    this.auto.lost = error;
+    this.auto.restartCause = error;
     this.id = undefined;
   }
 
   /** Replaces the disk with an empty one. The member must be down. */
   loseDisk(): void {
-    this.auto.lost = undefined;
+    this.auto.restartCause = undefined;
     this.replaceDisk();
   }
 
@@ -282,7 +282,7 @@ export class SimMember implements Station {
   /** Remounts the original disks, hiding anything written meanwhile. The member must be down. */
   mount(): void {
     if (this.#unmounted === undefined) return;
-    this.auto.lost = undefined;
+    this.auto.restartCause = undefined;
     this.#disk = this.#unmounted.disk;
     this.#images = this.#unmounted.images;
     this.#unmounted = undefined;

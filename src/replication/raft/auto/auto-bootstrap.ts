@@ -74,14 +74,16 @@ type State<Data, Server> =
 
 /**
  * Resolves with the result of `host.start`, or with undefined if the member is stopped first.
- * @param lost Why the data is unusable, if that is already known.
+ * @param restartCause Why the data is unusable, if that is already known.
  * @throws any error of the host, except lost data while `replacesData` is set.
  */
 export async function runAutoBootstrap<Data, Server>(
   host: AutoHost<Data, Server>,
-  lost?: Error,
+  restartCause?: Error,
 ): Promise<Server | undefined> {
-  let state: State<Data, Server> = lost ? { name: "replacing", cause: lost } : { name: "opening" };
+  let state: State<Data, Server> = restartCause
+    ? { name: "replacing", cause: restartCause }
+    : { name: "opening" };
   while (state.name !== "started" && state.name !== "stopped") {
     host.logger.debug("auto bootstrap state", { state: state.name });
     try {
