@@ -21,7 +21,7 @@ export interface TemporaryDatabase {
 }
 
 export interface ReceiveOptions {
-  readonly clock: Pick<Clock, "nextTurn">;
+  readonly clock: Pick<Clock, "nextIteration">;
   /** Called if the database must be stored before it can be read, with its size in bytes, or 0 if that is unknown. */
   readonly createFile: (fileBytes: number) => Promise<TemporaryDatabase>;
 }
@@ -93,7 +93,7 @@ class ChunkReader implements FileTail {
   async take(bytes: number): Promise<Uint8Array> {
     if (this.#unyieldedBytes >= sliceBytes) {
       this.#unyieldedBytes = 0;
-      await new Promise<void>((resolve) => this.#clock.nextTurn(resolve));
+      await new Promise<void>((resolve) => this.#clock.nextIteration(resolve));
     }
     this.#unyieldedBytes += bytes;
     const parts: Uint8Array[] = [];

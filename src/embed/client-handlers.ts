@@ -69,7 +69,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   const times = callTimes({
     metrics,
     logger: logger.at("grpc"),
-    now: () => server.turnClock.now(),
+    now: () => server.iterationClock.now(),
     wallMs: () => systemClock.wallMs(),
     extensive: config.metrics === "extensive",
     warnAfterMs: config.warningUnaryRequestDurationMs,

@@ -10,7 +10,7 @@ export const bufferingHeader = "X-Accel-Buffering";
 
 /** Resolves in the next event-loop iteration if the time budget of this one is used up. */
 export function yieldIfOverBudget(): Promise<void> | undefined {
-  return systemClock.turnBudget.isOver() ? new Promise<void>(systemClock.nextTurn) : undefined;
+  return systemClock.iterationBudget.isOver() ? new Promise<void>(systemClock.nextIteration) : undefined;
 }
 
 /** Runs `steps` to completion within the time budget of each event-loop iteration. */

@@ -3,7 +3,7 @@
  * virtual one.
  */
 
-import type { TurnBudget } from "./turn-budget.ts";
+import type { IterationBudget } from "./iteration-budget.ts";
 
 /** A timer handle. `cancel` is safe to call at any time, even after the timer has fired. */
 export interface Timer {
@@ -21,7 +21,7 @@ export interface Clock {
    */
   after(delayMs: number, callback: () => void): Timer;
   /** Runs `callback` in the next event-loop iteration, after pending input. */
-  nextTurn(callback: () => void): void;
+  nextIteration(callback: () => void): void;
   /** Time left for long-running work in the current event-loop iteration. */
-  readonly turnBudget: TurnBudget;
+  readonly iterationBudget: IterationBudget;
 }

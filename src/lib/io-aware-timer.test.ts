@@ -84,10 +84,10 @@ describe("IoAwareTimer", () => {
 
   it("can be cancelled in every phase", async () => {
     let runs = 0;
-    for (let turns = 0; turns < 3; turns++) {
+    for (let iterations = 0; iterations < 3; iterations++) {
       const timer = new IoAwareTimer(0, () => runs++);
-      if (turns > 0) await new Promise((resolve) => setTimeout(resolve, 2));
-      if (turns > 1) await new Promise((resolve) => setImmediate(resolve));
+      if (iterations > 0) await new Promise((resolve) => setTimeout(resolve, 2));
+      if (iterations > 1) await new Promise((resolve) => setImmediate(resolve));
       timer.cancel();
     }
     const last = new IoAwareTimer(0, () => {});

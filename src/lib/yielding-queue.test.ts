@@ -18,7 +18,7 @@ describe("YieldingQueue", () => {
     const done: number[] = [];
     forEachYielding(numbers(0, 32), clock, (n) => done.push(n));
     assert.deepEqual(done, numbers(0, 32));
-    assert.equal(clock.pendingTurns, 0);
+    assert.equal(clock.pendingCallbacks, 0);
   });
 
   it("yields to the event loop and processes each item once, in order", () => {
@@ -28,15 +28,15 @@ describe("YieldingQueue", () => {
     queue.add(numbers(0, 5000));
     assert.ok(done.length > 0 && done.length < 2000, `${done.length} at once`);
     queue.add(numbers(5000, 6000));
-    let turns = 0;
-    while (clock.pendingTurns > 0) {
+    let iterations = 0;
+    while (clock.pendingCallbacks > 0) {
       const before = done.length;
-      clock.turn();
-      turns++;
+      clock.runIteration();
+      iterations++;
       assert.ok(done.length - before < 2000);
     }
     assert.deepEqual(done, numbers(0, 6000));
-    assert.ok(turns >= 4, `${turns} turns`);
+    assert.ok(iterations >= 4, `${iterations} iterations`);
     assert.ok(queue.isEmpty);
   });
 
@@ -46,7 +46,7 @@ describe("YieldingQueue", () => {
     const queue = new YieldingQueue<number>(clock, (n) => done.push(n));
     queue.add(numbers(0, 5000));
     const rest = queue.takeRemaining();
-    while (clock.pendingTurns > 0) clock.turn();
+    while (clock.pendingCallbacks > 0) clock.runIteration();
     assert.deepEqual([...done, ...rest], numbers(0, 5000));
     queue.add([7]);
     assert.equal(done.at(-1), 7);
@@ -61,7 +61,7 @@ describe("YieldingQueue", () => {
       done.push(n);
     });
     assert.throws(() => queue.add([0, 1, 2, 3]), /one/);
-    clock.turn();
+    clock.runIteration();
     assert.deepEqual(done, [0, 2, 3, 9]);
   });
 });
@@ -76,19 +76,19 @@ describe("iterateYielding", () => {
       for await (const { n } of iterateYielding(steps, clock)) seen.push(n);
       isDone = true;
     })();
-    let turns = 0;
-    for (; !isDone; turns++) {
+    let iterations = 0;
+    for (; !isDone; iterations++) {
       const before = seen.length;
       // All microtasks run before the immediate fires.
       await new Promise((resolve) => setImmediate(resolve));
-      assert.ok(seen.length - before < 50, `${seen.length - before} in one turn`);
-      clock.turn();
+      assert.ok(seen.length - before < 50, `${seen.length - before} in one iteration`);
+      clock.runIteration();
     }
     await all;
     assert.deepEqual(
       seen,
       numbers(0, 300).filter((n) => n % 100 !== 0),
     );
-    assert.ok(turns > 10, `${turns} turns`);
+    assert.ok(iterations > 10, `${iterations} iterations`);
   });
 });

@@ -2,7 +2,7 @@
 import type { Clock } from "./clock.ts";
 import { isPause, type Pause } from "./steps.ts";
 
-export type YieldClock = Pick<Clock, "monotonicMs" | "nextTurn" | "turnBudget">;
+export type YieldClock = Pick<Clock, "monotonicMs" | "nextIteration" | "iterationBudget">;
 
 /** Number of items processed between two checks of the time budget. */
 const itemsPerClockCheck = 32;
@@ -50,7 +50,7 @@ export class YieldingQueue<T> {
     let done = 0;
     try {
       while (!this.isEmpty) {
-        if (done > 0 && done % itemsPerClockCheck === 0 && clock.turnBudget.isOver()) return;
+        if (done > 0 && done % itemsPerClockCheck === 0 && clock.iterationBudget.isOver()) return;
         done++;
         this.#run(this.#items[this.#next++]!);
       }
@@ -58,7 +58,7 @@ export class YieldingQueue<T> {
     } finally {
       // An exception propagates to the caller, and the remaining items are still processed.
       if (this.isEmpty) this.#isRunning = false;
-      else clock.nextTurn(() => this.#runBatch());
+      else clock.nextIteration(() => this.#runBatch());
     }
   }
 }
@@ -81,8 +81,8 @@ export async function* iterateYielding<T extends object>(
       await item;
     } else {
       yield item;
-      if (!clock.turnBudget.isOver()) continue;
+      if (!clock.iterationBudget.isOver()) continue;
     }
-    await new Promise<void>((resolve) => clock.nextTurn(resolve));
+    await new Promise<void>((resolve) => clock.nextIteration(resolve));
   }
 }

@@ -111,7 +111,7 @@ class ListenedCall implements OpenCall {
    */
   async #forward(message: Uint8Array, before: Promise<void> | undefined): Promise<void> {
     if (before) await before;
-    if (systemClock.turnBudget.isOver()) await new Promise<void>(systemClock.nextTurn);
+    if (systemClock.iterationBudget.isOver()) await new Promise<void>(systemClock.nextIteration);
     await this.#call.send(message);
   }
 

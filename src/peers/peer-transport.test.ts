@@ -403,12 +403,12 @@ describe("snapshots", () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
-    let turns = 0;
+    let iterations = 0;
     const seen: number[] = [];
     const chunks = (function* () {
       for (let i = 0; i < 3; i++) {
-        setImmediate(() => turns++);
-        seen.push(turns);
+        setImmediate(() => iterations++);
+        seen.push(iterations);
         yield undefined;
       }
       yield filled(1, 10);

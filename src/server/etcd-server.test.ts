@@ -315,7 +315,7 @@ describe("MemoryWal", () => {
     wal.save({ entries: [], mustSync: true }, () => done.push(1));
     wal.save({ entries: [], mustSync: true }, () => done.push(2));
     assert.deepEqual(done, []);
-    clock.turn();
+    clock.runIteration();
     assert.deepEqual(done, [1, 2]);
   });
 });
@@ -336,17 +336,17 @@ describe("server shutdown", () => {
       { kind: requestKinds.deleteRange, bytes: new Uint8Array(0), request: deleteAll },
       () => {},
     );
-    for (let turns = 0; !test.server.store.writeInProgress; turns++) {
-      assert.ok(turns < 100);
-      test.clock.turn();
+    for (let iterations = 0; !test.server.store.writeInProgress; iterations++) {
+      assert.ok(iterations < 100);
+      test.clock.runIteration();
       await settle();
     }
     let stopped = false;
     const stop = test.server.stop().then(() => {
       stopped = true;
     });
-    for (let turns = 0; !stopped && turns < 1000; turns++) {
-      test.clock.turn();
+    for (let iterations = 0; !stopped && iterations < 1000; iterations++) {
+      test.clock.runIteration();
       await settle();
       await new Promise((resolve) => setImmediate(resolve));
     }

@@ -24,9 +24,9 @@ import {
   type Revision,
   type Term,
 } from "../lib/ids.ts";
+import { IterationClock } from "../lib/iteration-clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
-import { TurnClock } from "../lib/turn-clock.ts";
 import { etcdVersion, type MemberVersions, storageVersionIn } from "../lib/versions.ts";
 import { type Cluster, membershipBuckets } from "../membership/cluster.ts";
 import { metaBucket } from "../membership/conf-state-row.ts";
@@ -109,7 +109,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   readonly metrics: ServerMetrics;
   readonly auth: Authentication;
   readonly corruption: CorruptionPolicy;
-  readonly turnClock: TurnClock;
+  readonly iterationClock: IterationClock;
   /** Lease timing on the leader, used for keep-alives. */
   readonly leases: LeaseManager;
   readonly slowTraces: SlowTraces;
@@ -145,12 +145,12 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
   constructor(options: EtcdServerOptions, createLog: LogFactory<Log>) {
     const { state, settings, clock, logger, metrics, peers } = options;
     const { cluster, lessor } = state;
-    const turnClock = new TurnClock(clock);
+    const iterationClock = new IterationClock(clock);
     this.#options = options;
     this.cluster = cluster;
     this.lessor = lessor;
     this.metrics = metrics;
-    this.turnClock = turnClock;
+    this.iterationClock = iterationClock;
     this.#headerPrefix = headerPrefix({ clusterId: cluster.id, memberId: cluster.localId });
     this.corruption = new CorruptionPolicy({
       cluster,
@@ -159,7 +159,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
       isCache: settings.isStoreCache,
       replayedIndex: options.replayIndex,
       // Deferred, because corruption may be detected inside a constructor or during apply.
-      halt: (error) => clock.nextTurn(() => this.failed(error)),
+      halt: (error) => clock.nextIteration(() => this.failed(error)),
     });
     const authentication = options.authentication ?? noTokens;
     this.auth = new Authentication({ auth: state.auth, authentication, logger, clock }, this);
@@ -170,7 +170,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.scheduler = machine.scheduler;
     this.watchHub = machine.watchHub;
     const leaderCalls = new LeaderCalls({ cluster, clock, log, timeoutMs: requestTimeoutMs(settings) });
-    const shared = { ...options, cluster, lessor, machine, log, turnClock, leaderCalls, server: this };
+    const shared = { ...options, cluster, lessor, machine, log, iterationClock, leaderCalls, server: this };
     this.#leaderCalls = leaderCalls;
     this.#largeWrites = new LargeWrites(clock, settings);
     this.#proposer = new Proposer({ ...shared, pending: machine.proposals });
@@ -200,7 +200,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.maintenance = new MemberMaintenance(this, peers);
     this.slowTraces = new SlowTraces({ ...options, revision: () => this.store.revision });
     this.readTimes = new ReadTimes({
-      turnClock,
+      iterationClock,
       metrics,
       logger,
       warnAfterMs: settings.warningApplyDurationMs,
@@ -461,7 +461,7 @@ export class EtcdServer<Log extends ReplicatedLog = ReplicatedLog> implements St
     this.audit?.recordProposal(request, error, result, this.store.revision, (proposed) =>
       this.machine.isPermitted(proposed),
     );
-    const nowMs = this.turnClock.now();
+    const nowMs = this.iterationClock.now();
     // As in etcd, `success` means that the request passed through the log, even if applying it returned an error.
     this.metrics.requestSeconds.of(request.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);
     if (nowMs - startMs > traceAfterMs && !error) this.slowTraces.proposal(request, startMs, nowMs);

@@ -34,12 +34,12 @@ describe("CooperativeScheduler", () => {
     const finished: string[] = [];
     scheduler.run(count(30, log, "a"), () => finished.push("a"), unexpected, never);
     scheduler.run(count(6, log, "b"), () => finished.push("b"), unexpected, never);
-    let turns = 0;
-    while (clock.pendingTurns > 0) {
-      clock.turn();
-      assert.ok(++turns < 100);
+    let iterations = 0;
+    while (clock.pendingCallbacks > 0) {
+      clock.runIteration();
+      assert.ok(++iterations < 100);
     }
-    assert.ok(turns > 3, `${turns} turns`);
+    assert.ok(iterations > 3, `${iterations} iterations`);
     assert.deepEqual(finished, ["b", "a"]);
     assert.ok(log.lastIndexOf("b") < log.lastIndexOf("a"));
   });
@@ -79,12 +79,12 @@ describe("CooperativeScheduler", () => {
       unexpected,
       () => cancelled,
     );
-    clock.turn();
+    clock.runIteration();
     cancelled = true;
-    clock.turn();
+    clock.runIteration();
     assert.ok(cleaned);
     assert.equal(scheduler.active, 0);
-    assert.equal(clock.pendingTurns, 0);
+    assert.equal(clock.pendingCallbacks, 0);
   });
 
   it("starts only as many jobs as fit in the iteration's budget", () => {
@@ -95,26 +95,29 @@ describe("CooperativeScheduler", () => {
     let finished = 0;
     for (let i = 0; i < 100; i++) scheduler.run(count(3, log, "x"), () => finished++, unexpected, never);
     assert.ok(finished + scheduler.active === 100 && log.length < 60, `${log.length} steps`);
-    while (clock.pendingTurns > 0) clock.turn();
+    while (clock.pendingCallbacks > 0) clock.runIteration();
     assert.equal(finished, 100);
   });
 
   it("matches the time taken by other work, up to a limit", () => {
-    const stepsInATurn = (othersMs: number): number => {
+    const stepsInOneIteration = (othersMs: number): number => {
       const clock = new FakeClock();
       clock.readCostMs = 0.1;
       const log: string[] = [];
       new CooperativeScheduler(clock).run(count(10_000, log, "x"), () => {}, unexpected, never);
-      clock.turn();
+      clock.runIteration();
       const before = log.length;
       clock.pause(othersMs);
-      clock.turn();
+      clock.runIteration();
       return log.length - before;
     };
-    const idleSteps = stepsInATurn(0);
-    assert.ok(stepsInATurn(3) > 2 * idleSteps, `${idleSteps} steps when idle, ${stepsInATurn(3)} under load`);
-    assert.ok(stepsInATurn(5) > stepsInATurn(3));
-    assert.ok(stepsInATurn(100) <= stepsInATurn(5) + 1, "a limit");
+    const idleSteps = stepsInOneIteration(0);
+    assert.ok(
+      stepsInOneIteration(3) > 2 * idleSteps,
+      `${idleSteps} steps when idle, ${stepsInOneIteration(3)} under load`,
+    );
+    assert.ok(stepsInOneIteration(5) > stepsInOneIteration(3));
+    assert.ok(stepsInOneIteration(100) <= stepsInOneIteration(5) + 1, "a limit");
   });
 
   it("does not queue a short job behind all long ones", () => {
@@ -124,13 +127,13 @@ describe("CooperativeScheduler", () => {
     const finished: string[] = [];
     for (let i = 0; i < 50; i++)
       scheduler.run(count(1_000, [], ""), () => finished.push("long"), unexpected, never);
-    for (let i = 0; i < 1_000; i++) clock.turn();
+    for (let i = 0; i < 1_000; i++) clock.runIteration();
     assert.equal(finished.length, 0);
     scheduler.run(count(10, [], ""), () => finished.push("short"), unexpected, never);
-    let turns = 0;
-    for (; finished.length === 0; turns++) clock.turn();
+    let iterations = 0;
+    for (; finished.length === 0; iterations++) clock.runIteration();
     assert.deepEqual(finished, ["short"]);
-    assert.ok(turns < 20, `${turns} turns`);
+    assert.ok(iterations < 20, `${iterations} iterations`);
   });
 
   it("pauses a job at a closed gate until the gate opens or the job is cancelled", () => {
@@ -150,14 +153,14 @@ describe("CooperativeScheduler", () => {
       gate,
     );
     assert.equal(scheduler.active, 2);
-    assert.equal(clock.pendingTurns, 0);
+    assert.equal(clock.pendingCallbacks, 0);
     cancelled = true;
     resume[1]!();
-    while (clock.pendingTurns > 0) clock.turn();
+    while (clock.pendingCallbacks > 0) clock.runIteration();
     assert.equal(scheduler.active, 1);
     isOpen = true;
     resume[0]!();
-    while (clock.pendingTurns > 0) clock.turn();
+    while (clock.pendingCallbacks > 0) clock.runIteration();
     assert.deepEqual(finished, ["a"]);
     assert.equal(scheduler.active, 0);
   });

@@ -57,7 +57,7 @@ export class CooperativeScheduler {
   #scheduled = false;
   #isThrottled = false;
   /** When the previous iteration ended, if it left jobs queued. */
-  #lastTurnEndMs: number | undefined;
+  #lastIterationEndMs: number | undefined;
   /** Number of paused jobs. */
   #waiting = 0;
 
@@ -103,7 +103,7 @@ export class CooperativeScheduler {
       },
     };
     const nowMs = this.#clock.monotonicMs();
-    const mayStart = this.#clock.turnBudget.leftMs(nowMs) > startBudgetMinMs;
+    const mayStart = this.#clock.iterationBudget.leftMs(nowMs) > startBudgetMinMs;
     if (!mayStart || !this.#runSlice(job, nowMs + sliceMs)) this.#requeue(job);
   }
 
@@ -134,18 +134,18 @@ export class CooperativeScheduler {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    this.#clock.nextTurn(() => this.#turn());
+    this.#clock.nextIteration(() => this.#runIteration());
   }
 
-  #turn(): void {
+  #runIteration(): void {
     this.#scheduled = false;
     let nowMs = this.#clock.monotonicMs();
     const endMs = nowMs + baseBudgetMs;
-    const otherWorkMs = nowMs - (this.#lastTurnEndMs ?? nowMs);
+    const otherWorkMs = nowMs - (this.#lastIterationEndMs ?? nowMs);
     const shareEndMs = nowMs + Math.min(otherWorkMs, shareMaxMs);
     const isThrottled = this.#isThrottled;
     this.#isThrottled = false;
-    this.#lastTurnEndMs = undefined;
+    this.#lastIterationEndMs = undefined;
     do {
       const job = this.#next();
       if (!job) return;
@@ -153,10 +153,10 @@ export class CooperativeScheduler {
       nowMs = this.#clock.monotonicMs();
     } while (
       !isThrottled &&
-      (nowMs < shareEndMs || (nowMs < endMs && !this.#clock.turnBudget.isOver(nowMs)))
+      (nowMs < shareEndMs || (nowMs < endMs && !this.#clock.iterationBudget.isOver(nowMs)))
     );
     if (this.#queued === 0) return;
-    this.#lastTurnEndMs = nowMs;
+    this.#lastIterationEndMs = nowMs;
     this.#schedule();
   }
 

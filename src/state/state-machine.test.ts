@@ -41,7 +41,7 @@ async function startRestore() {
   machine.attach({ applyConfChange: () => emptyConfState });
   const next = await stores.createNext();
   // Use up the time budget of this iteration.
-  clock.turnBudget.isOver();
+  clock.iterationBudget.isOver();
   clock.pause(1000);
   const restored = machine.commitRestore(() => assert.fail("switched to a closed store"));
   await settle();
@@ -55,14 +55,14 @@ describe("a snapshot whose store is closed while it is being loaded", () => {
     await machine.stop({ flush: true });
     await machine.close();
     await next.close();
-    clock.turn();
+    clock.runIteration();
     await restored;
   });
 
   it("is an error at any other time", async () => {
     const { clock, next, restored } = await startRestore();
     await next.close();
-    clock.turn();
+    clock.runIteration();
     await assert.rejects(restored, /closed/);
   });
 });

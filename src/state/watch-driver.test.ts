@@ -31,7 +31,7 @@ async function iterationsUntil({ clock }: TestServer, isDone: () => boolean): Pr
   let count = 0;
   for (; !isDone(); count++) {
     assert.ok(count < 1000, "the condition never became true");
-    clock.turn();
+    clock.runIteration();
     await clock.advance(1);
   }
   return count;

@@ -85,7 +85,7 @@ export class WatchDriver {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#options.clock.nextTurn(() => {
+    this.#options.clock.nextIteration(() => {
       this.#isScheduled = false;
       this.#run(true);
     });
@@ -114,7 +114,7 @@ export class WatchDriver {
     const backlog = this.#backlog ?? { sinceMs: startMs, revision: hub.deliveredRevision };
     let nowMs = startMs;
     while (hub.hasSyncedWork) {
-      if (nowMs - startMs >= syncedMinMs && clock.turnBudget.isOver(nowMs)) {
+      if (nowMs - startMs >= syncedMinMs && clock.iterationBudget.isOver(nowMs)) {
         this.#backlog = backlog;
         onBacklog();
         break;

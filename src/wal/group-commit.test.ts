@@ -40,13 +40,13 @@ class Gate {
 
   /** Unblocks the next blocked write. */
   async releaseOne(): Promise<void> {
-    while (this.#waiting.length === 0) await nextTurn();
+    while (this.#waiting.length === 0) await nextIteration();
     this.#waiting.shift()!();
-    await nextTurn();
+    await nextIteration();
   }
 }
 
-const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve));
+const nextIteration = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 function batch(overrides: Partial<WalBatch>): WalBatch {
   return { entries: [], mustSync: true, ...overrides };
@@ -70,10 +70,10 @@ describe("save", () => {
       });
     for (let index = 1; index <= 3; index++) save(index);
     assert.equal(gate.writes.length, 0, "save does not write synchronously");
-    await nextTurn();
+    await nextIteration();
     assert.equal(gate.writes.length, 1);
     for (let index = 4; index <= 50; index++) save(index);
-    await nextTurn();
+    await nextIteration();
     assert.equal(gate.writes.length, 1, "one write at a time");
     assert.deepEqual(done, []);
     await gate.releaseOne();
@@ -95,7 +95,7 @@ describe("save", () => {
     log.wal.save(batch({ entries: [entry(1)] }), () => {
       writesAtAck = gate.writes.length;
     });
-    await nextTurn();
+    await nextIteration();
     log.wal.save(batch({ entries: [entry(2)] }), () => {});
     await gate.releaseOne();
     assert.equal(writesAtAck, 2);
@@ -174,7 +174,7 @@ describe("save", () => {
         (error) => error instanceof AssertionError && message.test(error.message),
       );
     }
-    await nextTurn();
+    await nextIteration();
     assert.equal(gate.writes.length, length, "nothing was written");
     await log.save({ entries: [entry(6)] });
     assert.equal(formatEntries((await log.reopen()).entries), "1@1 2@1 3@1 4@1 5@1 6@1");
@@ -233,7 +233,7 @@ describe("a commit index update", () => {
       [lazyWriteDelayMs],
     );
     log.clock.fire();
-    await nextTurn();
+    await nextIteration();
     assert.equal(gate.writes.length, length + 1);
     // An unchanged hard state is not written again.
     await log.save({ hardState: hardState(1, 1n, 3), mustSync: false });
@@ -257,9 +257,9 @@ describe("a commit index update", () => {
     const order: string[] = [];
     log.wal.save(batch({ entries: [entry(1)], hardState: hardState(1, 1n, 0) }), () => order.push("entry"));
     log.wal.save(batch({ hardState: hardState(1, 1n, 1), mustSync: false }), () => order.push("commit"));
-    await nextTurn();
+    await nextIteration();
     log.wal.save(batch({ mustSync: false }), () => order.push("nothing"));
-    await nextTurn();
+    await nextIteration();
     assert.deepEqual(order, []);
     await gate.releaseOne();
     assert.deepEqual(order, ["entry", "commit", "nothing"]);
@@ -304,15 +304,15 @@ describe("after a failed write", () => {
       const errors: (Error | undefined)[] = [];
       const recordError = (error?: Error): void => void errors.push(error);
       log.wal.save(batch({ entries: [entry(2)] }), recordError);
-      await nextTurn();
+      await nextIteration();
       log.wal.save(batch({ entries: [entry(3)] }), recordError);
-      while (errors.length < 2) await nextTurn();
+      while (errors.length < 2) await nextIteration();
       log.disk.hook = hook;
       const { length } = gate.writes;
       log.wal.save(batch({ entries: [entry(4)] }), recordError);
       log.wal.save(batch({ mustSync: false }), recordError);
       log.wal.release(1 as never, 1);
-      await nextTurn();
+      await nextIteration();
       assert.equal(errors.length, 4);
       for (const error of errors) {
         assert.equal(error?.name, "WalIoError");
@@ -359,7 +359,7 @@ describe("an idle WAL", () => {
       return undefined;
     };
     log.clock.fire();
-    await nextTurn();
+    await nextIteration();
     await log.save({ mustSync: false });
     await log.save({ mustSync: true });
     assert.deepEqual(seen, []);
@@ -378,7 +378,7 @@ describe("close", () => {
       saved = true;
     });
     const closing = log.close();
-    await nextTurn();
+    await nextIteration();
     assert.equal(saved, false);
     await gate.releaseOne();
     await closing;

@@ -16,7 +16,7 @@ export class MemoryWal implements Wal {
 
   save(_batch: WalBatch, done: (error?: Error) => void): void {
     if (this.#waiting.push(done) > 1) return;
-    this.#clock.nextTurn(() => {
+    this.#clock.nextIteration(() => {
       const waiting = this.#waiting;
       this.#waiting = [];
       for (const callback of waiting) callback();

@@ -98,7 +98,7 @@ it("takes a page that stays unreadable for corruption, but not one that fails fo
     });
     found.catch(() => {});
     while (!isDone) {
-      clock.turn();
+      clock.runIteration();
       await clock.advance(clock.pendingTimers > 0 ? 500 : 0);
       await setImmediate();
     }

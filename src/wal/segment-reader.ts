@@ -159,6 +159,6 @@ async function checksumOf(view: DataView, clock: Clock): Promise<number> {
     checksum = crc32cOfView(view, at, end, checksum);
     if (end === view.byteLength) return checksum;
     at = end;
-    await new Promise<void>((resolve) => clock.nextTurn(resolve));
+    await new Promise<void>((resolve) => clock.nextIteration(resolve));
   }
 }

@@ -105,7 +105,7 @@ async function scanRest(
       const found = readFrameHeader(view, at, salt, from + at);
       if (typeof found === "object" && found.durable) laterFrame = from + at;
     }
-    await new Promise<void>((resolve) => clock.nextTurn(resolve));
+    await new Promise<void>((resolve) => clock.nextIteration(resolve));
   }
   return { end, laterFrame };
 }

@@ -1,6 +1,6 @@
 /** A complete in-process server without a socket. It must keep responding whatever it receives. */
 import assert from "node:assert/strict";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { EtcdError, GrpcCode } from "../../src/errors/etcd-error.ts";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
@@ -92,7 +92,7 @@ export function awaitResponse<T>(path: string, response: Promise<T>): Promise<T 
 
 /** Waits for enough event-loop iterations for any response that needs no timer. */
 async function drainEventLoop(): Promise<undefined> {
-  for (let turns = 0; turns < 20; turns++) await nextTurn();
+  for (let iterations = 0; iterations < 20; iterations++) await nextIteration();
   return undefined;
 }
 

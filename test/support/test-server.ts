@@ -179,10 +179,10 @@ export async function runUntilIdle(clock: FakeClock): Promise<void> {
     await settle();
     // The memory backend needs real event-loop iterations.
     await new Promise((resolve) => setImmediate(resolve));
-    if (clock.pendingTurns === 0) idleRounds++;
+    if (clock.pendingCallbacks === 0) idleRounds++;
     else {
       idleRounds = 0;
-      clock.turn();
+      clock.runIteration();
     }
   }
 }
@@ -225,7 +225,7 @@ export function driveServer(server: EtcdServer, clock: FakeClock, fatal: Error[]
     };
     result.then(markDone, markDone);
     await run();
-    for (let turns = 0; !isDone && turns < 100; turns++) await run();
+    for (let iterations = 0; !isDone && iterations < 100; iterations++) await run();
     return result;
   };
   return {

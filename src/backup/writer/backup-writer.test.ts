@@ -352,7 +352,7 @@ describe("BackupWriter", () => {
     }
     const before = member.pointsText;
     for (let written = 0; written < 30; written++) await member.write(1, 500);
-    member.clock.turn();
+    member.clock.runIteration();
     await settle();
     assert.ok(member.pointsText.length > before.length);
   });

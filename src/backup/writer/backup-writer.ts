@@ -238,7 +238,7 @@ export class BackupWriter {
       verifiedFiles: () => this.#checkpoint.verified,
       saveVerified: (verified: VerifiedFiles) => this.#saveCheckpoint({ ...this.#checkpoint, verified }),
       onStall: (error: Error) => this.#failures.failed(error),
-      onBacklog: () => deps.clock.nextTurn(() => this.#poll()),
+      onBacklog: () => deps.clock.nextIteration(() => this.#poll()),
     };
     const timeline = await TimelineWriter.start(context, found);
     this.#mustStartHistory = false;

@@ -19,7 +19,7 @@ import { ClientConnection } from "./connection.ts";
 
 const headerBlock = Buffer.from([0x83, 0x86]);
 const noopListener = { onMessage: () => true, onEnd: () => {} };
-const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = () => new Promise((resolve) => setImmediate(resolve));
 
 interface Frame {
   readonly type: number;
@@ -82,7 +82,7 @@ async function connected(): Promise<{ wire: Wire; connection: ClientConnection }
   );
   wire.receive((frames) => frames.settings([]));
   await connection.ready;
-  await nextTurn();
+  await nextIteration();
   return { wire, connection };
 }
 
@@ -91,7 +91,7 @@ describe("ClientConnection", () => {
     const { wire, connection } = await connected();
     const setLimit = async (limit: number) => {
       wire.receive((frames) => frames.settings([[settingMaxConcurrentStreams, limit]]));
-      await nextTurn();
+      await nextIteration();
     };
     await setLimit(1);
     const streams = [1, 2, 3].map(() => connection.open(headerBlock, noopListener));
@@ -111,7 +111,7 @@ describe("ClientConnection", () => {
       stream.send(new Uint8Array(100));
       stream.halfClose();
     }
-    await nextTurn();
+    await nextIteration();
     assert.equal(wire.writes.length, before + 1);
     const calls = wire.frames.filter(({ id }) => id > 0);
     assert.equal(calls.filter(({ type }) => type === frameHeaders).length, 50);
@@ -134,13 +134,13 @@ describe("ClientConnection", () => {
   it("respects the stream and connection windows, and resumes when they open", async () => {
     const { wire, connection } = await connected();
     wire.receive((frames) => frames.settings([[settingInitialWindowSize, 40_000]]));
-    await nextTurn();
+    await nextIteration();
     const streams = [connection.open(headerBlock, noopListener), connection.open(headerBlock, noopListener)];
     for (const stream of streams) {
       stream.send(new Uint8Array(50_000 - 5));
       stream.halfClose();
     }
-    await nextTurn();
+    await nextIteration();
     const sent = (id: number) =>
       wire.frames
         .filter((frame) => frame.type === frameData && frame.id === id)
@@ -148,10 +148,10 @@ describe("ClientConnection", () => {
     // The connection's window is 65,535 bytes.
     assert.deepEqual([sent(1), sent(3)], [40_000, 25_535]);
     wire.receive((frames) => frames.windowUpdate(0, 100_000));
-    await nextTurn();
+    await nextIteration();
     assert.deepEqual([sent(1), sent(3)], [40_000, 40_000]);
     wire.receive((frames) => frames.windowUpdate(3, 100_000));
-    await nextTurn();
+    await nextIteration();
     assert.deepEqual([sent(1), sent(3)], [40_000, 50_000]);
     assert.equal(wire.frames.at(-1)?.flags, flagEndStream);
     connection.close();
@@ -163,16 +163,16 @@ describe("ClientConnection", () => {
       frames.settings([[settingInitialWindowSize, 0x7fffffff]]);
       frames.windowUpdate(0, 0x7fff0000 - 65_535);
     });
-    await nextTurn();
+    await nextIteration();
     wire.isReading = false;
     const stream = connection.open(headerBlock, noopListener);
     const message = new Uint8Array(4 * 1024 * 1024);
     stream.send(message);
     stream.halfClose();
-    await nextTurn();
+    await nextIteration();
     assert.ok(wire.writableLength < 512 * 1024, `${wire.writableLength} bytes are buffered in the socket`);
     wire.resumeReading();
-    while (wire.frames.at(-1)?.flags !== flagEndStream) await nextTurn();
+    while (wire.frames.at(-1)?.flags !== flagEndStream) await nextIteration();
     const sent = wire.frames
       .filter(({ type }) => type === frameData)
       .reduce((sum, { bytes }) => sum + bytes, 0);
@@ -190,8 +190,8 @@ describe("ClientConnection", () => {
     part.writeUInt32BE(16_384 - 5, frameHeaderBytes + 1);
     const receiveFrames = async (count: number) => {
       for (let at = 0; at < count; at++) wire.push(part);
-      await nextTurn();
-      await nextTurn();
+      await nextIteration();
+      await nextIteration();
     };
     const updates = () => wire.frames.filter(({ type, id }) => type === frameWindowUpdate && id === 1).length;
     await receiveFrames(15);
@@ -203,7 +203,7 @@ describe("ClientConnection", () => {
     assert.equal(updates(), 1);
     isReading = true;
     stream.resume();
-    await nextTurn();
+    await nextIteration();
     assert.equal(updates(), 2);
     connection.close();
   });

@@ -197,8 +197,8 @@ export class LocalMember {
 class PausableClock implements Clock {
   readonly monotonicMs = systemClock.monotonicMs;
   readonly wallMs = systemClock.wallMs;
-  readonly nextTurn = systemClock.nextTurn;
-  readonly turnBudget = systemClock.turnBudget;
+  readonly nextIteration = systemClock.nextIteration;
+  readonly iterationBudget = systemClock.iterationBudget;
   /** Functions that rearm the expired timers. Undefined unless the clock is paused. */
   #expired: Set<() => void> | undefined;
 

@@ -1,19 +1,19 @@
 /** A manual clock. The test advances time and runs event-loop iterations explicitly. */
 import type { Clock, Timer } from "../clock.ts";
-import { TurnBudget } from "../turn-budget.ts";
+import { IterationBudget } from "../iteration-budget.ts";
 
 export class FakeClock implements Clock {
   #nowMs = 0;
-  #turns: (() => void)[] = [];
+  #callbacks: (() => void)[] = [];
   #timers: { atMs: number; callback: () => void }[] = [];
   /** Added to the time on each read, to simulate work that takes time. */
   readCostMs = 0;
-  #endTurn = (): void => {};
-  /** The budget's reset callback is not counted in `pendingTurns`. */
-  readonly turnBudget = new TurnBudget({
+  #endIteration = (): void => {};
+  /** The budget's reset callback is not counted in `pendingCallbacks`. */
+  readonly iterationBudget = new IterationBudget({
     monotonicMs: () => this.monotonicMs(),
-    nextTurn: (end) => {
-      this.#endTurn = end;
+    nextIteration: (end) => {
+      this.#endIteration = end;
     },
   });
 
@@ -36,12 +36,12 @@ export class FakeClock implements Clock {
     };
   }
 
-  nextTurn(callback: () => void): void {
-    this.#turns.push(callback);
+  nextIteration(callback: () => void): void {
+    this.#callbacks.push(callback);
   }
 
-  get pendingTurns(): number {
-    return this.#turns.length;
+  get pendingCallbacks(): number {
+    return this.#callbacks.length;
   }
 
   get pendingTimers(): number {
@@ -49,11 +49,11 @@ export class FakeClock implements Clock {
   }
 
   /** Runs one event-loop iteration. */
-  turn(): void {
-    const turns = this.#turns;
-    this.#turns = [];
-    this.#endTurn();
-    for (const callback of turns) callback();
+  runIteration(): void {
+    const callbacks = this.#callbacks;
+    this.#callbacks = [];
+    this.#endIteration();
+    for (const callback of callbacks) callback();
   }
 
   /** Simulates a process pause. Timers that become due fire on the next `advance`. */

@@ -13,7 +13,7 @@ function timerOn(clock: FakeClock): { timer: IdleTimer; firedAt: number[] } {
 async function pass(clock: FakeClock, ms: number): Promise<void> {
   for (let i = 0; i < ms; i++) {
     await clock.advance(1);
-    clock.turn();
+    clock.runIteration();
   }
 }
 
@@ -60,7 +60,7 @@ describe("IdleTimer", () => {
     // The process is paused, so the timeout elapses before anything can be read.
     await clock.advance(5_000);
     timer.touch();
-    clock.turn();
+    clock.runIteration();
     await pass(clock, 99);
     assert.deepEqual(firedAt, []);
     await pass(clock, 200);

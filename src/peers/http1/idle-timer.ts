@@ -44,7 +44,7 @@ export class IdleTimer {
       }
       // If this process was paused, unread data may be pending. Wait one event-loop iteration, so that it can
       // reset the timer.
-      this.#clock.nextTurn(() => {
+      this.#clock.nextIteration(() => {
         if (this.#timer !== timer) return;
         if (this.#leftMs > 0) this.#arm(this.#leftMs);
         else {

@@ -256,7 +256,7 @@ export class ServerConnection implements ExchangeConnection {
     this.#awaitsDrain = this.#socket.writableNeedDrain;
     if (this.#awaitsDrain || this.#mustSlowDown()) return;
     // Yield first, so that a client that pipelines many requests cannot monopolize the event loop.
-    this.#options.clock.nextTurn(() => {
+    this.#options.clock.nextIteration(() => {
       if (!this.#socket.destroyed && this.#exchange === undefined) this.#release();
     });
   }

@@ -155,7 +155,7 @@ describe("StreamWriter", () => {
     writer.attach(stream);
     for (let i = 0; i < 3; i++) {
       await clock.advance(defaultPeerLimits.linkHeartbeatMs + 1);
-      clock.turn();
+      clock.runIteration();
     }
     assert.equal(stream.writes.length, 3);
     // Link heartbeats are not Raft messages.
@@ -178,7 +178,7 @@ describe("StreamWriter", () => {
       writer.send(heartbeat);
       writer.flush();
       await clock.advance(1000);
-      clock.turn();
+      clock.runIteration();
     }
     assert.equal(stream.writes.length, 10);
   });
@@ -192,7 +192,7 @@ describe("StreamWriter", () => {
     writer.flush();
     for (let i = 0; i < 60; i++) {
       await clock.advance(1000);
-      clock.turn();
+      clock.runIteration();
       writer.peerIsAlive();
     }
     assert.ok(writer.isWorking);
@@ -208,7 +208,7 @@ describe("StreamWriter", () => {
     writer.flush();
     writer.send(heartbeat);
     await clock.advance(defaultPeerLimits.streamTimeoutMs + 1);
-    clock.turn();
+    clock.runIteration();
     assert.ok(stream.isDestroyed);
     assert.deepEqual([writer.isWorking, status.isActive, lost.times], [false, false, 1]);
   });

@@ -193,8 +193,8 @@ async function runSteps<T>(steps: Steps<T>): Promise<T> {
     do {
       const next = steps.next();
       if (next.done) return next.value;
-    } while (!systemClock.turnBudget.isOver());
-    await new Promise<void>(systemClock.nextTurn);
+    } while (!systemClock.iterationBudget.isOver());
+    await new Promise<void>(systemClock.nextIteration);
   }
 }
 

@@ -236,7 +236,7 @@ export class MemoryLogMember implements ReplicatedLog, EntrySource {
   runSoon(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#log.clock.nextTurn(() => {
+    this.#log.clock.nextIteration(() => {
       this.#isScheduled = false;
       this.#run();
     });

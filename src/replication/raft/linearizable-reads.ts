@@ -148,7 +148,7 @@ export class LinearizableReads {
   #scheduleRequest(): void {
     if (this.#scheduled || this.#waiting.length === 0 || this.#inFlight.length > 0) return;
     this.#scheduled = true;
-    this.#options.clock.nextTurn(() => {
+    this.#options.clock.nextIteration(() => {
       this.#scheduled = false;
       this.#startRequest();
     });

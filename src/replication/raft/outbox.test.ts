@@ -32,7 +32,7 @@ class World {
   readonly clock = {
     monotonicMs: () => this.nowMs,
     wallMs: () => this.nowMs,
-    nextTurn: (run: () => void) => void this.clock.after(0, run),
+    nextIteration: (run: () => void) => void this.clock.after(0, run),
     after: (delayMs: number, run: () => void) => {
       const event = { atMs: this.nowMs + Math.max(0, delayMs), run };
       this.#events.splice(this.#events.findLastIndex(({ atMs }) => atMs <= event.atMs) + 1, 0, event);
@@ -118,7 +118,7 @@ class Member {
     const save: Wal["save"] = ({ mustSync }, done) => {
       if (!mustSync) return;
       this.#unsynced.push(done);
-      world.clock.nextTurn(() => this.#sync());
+      world.clock.nextIteration(() => this.#sync());
     };
     this.loop = new RaftLoop({
       node: this.node,

@@ -33,7 +33,7 @@ function startFollower() {
     logger: silentLogger,
     node,
     clock,
-    wal: { save: (_, done) => clock.nextTurn(() => done(undefined)) } as Wal,
+    wal: { save: (_, done) => clock.nextIteration(() => done(undefined)) } as Wal,
     machine: {
       proposals,
       watchHub: { counts: { streams: 0 } },
@@ -55,7 +55,7 @@ function startFollower() {
     onFatal: (error) => assert.fail(error),
   });
   loop.receive(createMessage({ type: MessageType.heartbeat, from: leader, to: follower, term: 1 as Term }));
-  clock.turn();
+  clock.runIteration();
   const failures: (string | undefined)[] = [];
   const propose = (data: Uint8Array, nowMs = 0): Entry => {
     const decoded = proposals.register(nowMs, (error) => error && failures.push(error.reason)).proposal;
@@ -80,7 +80,7 @@ describe("forwarded proposals", () => {
     const { clock, forwarded, propose, complete } = startFollower();
     const data = new Uint8Array(300_000);
     const proposed = Array.from({ length: 1000 }, () => propose(data));
-    clock.turn();
+    clock.runIteration();
     const completed: Entry[] = [];
     while (forwarded.length > 0) {
       assert.ok(forwarded.every((message) => bytesOf(message) <= MiB));
@@ -96,7 +96,7 @@ describe("forwarded proposals", () => {
     const data = new Uint8Array(1024);
     const inFlight = () => forwarded.flatMap(({ entries }) => entries).length;
     for (let count = 0; count < 2000; count++) propose(data, count < 1000 ? 0 : 1);
-    clock.turn();
+    clock.runIteration();
     assert.deepEqual([complete().length, complete().length, complete().length], [64, 128, 256]);
     assert.equal(inFlight(), 512);
 
@@ -106,7 +106,7 @@ describe("forwarded proposals", () => {
     assert.equal(inFlight(), 0);
     assert.equal(failures.filter((reason) => reason === "tooManyRequests").length, 1000);
     for (let count = 0; count < 1000; count++) propose(data, 2);
-    clock.turn();
+    clock.runIteration();
     assert.equal(inFlight(), 64);
   });
 
@@ -114,7 +114,7 @@ describe("forwarded proposals", () => {
     const { clock, forwarded, propose, complete } = startFollower();
     for (let count = 0; count < 5000; count++) {
       propose(Uint8Array.of(1));
-      clock.turn();
+      clock.runIteration();
     }
     assert.ok(forwarded.length < 4096, `${forwarded.length} messages`);
     assert.equal(complete().length + complete().length, 5000);
@@ -124,10 +124,10 @@ describe("forwarded proposals", () => {
     const { loop, clock, forwarded, propose } = startFollower();
     propose(new Uint8Array(windowBytesMax));
     propose(Uint8Array.of(1));
-    clock.turn();
+    clock.runIteration();
     assert.equal(forwarded.length, 1);
     loop.reportUnreachable(leader);
-    clock.turn();
+    clock.runIteration();
     assert.equal(forwarded.length, 2);
   });
 });
@@ -144,11 +144,11 @@ describe("a follower whose state machine lags", () => {
     });
     const route = { from: leader, to: follower, term };
     loop.receive(createMessage({ ...route, type: MessageType.app, entries }));
-    clock.turn();
-    clock.turn();
+    clock.runIteration();
+    clock.runIteration();
     assert.deepEqual(pauses, [], "uncommitted entries do not count");
     loop.receive(createMessage({ ...route, type: MessageType.heartbeat, commit: lastIndex }));
-    clock.turn();
+    clock.runIteration();
     const apply = (from: number, to: number) => {
       for (let index = from; index <= to; index++) loop.applied(index as RaftIndex);
     };

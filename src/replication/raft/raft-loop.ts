@@ -62,7 +62,7 @@ export class RaftLoop {
   /** Readys whose WAL write waits for the outbox, oldest first. */
   readonly #unsaved: Ready[] = [];
   readonly #queue: ProposalQueue;
-  #turnScheduled = false;
+  #isIterationScheduled = false;
   #processing = false;
   #needsRerun = false;
   #timer: Timer | undefined;
@@ -183,9 +183,9 @@ export class RaftLoop {
   }
 
   #runSoon(): void {
-    if (this.#turnScheduled) return;
-    this.#turnScheduled = true;
-    this.#options.clock.nextTurn(() => this.flush());
+    if (this.#isIterationScheduled) return;
+    this.#isIterationScheduled = true;
+    this.#options.clock.nextIteration(() => this.flush());
   }
 
   /** Number of entries waiting to be proposed. */
@@ -195,7 +195,7 @@ export class RaftLoop {
 
   /** Proposes the queued entries, as far as flow control allows, and processes the resulting work. */
   flush(): void {
-    this.#turnScheduled = false;
+    this.#isIterationScheduled = false;
     if (this.#stopped) return;
     try {
       this.#stepForwarded();

@@ -12,7 +12,7 @@ import { compaction } from "../../requests/kv/compaction.ts";
 import { Replay } from "./replay.ts";
 
 const diskFull = new BackendIoError("store", "disk is full", true);
-const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = () => new Promise((resolve) => setImmediate(resolve));
 
 function setUp() {
   const backend = new MemoryBackend();
@@ -47,7 +47,7 @@ describe("an offline replay", () => {
       };
       await compact();
       await attempted.promise;
-      await nextTurn();
+      await nextIteration();
       await assert.rejects(apply(), error);
     });
   }
@@ -55,8 +55,8 @@ describe("an offline replay", () => {
   it("compacts without logging", async () => {
     const { backend, logger, replay, compact } = setUp();
     await compact();
-    while (backend.position.compactedRevision < 1) await nextTurn();
-    await nextTurn();
+    while (backend.position.compactedRevision < 1) await nextIteration();
+    await nextIteration();
     await replay.finish();
     assert.deepEqual(logger.lines, []);
   });

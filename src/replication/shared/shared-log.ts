@@ -393,7 +393,7 @@ export class SharedLog implements ReplicatedLog, EntrySource {
   #runSoon(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#options.clock.nextTurn(() => {
+    this.#options.clock.nextIteration(() => {
       this.#isScheduled = false;
       this.#run();
     });

@@ -44,8 +44,8 @@ describe("an entry that needs a corrupt row", () => {
 
   it("halts the member if the rejection cannot be recorded", async () => {
     const { halts, reject } = policyWith([], [1n], () => Promise.reject(new Error("ENOSPC")));
-    const turn = new Promise((resolve) => setImmediate(resolve, "blocked"));
-    assert.equal(await Promise.race([reject(11), turn]), "blocked");
+    const iteration = new Promise((resolve) => setImmediate(resolve, "blocked"));
+    assert.equal(await Promise.race([reject(11), iteration]), "blocked");
     assert.deepEqual(halts, [badRow]);
   });
 });

@@ -78,7 +78,7 @@ export class LeaseCalls {
     batch.set(id, [done]);
     if (batch.size === renewalBatchMax) this.#send(batch);
     else if (batch.size > 1) return;
-    else if (this.#batchesInFlight === 0) clock.nextTurn(() => this.#send(batch));
+    else if (this.#batchesInFlight === 0) clock.nextIteration(() => this.#send(batch));
     else clock.after(lingerMs, () => this.#send(batch));
   }
 

@@ -152,7 +152,7 @@ export class LeaseManager {
     for (const batch of lessor.finalCheckpoints(this.nowMs(), checkpointsPerEntry)) {
       if (batch.length > 0) applied.push(this.#proposeCheckpoint(batch));
       // There may be a million leases, and heartbeats must continue.
-      await new Promise<void>((resolve) => clock.nextTurn(resolve));
+      await new Promise<void>((resolve) => clock.nextIteration(resolve));
     }
     await Promise.all(applied);
   }
@@ -210,7 +210,7 @@ export class LeaseManager {
     this.#resets.set(id, reset);
     const count = this.#resetBatch.push(reset);
     if (count === checkpointsPerEntry) this.#proposeResets();
-    else if (count === 1) this.#options.clock.nextTurn(() => this.#proposeResets());
+    else if (count === 1) this.#options.clock.nextIteration(() => this.#proposeResets());
   }
 
   #proposeResets(): void {

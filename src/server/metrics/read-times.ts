@@ -5,16 +5,16 @@
 import type { RangeRequest, TxnRequest, TxnResponse } from "../../codec/kv.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
+import type { IterationClock } from "../../lib/iteration-clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Counter, Histogram } from "../../lib/metrics.ts";
-import type { TurnClock } from "../../lib/turn-clock.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
 import { range, rangeText } from "../../requests/kv/range.ts";
 import { countTxn, txnText } from "../../requests/kv/txn.ts";
 import { type SlowTraces, traceAfterMs } from "./slow-traces.ts";
 
 export interface ReadTimesOptions {
-  readonly turnClock: TurnClock;
+  readonly iterationClock: IterationClock;
   readonly metrics: ServerMetrics;
   readonly logger: Logger;
   /** `--warning-apply-duration`, in milliseconds. */
@@ -48,7 +48,7 @@ export class ReadTimes {
   }
 
   now(): number {
-    return this.#options.turnClock.now();
+    return this.#options.iterationClock.now();
   }
 
   /** Fast path of `range` for a single-key get that arrived at `startMs` and started reading at `readMs`. */

@@ -39,14 +39,14 @@ describe("proposals that time out", () => {
     for (let passedMs = 0; passedMs < 1_000 && results.length < count; passedMs += 50) {
       await test.clock.advance(50);
       measure();
-      while (test.clock.pendingTurns > 0) {
-        test.clock.turn();
+      while (test.clock.pendingCallbacks > 0) {
+        test.clock.runIteration();
         measure();
       }
     }
     assert.equal(results.length, count);
     assert.deepEqual(new Set(results), new Set([errors.timeout.text]));
-    assert.ok(longest <= 500, `${longest} in one turn`);
+    assert.ok(longest <= 500, `${longest} in one iteration`);
     assert.equal(test.server.pendingProposals, 0);
   });
 });

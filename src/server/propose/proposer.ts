@@ -5,7 +5,7 @@ import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Term } from "../../lib/ids.ts";
-import type { TurnClock } from "../../lib/turn-clock.ts";
+import type { IterationClock } from "../../lib/iteration-clock.ts";
 import { isBefore, parseVersion } from "../../lib/versions.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
@@ -24,13 +24,13 @@ const pendingProposalsMax = 100_000;
 const pendingRevokesMax = pendingProposalsMax + 10_000;
 
 /** Maximum number of proposals failed per event-loop iteration. */
-const failuresPerTurn = 500;
+const failuresPerIteration = 500;
 
 export interface ProposerOptions {
   readonly settings: EtcdServerSettings;
   readonly clock: Clock;
   readonly metrics: ServerMetrics;
-  readonly turnClock: TurnClock;
+  readonly iterationClock: IterationClock;
   readonly cluster: Cluster;
   readonly log: ReplicatedLog;
   readonly pending: Proposals;
@@ -81,9 +81,9 @@ export class Proposer {
    */
   #failInBatches(failBatch: (limit: number) => number): void {
     const { clock, metrics } = this.#options;
-    const count = failBatch(failuresPerTurn);
+    const count = failBatch(failuresPerIteration);
     if (count > 0) metrics.proposalsFailed.inc(count);
-    if (count === failuresPerTurn) clock.nextTurn(() => this.#failInBatches(failBatch));
+    if (count === failuresPerIteration) clock.nextIteration(() => this.#failInBatches(failBatch));
   }
 
   /** Fails all pending and later proposals. */
@@ -98,7 +98,7 @@ export class Proposer {
       done(rejection());
       return undefined;
     }
-    const entry = this.#options.pending.entry(request, this.#options.turnClock.now(), done);
+    const entry = this.#options.pending.entry(request, this.#options.iterationClock.now(), done);
     // As in etcd, the limit applies to the encoded entry, including the request ID and the caller.
     if (entry.data.length <= this.#options.settings.maxRequestBytes) return entry;
     this.#options.pending.finish(entry.decoded as Proposal, errors.requestTooLarge());

@@ -44,12 +44,12 @@ describe("apply loop", () => {
     clock.readCostMs = 3;
     loop.push(entries(1, 1000));
     assert.ok(loop.applied > 0 && loop.applied < 1000, `applied ${loop.applied}`);
-    assert.equal(clock.pendingTurns, 1);
-    for (let turns = 0; loop.applied < 1000; turns++) {
-      assert.ok(turns < 100);
-      clock.turn();
+    assert.equal(clock.pendingCallbacks, 1);
+    for (let iterations = 0; loop.applied < 1000; iterations++) {
+      assert.ok(iterations < 100);
+      clock.runIteration();
     }
-    assert.equal(clock.pendingTurns, 0);
+    assert.equal(clock.pendingCallbacks, 0);
   });
 
   it("spreads a long entry over several iterations and delays later entries", () => {
@@ -69,7 +69,7 @@ describe("apply loop", () => {
     loop.push(entries(1, 3));
     loop.push(entries(4, 4));
     assert.equal(loop.applied, 1);
-    while (clock.pendingTurns > 0) clock.turn();
+    while (clock.pendingCallbacks > 0) clock.runIteration();
     assert.equal(loop.applied, 4);
     assert.equal(seen[0], "entry 1");
     assert.deepEqual(seen.slice(-2), ["entry 3", "entry 4"]);
@@ -105,7 +105,7 @@ describe("apply loop", () => {
     loop.push(entries(1, 1));
     assert.ok(woken.length < 5_000, `${woken.length} at once`);
     loop.whenApplied(1 as RaftIndex, () => woken.push(10_000));
-    while (clock.pendingTurns > 0) clock.turn();
+    while (clock.pendingCallbacks > 0) clock.runIteration();
     assert.deepEqual(
       woken,
       Array.from({ length: 10_001 }, (_, i) => i),

@@ -126,7 +126,7 @@ export class ApplyLoop {
     if (this.#hasWork) {
       this.#scheduled = true;
       if (blockedBy) void blockedBy.then(() => this.#run());
-      else this.#options.clock.nextTurn(() => this.#run());
+      else this.#options.clock.nextIteration(() => this.#run());
     }
   }
 
@@ -144,7 +144,7 @@ export class ApplyLoop {
         if (!step.done) {
           this.#blockedBy = step.value;
           if (this.#blockedBy) return;
-          if (clock.turnBudget.isOver()) return;
+          if (clock.iterationBudget.isOver()) return;
           continue;
         }
         this.#steps = undefined;
@@ -168,7 +168,7 @@ export class ApplyLoop {
         sinceClockCheck = 0;
         const nowMs = clock.monotonicMs();
         timer?.record(nowMs);
-        if (clock.turnBudget.isOver(nowMs)) return;
+        if (clock.iterationBudget.isOver(nowMs)) return;
       }
     }
     timer?.record(clock.monotonicMs());

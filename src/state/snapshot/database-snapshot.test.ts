@@ -45,7 +45,7 @@ async function open(test: TestServer, reader: SnapshotReader = new Reader()): Pr
       failure = error;
     },
   );
-  for (let turns = 0; turns < 200 && snapshot === undefined && failure === undefined; turns++)
+  for (let iterations = 0; iterations < 200 && snapshot === undefined && failure === undefined; iterations++)
     await test.run();
   if (snapshot === undefined) throw failure;
   return snapshot;

@@ -168,7 +168,7 @@ describe("a slow reservation", () => {
     fast.receivedBytes += 200 * KiB;
     await clock.advance(250);
     reserve("new");
-    clock.turn();
+    clock.runIteration();
     assert.deepEqual(events, ["slow revoked", "new granted"]);
     assert.equal(budget.heldBytes, 100);
   });
@@ -206,7 +206,7 @@ describe("a full budget", () => {
       const account = new RequestAccount(budget);
       account.onEvicted = () => closed.push(name);
       account.charge(bytes);
-      clock.turn();
+      clock.runIteration();
       return account;
     };
     const largest = hold("largest", 5 * MiB);

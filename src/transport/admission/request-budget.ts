@@ -51,7 +51,7 @@ export function streamWindowBytesMax(maxBytes: number): number {
   return Math.max(unreservedBytesMax, 2 ** Math.floor(Math.log2(maxBytes / 1024)));
 }
 
-type BudgetClock = Pick<Clock, "after" | "nextTurn" | "monotonicMs">;
+type BudgetClock = Pick<Clock, "after" | "nextIteration" | "monotonicMs">;
 
 /** The memory of one group of connections. */
 export class RequestBudget {
@@ -123,7 +123,7 @@ export class RequestBudget {
     if (this.heldBytes - this.closedBytes > this.maxBytes * 1.25) queueMicrotask(() => this.#relieve());
     if (this.#isReliefScheduled) return;
     this.#isReliefScheduled = true;
-    this.clock.nextTurn(() => {
+    this.clock.nextIteration(() => {
       this.#isReliefScheduled = false;
       this.#relieve();
     });
@@ -157,7 +157,7 @@ export class RequestBudget {
   grantLater(): void {
     if (this.#waiting.size === 0 || this.#isGrantScheduled) return;
     this.#isGrantScheduled = true;
-    this.clock.nextTurn(() => {
+    this.clock.nextIteration(() => {
       this.#isGrantScheduled = false;
       this.#grant();
     });

@@ -8,10 +8,10 @@ const limits = { connectionBytes: 100, serverBytes: 1000, largeBytes: 20, stallT
 function setUp(more: Partial<typeof limits> = {}) {
   const clock = new FakeClock();
   const server = new ServerSendBudget(clock, { ...limits, ...more });
-  const turns = () => {
-    while (clock.pendingTurns > 0) clock.turn();
+  const drain = () => {
+    while (clock.pendingCallbacks > 0) clock.runIteration();
   };
-  return { clock, memory: server, turns };
+  return { clock, memory: server, drain };
 }
 
 function reserve(budget: ConnectionSendBudget, requestBytes: number): ReadReservation {
@@ -42,7 +42,7 @@ function large(budget: ConnectionSendBudget, bytes: number) {
 
 describe("ConnectionSendBudget", () => {
   it("starts calls in order and skips cancelled ones", () => {
-    const { memory: server, turns } = setUp();
+    const { memory: server, drain } = setUp();
     const budget = server.open();
     budget.changePending(101);
     assert.ok(budget.callMustWait);
@@ -51,21 +51,21 @@ describe("ConnectionSendBudget", () => {
     const cancel = budget.waitFor("call", () => log.push("b"));
     budget.waitFor("call", () => budget.changePending(101));
     budget.waitFor("call", () => log.push("c"));
-    turns();
+    drain();
     assert.deepEqual(log, []);
     cancel();
     budget.changePending(-50);
     assert.ok(budget.callMustWait, "a new call queues after waiting calls");
-    turns();
+    drain();
     assert.deepEqual(log, ["a"], "the third call exhausted the budget again");
     budget.changePending(-101);
-    turns();
+    drain();
     assert.deepEqual(log, ["a", "c"]);
     assert.equal(server.waitingCalls, 0);
   });
 
   it("exempts one large response, whether being read or being sent", () => {
-    const { memory: server, turns } = setUp({ serverBytes: 10_000 });
+    const { memory: server, drain } = setUp({ serverBytes: 10_000 });
     const budget = server.open();
     const log: string[] = [];
     const [first, second] = [reserve(budget, 0), reserve(budget, 0)];
@@ -77,11 +77,11 @@ describe("ConnectionSendBudget", () => {
     assert.ok(!budget.callMustWait, "small calls are admitted");
     const sent = large(budget, 5000);
     first.end();
-    turns();
+    drain();
     assert.deepEqual(log, ["first"]);
     assert.ok(!budget.callMustWait);
     sent.send(5000);
-    turns();
+    drain();
     assert.deepEqual(log, ["first", "second"]);
     second.end();
     assert.equal(server.usedBytes, 0);
@@ -101,7 +101,7 @@ describe("ConnectionSendBudget", () => {
   });
 
   it("resumes streams before calls, regardless of arrival order", () => {
-    const { memory: server, turns } = setUp();
+    const { memory: server, drain } = setUp();
     const budget = server.open();
     budget.changePending(101);
     const log: string[] = [];
@@ -110,26 +110,26 @@ describe("ConnectionSendBudget", () => {
     const cancel = budget.waitFor("stream", () => log.push("gone"));
     cancel();
     budget.changePending(-2);
-    turns();
+    drain();
     assert.deepEqual(log, ["stream"]);
     budget.changePending(-30);
-    turns();
+    drain();
     assert.deepEqual(log, ["stream", "call"]);
   });
 
   it("resumes reads one at a time, oldest first", () => {
-    const { clock, memory: server, turns } = setUp();
+    const { clock, memory: server, drain } = setUp();
     const budget = server.open();
     const log: string[] = [];
     budget.changePending(101);
     for (const name of ["first", "second", "third"]) proceed(reserve(budget, 1), log, name);
     budget.changePending(-1);
-    turns();
+    drain();
     assert.deepEqual(log, ["first"], "the oldest read gets the large-response exemption");
     budget.changePending(-60);
-    clock.turn();
+    clock.runIteration();
     assert.deepEqual(log, ["first", "second"]);
-    clock.turn();
+    clock.runIteration();
     assert.deepEqual(log, ["first", "second", "third"]);
   });
 
@@ -148,26 +148,26 @@ describe("ConnectionSendBudget", () => {
 
 describe("ServerSendBudget", () => {
   it("passes the exemption to an older read of the same connection when both are paused", () => {
-    const { memory: server, turns } = setUp({ connectionBytes: 2400 });
+    const { memory: server, drain } = setUp({ connectionBytes: 2400 });
     const budget = server.open();
     const log: string[] = [];
     const [older, newer] = [reserve(budget, 600), reserve(budget, 600)];
     proceed(newer, log, "newer");
-    turns();
+    drain();
     assert.deepEqual(log, ["newer"]);
     // The connection limit now stops the newer read, and the server limit the older one.
     newer.add(1000);
     proceed(newer, log, "newer again");
     proceed(older, log, "older");
-    turns();
+    drain();
     assert.deepEqual(log, ["newer", "older"]);
     older.end();
-    turns();
+    drain();
     assert.deepEqual(log, ["newer", "older", "newer again"]);
   });
 
   it("admits small connections and one large read at a time when over the limit", () => {
-    const { memory: server, turns } = setUp();
+    const { memory: server, drain } = setUp();
     const idle = [server.open(), server.open()];
     for (const budget of idle) large(budget, 600);
     const [a, b] = [server.open(), server.open()];
@@ -178,23 +178,23 @@ describe("ServerSendBudget", () => {
     for (const reservation of reservations) reservation.add(400);
     proceed(reservations[0]!, log, "a");
     proceed(reservations[1]!, log, "b");
-    turns();
+    drain();
     assert.deepEqual(log, ["a"]);
     reservations[0]!.end();
     b.changePending(1);
     b.changePending(-1);
-    turns();
+    drain();
     assert.deepEqual(log, ["a", "b"]);
   });
 
   it("lets small responses overtake a large one on the same connection", () => {
-    const { memory: server, turns } = setUp();
+    const { memory: server, drain } = setUp();
     const budget = server.open();
     const log: string[] = [];
     const reservation = reserve(budget, 0);
     reservation.add(5000);
     proceed(reservation, log, "large");
-    turns();
+    drain();
     assert.deepEqual(log, ["large"]);
     assert.ok(!budget.callMustWait);
     large(budget, 5000);
@@ -226,7 +226,7 @@ describe("ServerSendBudget", () => {
   }
 
   it("does not count one slow client against the others, and drops the response of a second one", async () => {
-    const { clock, memory: server, turns } = setUp();
+    const { clock, memory: server, drain } = setUp();
     const shed: string[] = [];
     const open = readers(server, shed);
     open("first", 5000);
@@ -238,7 +238,7 @@ describe("ServerSendBudget", () => {
     }
     assert.deepEqual(shed, ["second"]);
     const mayProceed = largeRead(server);
-    turns();
+    drain();
     assert.ok(mayProceed());
     assert.ok(!server.isOverLimit);
   });

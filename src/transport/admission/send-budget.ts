@@ -452,12 +452,12 @@ export class ServerSendBudget {
     for (const budget of budgets) this.#ready.add(budget);
     if (this.#isServeScheduled) return;
     this.#isServeScheduled = true;
-    this.#clock.nextTurn(() => this.#serve());
+    this.#clock.nextIteration(() => this.#serve());
   }
 
   #serve(): void {
     this.#isServeScheduled = false;
-    const isLate = () => this.#clock.turnBudget.isOver();
+    const isLate = () => this.#clock.iterationBudget.isOver();
     this.#exempt = this.usedBytes > this.limits.serverBytes ? this.#chooseExempt() : undefined;
     const ready = new Set(inTurn(this.#ready));
     this.#ready = new Set();

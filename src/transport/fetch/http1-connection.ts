@@ -249,8 +249,8 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     const { clock } = this.#host;
     if (!this.#parser.holdsMoreThan(0)) return true;
     if (this.#mustSlowDown()) return false;
-    if (!clock.turnBudget.isOver()) return true;
-    clock.nextTurn(() => this.#advance());
+    if (!clock.iterationBudget.isOver()) return true;
+    clock.nextIteration(() => this.#advance());
     return false;
   }
 

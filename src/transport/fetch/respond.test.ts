@@ -156,16 +156,16 @@ describe("a response", () => {
         if (++produced === chunkCount) controller.close();
       },
     });
-    let turns = 0;
+    let iterations = 0;
     let isOver = false;
     const count = (): void => {
-      turns++;
+      iterations++;
       if (!isOver) setImmediate(count);
     };
     setImmediate(count);
     await send(sink, new Response(body));
     isOver = true;
     assert.equal(sink.events.filter((event) => event === "write x").length, chunkCount);
-    assert.ok(turns > 5, `${turns} event-loop iterations in 50 ms`);
+    assert.ok(iterations > 5, `${iterations} event-loop iterations in 50 ms`);
   });
 });

@@ -103,7 +103,7 @@ async function send(response: Response, method: string, sink: ResponseSink): Pro
   }
   sink.writeHead(response.status, response.headers, true);
   const out = new CoalescingWriter(sink);
-  const { nextTurn, turnBudget } = systemClock;
+  const { nextIteration, iterationBudget } = systemClock;
   const reader = body.getReader();
   try {
     for (;;) {
@@ -112,7 +112,7 @@ async function send(response: Response, method: string, sink: ResponseSink): Pro
       await out.write(value);
       // Yield periodically. A fully available body and a fast client would otherwise block the event loop
       // until the end.
-      if (out.isStreamed && turnBudget.isOver()) await new Promise<void>(nextTurn);
+      if (out.isStreamed && iterationBudget.isOver()) await new Promise<void>(nextIteration);
       if (!sink.isClosed) continue;
       await reader.cancel().catch(() => {});
       return;

@@ -57,7 +57,7 @@ export class SpilledResponse {
     if (this.#isScheduled || this.#sentBytes === this.#totalBytes) return;
     this.#isScheduled = true;
     const { account, clock } = this.#target;
-    clock.nextTurn(() => {
+    clock.nextIteration(() => {
       if (this.#sentBytes === this.#totalBytes || !account.sendBudget.mustWait("batch")) this.#run();
       else this.#cancelWait = account.sendBudget.waitFor("batch", () => this.#run());
     });
@@ -69,7 +69,7 @@ export class SpilledResponse {
     try {
       while (this.#sentBytes < Math.min(startBytes + pullBytes, this.#totalBytes)) {
         this.#step();
-        if (this.#target.clock.turnBudget.isOver()) break;
+        if (this.#target.clock.iterationBudget.isOver()) break;
       }
       if (this.#sentBytes === startBytes) this.pull();
     } catch {

@@ -83,9 +83,9 @@ describe("FloodGuard", () => {
 
   it("tolerates output that is always partly in flight", () => {
     const guard = new FloodGuard(limits, 0);
-    for (let turn = 1; turn < 100; turn++) {
+    for (let iteration = 1; iteration < 100; iteration++) {
       times(2, () => guard.onAck());
-      assert.ok(guard.allowsOutput(20 * turn, 20));
+      assert.ok(guard.allowsOutput(20 * iteration, 20));
     }
   });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { TurnBudget } from "../../lib/turn-budget.ts";
+import { IterationBudget } from "../../lib/iteration-budget.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import {
@@ -338,8 +338,8 @@ describe("sending", () => {
 describe("frame processing", () => {
   // With this clock, the time budget is always used up by the second check.
   let nowMs = 0;
-  const busy = { nextTurn: systemClock.nextTurn, monotonicMs: () => (nowMs += 10) };
-  const clock = { ...busy, turnBudget: new TurnBudget(busy) };
+  const busy = { nextIteration: systemClock.nextIteration, monotonicMs: () => (nowMs += 10) };
+  const clock = { ...busy, iterationBudget: new IterationBudget(busy) };
   const run = withClient(
     {},
     async (client, server) => {

@@ -96,7 +96,8 @@ export class Input implements FrameSink, TimerTarget {
     try {
       const at = this.preface.isDone ? 0 : this.preface.check(chunk);
       const handled = this.#reader.read(chunk, at);
-      if (handled < chunk.length && !this.#connection.isClosing) this.#yieldTurn(chunk.subarray(handled));
+      if (handled < chunk.length && !this.#connection.isClosing)
+        this.#yieldToEventLoop(chunk.subarray(handled));
     } catch (cause) {
       this.#connection.fail(cause);
     }
@@ -117,14 +118,14 @@ export class Input implements FrameSink, TimerTarget {
     if (--this.#framesLeft > 0) return false;
     this.#framesLeft = framesPerClockCheck;
     const { clock, timers } = this.#connection.environment;
-    return clock.turnBudget.isOver() || this.#waitMs(timers.now()) > 0;
+    return clock.iterationBudget.isOver() || this.#waitMs(timers.now()) > 0;
   }
 
   #waitMs(nowMs: number): number {
     return this.#connection.guard.waitMs(nowMs, this.#connection.output.sentBytes);
   }
 
-  #yieldTurn(rest: Buffer): void {
+  #yieldToEventLoop(rest: Buffer): void {
     if (this.#backlog === undefined) {
       this.#backlog = [rest];
       pauseReading(this.#connection.socket);
@@ -135,7 +136,7 @@ export class Input implements FrameSink, TimerTarget {
     const { timers, clock } = this.#connection.environment;
     const waitMs = this.#waitMs(timers.now());
     if (waitMs > 0) this.#timer = timers.arm(Math.max(waitMs, minWaitMs), this);
-    else clock.nextTurn(() => this.onTimer());
+    else clock.nextIteration(() => this.onTimer());
   }
 
   /** Resumes processing the backlog. */

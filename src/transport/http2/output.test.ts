@@ -81,9 +81,9 @@ describe("FlushQueue", () => {
       flushed.length >= 5 && flushed.length <= 32,
       `${flushed.length} flushed in the first iteration`,
     );
-    for (let turns = 0; clock.pendingTurns > 0; turns++) {
-      assert.ok(turns < 20);
-      clock.turn();
+    for (let iterations = 0; clock.pendingCallbacks > 0; iterations++) {
+      assert.ok(iterations < 20);
+      clock.runIteration();
       await Promise.resolve();
     }
     assert.deepEqual(

@@ -58,7 +58,7 @@ export class FlushQueue {
     this.#dirty = [];
     this.#isScheduled = false;
     for (const [index, output] of batch.entries()) {
-      if ((index + 1) % flushesPerClockCheck === 0 && this.#clock.turnBudget.isOver()) {
+      if ((index + 1) % flushesPerClockCheck === 0 && this.#clock.iterationBudget.isOver()) {
         this.#postpone(batch.slice(index));
         return;
       }
@@ -84,7 +84,7 @@ export class FlushQueue {
 
   /** Yields to other work and flushes `rest` in a later event-loop iteration. */
   #postpone(rest: readonly Flushable[]): void {
-    this.#clock.nextTurn(() => {
+    this.#clock.nextIteration(() => {
       for (const output of rest) this.add(output);
     });
   }

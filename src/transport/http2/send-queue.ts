@@ -14,7 +14,7 @@ interface SendConnection {
 /**
  * Bytes that one connection may encode per event-loop iteration. Copying them takes well under a millisecond.
  */
-const maxBytesPerTurn = 1024 * 1024;
+const maxBytesPerIteration = 1024 * 1024;
 /** Processed streams are removed from the front of the queue in batches of this size. */
 const compactAfter = 256;
 
@@ -67,7 +67,7 @@ export class SendQueue {
   expedite(stream: Http2Stream): void {
     // A producer that writes from a drain callback must stop at its high-water mark, or it would hold the event loop.
     if (this.#isPumping) return;
-    let budget = maxBytesPerTurn;
+    let budget = maxBytesPerIteration;
     while (budget > 0 && stream.pendingBytes > 0 && !this.#connection.output.blocked) {
       const count = this.#sendOne(stream, stream.outgoing!);
       if (count === 0) return;
@@ -76,7 +76,7 @@ export class SendQueue {
   }
 
   #pump(): boolean {
-    let budget = maxBytesPerTurn;
+    let budget = maxBytesPerIteration;
     while (this.canPump) {
       if (budget <= 0) return true;
       const stream = this.#queue[this.#first]!;

@@ -19,7 +19,7 @@ const coarsestResolutionMs = 16_384;
 /** Runtime timers fire immediately if the delay exceeds 31 bits, so longer waits are split. */
 const longestSleepMs = 2 ** 31 - 1;
 /** Entries fired before yielding to the event loop. */
-const maxFiredPerTurn = 1_000;
+const maxFiredPerIteration = 1_000;
 
 /** The runtime's clock and timer, replaceable in tests. */
 export interface TimerHost {
@@ -151,7 +151,7 @@ export class CoarseTimers {
     while (this.#heap.length > 0 && this.#heap[0]! <= now) {
       const bucket = this.#buckets.get(this.#heap[0]!)!;
       for (let entry = bucket.first; entry; entry = bucket.first) {
-        if (fired === maxFiredPerTurn) return;
+        if (fired === maxFiredPerIteration) return;
         entry.unlink();
         this.#armed--;
         fired++;

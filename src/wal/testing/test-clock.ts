@@ -1,10 +1,10 @@
-/** A test clock. `nextTurn` callbacks run as microtasks, and timers run only when `fire` is called. */
+/** A test clock. `nextIteration` callbacks run as microtasks, and timers run only when `fire` is called. */
 import type { Clock, Timer } from "../../lib/clock.ts";
-import { TurnBudget } from "../../lib/turn-budget.ts";
+import { IterationBudget } from "../../lib/iteration-budget.ts";
 
 export class TestClock implements Clock {
   nowMs = 0;
-  readonly turnBudget = new TurnBudget(this);
+  readonly iterationBudget = new IterationBudget(this);
   readonly timers = new Set<{ readonly delayMs: number; readonly callback: () => void }>();
 
   monotonicMs(): number {
@@ -21,7 +21,7 @@ export class TestClock implements Clock {
     return { cancel: () => void this.timers.delete(timer) };
   }
 
-  nextTurn(callback: () => void): void {
+  nextIteration(callback: () => void): void {
     queueMicrotask(callback);
   }
 

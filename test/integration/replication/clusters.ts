@@ -109,7 +109,7 @@ function createNetwork(clock: FakeClock, { isolated }: Conditions = {}) {
     for (const message of messages) {
       if (isolated?.has(message.from) || isolated?.has(message.to)) continue;
       const entries = message.entries.map(({ type, term, index, data }) => ({ type, term, index, data }));
-      clock.nextTurn(() => logs.get(message.to)?.receive({ ...message, entries }));
+      clock.nextIteration(() => logs.get(message.to)?.receive({ ...message, entries }));
     }
   };
   return { logs, send };

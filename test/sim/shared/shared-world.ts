@@ -174,13 +174,13 @@ export class SharedWorld {
       if (error instanceof DivergedError) this.check.onDiverged(member);
       else if (error instanceof RestartError) this.restarts++;
       if (error instanceof RestartError)
-        member.clock!.nextTurn(() => this.#hosts.get(member)!.restart(error));
+        member.clock!.nextIteration(() => this.#hosts.get(member)!.restart(error));
       // A member without data gives up if the store stays unavailable.
       else if (error instanceof LogStoreError && !error.isPermanent && !member.isUp) exit();
       else if (/has replaced member/.test(error.message)) {
         this.#checkTakeover(member);
         this.takenOver.push(member);
-        member.clock!.nextTurn(exit);
+        member.clock!.nextIteration(exit);
       } else
         throw error instanceof Violation ? error : new Violation("alive", `${member.name}: ${error.stack}`);
     } catch (violation) {

@@ -3,7 +3,7 @@
  * the process dies.
  */
 import type { Clock, Timer } from "../../../src/lib/clock.ts";
-import { TurnBudget } from "../../../src/lib/turn-budget.ts";
+import { IterationBudget } from "../../../src/lib/iteration-budget.ts";
 import type { Events } from "./events.ts";
 
 export interface MemberClockOptions {
@@ -22,10 +22,10 @@ const epochMs = 1_800_000_000_000;
 /** Reads advance the clock at most this far ahead of simulated time. */
 const aheadMsMax = 15;
 /** Duration of one event-loop iteration. */
-const turnMs = 0.05;
+const iterationMs = 0.05;
 
 export class MemberClock implements Clock {
-  readonly turnBudget = new TurnBudget(this);
+  readonly iterationBudget = new IterationBudget(this);
   readonly #options: MemberClockOptions;
   readonly #startMs: number;
   #lastMs = 0;
@@ -60,8 +60,8 @@ export class MemberClock implements Clock {
     return events.after(delayMs / rate, () => this.run(callback));
   }
 
-  nextTurn(callback: () => void): void {
-    this.#options.events.after(turnMs, () => this.run(callback));
+  nextIteration(callback: () => void): void {
+    this.#options.events.after(iterationMs, () => this.run(callback));
   }
 
   /** Runs `callback` if the process is alive, deferring it while the process is paused. */
@@ -84,6 +84,6 @@ export class MemberClock implements Clock {
   thaw(): void {
     const waiting = this.#frozen ?? [];
     this.#frozen = undefined;
-    for (const callback of waiting) this.nextTurn(callback);
+    for (const callback of waiting) this.nextIteration(callback);
   }
 }

@@ -70,7 +70,7 @@ export class SimPeers implements Peers {
       }
       clock.after(1, pull);
     };
-    clock.nextTurn(pull);
+    clock.nextIteration(pull);
   }
 
   #deliver(message: Message, chunks: readonly Uint8Array[], done: (ok: boolean) => void): void {

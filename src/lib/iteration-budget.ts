@@ -1,30 +1,30 @@
 /**
- * The time budget of one event-loop iteration (a "turn") for work that can be split into batches. Decoding
+ * The time budget of one event-loop iteration for work that can be split into batches. Decoding
  * requests, applying entries, reading and sending responses all share one budget per process, so each yields
  * earlier when the others have used most of it.
  */
 
 /** The part of `Clock` that a budget uses. */
-interface TurnClock {
+interface BudgetClock {
   monotonicMs(): number;
-  nextTurn(callback: () => void): void;
+  nextIteration(callback: () => void): void;
 }
 
 /**
  * The budget per iteration. Up to two budgets can elapse between socket polls: one for I/O callbacks and one
- * for `nextTurn` callbacks.
+ * for `nextIteration` callbacks.
  */
-const turnMs = 5;
+const budgetMs = 5;
 
-export class TurnBudget {
-  readonly #clock: TurnClock;
+export class IterationBudget {
+  readonly #clock: BudgetClock;
   /** Undefined until the budget is first checked in this iteration. */
   #endMs: number | undefined;
   readonly #end = (): void => {
     this.#endMs = undefined;
   };
 
-  constructor(clock: TurnClock) {
+  constructor(clock: BudgetClock) {
     this.#clock = clock;
   }
 
@@ -42,8 +42,8 @@ export class TurnBudget {
    */
   leftMs(nowMs = this.#clock.monotonicMs()): number {
     if (this.#endMs === undefined) {
-      this.#endMs = nowMs + turnMs;
-      this.#clock.nextTurn(this.#end);
+      this.#endMs = nowMs + budgetMs;
+      this.#clock.nextIteration(this.#end);
     }
     return this.#endMs - nowMs;
   }

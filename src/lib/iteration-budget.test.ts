@@ -3,17 +3,17 @@ import { describe, it } from "node:test";
 import { FakeClock } from "./testing/fake-clock.ts";
 import { YieldingQueue } from "./yielding-queue.ts";
 
-describe("TurnBudget", () => {
+describe("IterationBudget", () => {
   it("starts at the first check and resets in the next iteration", () => {
     const clock = new FakeClock();
     clock.pause(100);
-    assert.equal(clock.turnBudget.isOver(), false);
+    assert.equal(clock.iterationBudget.isOver(), false);
     clock.pause(4);
-    assert.equal(clock.turnBudget.leftMs(), 1);
+    assert.equal(clock.iterationBudget.leftMs(), 1);
     clock.pause(1);
-    assert.equal(clock.turnBudget.isOver(), true);
-    clock.turn();
-    assert.equal(clock.turnBudget.isOver(), false);
+    assert.equal(clock.iterationBudget.isOver(), true);
+    clock.runIteration();
+    assert.equal(clock.iterationBudget.isOver(), false);
   });
 
   it("is shared by all work in an iteration, and every queue makes progress", () => {
@@ -32,9 +32,9 @@ describe("TurnBudget", () => {
     assert.ok(done[0]! > 50 && done[0]! < 100, `${done}`);
     assert.deepEqual(done.slice(1), [32, 32]);
     assert.ok(clock.monotonicMs() - startMs < 16);
-    for (let turns = 0; clock.pendingTurns > 0; turns++) {
-      assert.ok(turns < 20);
-      clock.turn();
+    for (let iterations = 0; clock.pendingCallbacks > 0; iterations++) {
+      assert.ok(iterations < 20);
+      clock.runIteration();
     }
     assert.deepEqual(done, [200, 200, 200]);
   });

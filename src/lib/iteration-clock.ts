@@ -9,11 +9,11 @@ import type { Clock } from "./clock.ts";
 const exactCalls = 4;
 const callsPerRead = 64;
 
-export class TurnClock {
+export class IterationClock {
   readonly #clock: Pick<Clock, "monotonicMs">;
   #nowMs = 0;
   #calls = 0;
-  readonly #endTurn = () => {
+  readonly #endIteration = () => {
     this.#calls = 0;
   };
 
@@ -25,7 +25,7 @@ export class TurnClock {
   now(): number {
     const call = this.#calls++;
     if (call >= exactCalls && call % callsPerRead !== 0) return this.#nowMs;
-    if (call === 0) queueMicrotask(this.#endTurn);
+    if (call === 0) queueMicrotask(this.#endIteration);
     this.#nowMs = this.#clock.monotonicMs();
     return this.#nowMs;
   }
