@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { SpanExporter } from "../../../src/runtime/span-exporter.ts";
+import { SpanExporter } from "../../../src/rpc/span-exporter.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { httpPost, postJson } from "../../support/http.ts";
 import { cleanEnvironment, type ServerProcess } from "../../support/server-process.ts";

@@ -2,15 +2,15 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { after, before, describe, it } from "node:test";
-import { Client } from "../client/client.ts";
-import { parseEndpoint } from "../client/endpoint.ts";
-import { ClientConnection } from "../client/http2/connection.ts";
-import { dial } from "../client/http2/dial.ts";
-import { memberList } from "../client/methods/cluster.ts";
-import { tlsFrom } from "../ctl/connect.ts";
-import { EtcdCluster } from "../embed/local/cluster.ts";
-import { testCertificates } from "../transport/testing/certificates.ts";
-import { connect, type TlsOptions } from "./client.ts";
+import { Client } from "../../../src/client/client.ts";
+import { parseEndpoint } from "../../../src/client/endpoint.ts";
+import { ClientConnection } from "../../../src/client/http2/connection.ts";
+import { dial } from "../../../src/client/http2/dial.ts";
+import { memberList } from "../../../src/client/methods/cluster.ts";
+import { tlsFrom } from "../../../src/ctl/connect.ts";
+import { EtcdCluster } from "../../../src/embed/local/cluster.ts";
+import { connect, type TlsOptions } from "../../../src/library/client.ts";
+import { testCertificates } from "../../../src/transport/testing/certificates.ts";
 
 describe("a TLS failure", { timeout: 120_000 }, () => {
   let cluster: EtcdCluster;
