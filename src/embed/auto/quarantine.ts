@@ -6,14 +6,15 @@ import { reserveName } from "../../datadir/data-disks.ts";
 import { resolveDataPaths } from "../../datadir/data-paths.ts";
 import { type FreeBytes, freeOnDisk, spareBytes } from "../../datadir/import-space.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
+import { recordFileNames } from "../../replication/raft/auto/bootstrap-record.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 
 /** Name prefix of quarantine directories. */
 const quarantinePrefix = "lost-";
 
-/** The files and directories of a member other than its WAL. */
-const names = ["store", "store.2", "snapshots", "founding"];
+/** The files and directories of a member other than its WAL and its bootstrap record. */
+const names = ["store", "store.2", "snapshots"];
 
 /**
  * Moves the WAL and the backend into subdirectories named after `now`, and returns those directories. The WAL moves first: an
@@ -42,7 +43,7 @@ export async function quarantineDataDir(config: Config, now: Date): Promise<stri
     await move(join(paths.log, name), join(paths.log, suffix));
   }
   for (const name of names) await move(join(paths.stores, name), join(paths.stores, suffix));
-  await move(join(dir, "member", "founding"), join(dir, "member", suffix));
+  for (const name of recordFileNames) await move(join(dir, "member", name), join(dir, "member", suffix));
   return [...created];
 }
 

@@ -24,14 +24,24 @@ export interface RecordStore {
   update(changes: Partial<BootstrapRecord>): Promise<BootstrapRecord>;
 }
 
-const fileName = "founding";
+/** Holds a `BootstrapRecord` as JSON, so its field names are part of the data directory format. */
+const fileName = "bootstrap.json";
+/** The record of earlier builds. It applies until the first `update` replaces it. */
+const earlierFileName = "founding";
 
-/** The file's JSON. Its keys are part of the data directory format. */
-interface StoredRecord {
+/** The record's files, in an order in which removing them never brings back an outdated record. */
+export const recordFileNames: readonly string[] = [earlierFileName, fileName];
+
+interface EarlierRecord {
   readonly ticket: string;
-  readonly founding?: readonly { name: string; ticket: string; peerUrls: readonly string[] }[] | undefined;
-  readonly refusal?: string | undefined;
-  readonly yielded?: boolean | undefined;
+  readonly founding?: readonly { name: string; ticket: string; peerUrls: readonly string[] }[];
+  readonly refusal?: string;
+  readonly yielded?: boolean;
+}
+
+function fromEarlier({ ticket, founding, refusal, yielded }: EarlierRecord): BootstrapRecord {
+  const decision = founding?.map(({ name, ticket, peerUrls }) => ({ name, nonce: ticket, peerUrls }));
+  return { nonce: ticket, decision, rejection: refusal, hasYielded: yielded };
 }
 
 export class RecordFile implements RecordStore {
@@ -52,18 +62,15 @@ export class RecordFile implements RecordStore {
 
   async #read(): Promise<BootstrapRecord | undefined> {
     const disk = this.#disk();
-    if (!(await disk.list(this.#dir)).includes(fileName)) return undefined;
-    const file = await disk.open(`${this.#dir}/${fileName}`, "read");
+    const names = await disk.list(this.#dir);
+    const name = recordFileNames.findLast((candidate) => names.includes(candidate));
+    if (name === undefined) return undefined;
+    const file = await disk.open(`${this.#dir}/${name}`, "read");
     try {
       const bytes = new Uint8Array(await file.size());
       await file.read(bytes, 0);
-      const stored = JSON.parse(new TextDecoder().decode(bytes)) as StoredRecord;
-      return {
-        nonce: stored.ticket,
-        decision: stored.founding?.map(({ name, ticket, peerUrls }) => ({ name, nonce: ticket, peerUrls })),
-        rejection: stored.refusal,
-        hasYielded: stored.yielded,
-      };
+      const stored = JSON.parse(new TextDecoder().decode(bytes));
+      return name === fileName ? stored : fromEarlier(stored);
     } finally {
       await file.close();
     }
@@ -72,13 +79,9 @@ export class RecordFile implements RecordStore {
   async update(changes: Partial<BootstrapRecord>): Promise<BootstrapRecord> {
     const disk = this.#disk();
     const record = { ...((await this.read()) ?? { nonce: this.#createNonce() }), ...changes };
-    const stored: StoredRecord = {
-      ticket: record.nonce,
-      founding: record.decision?.map(({ name, nonce, peerUrls }) => ({ name, ticket: nonce, peerUrls })),
-      refusal: record.rejection,
-      yielded: record.hasYielded,
-    };
-    await replaceFile(disk, this.#dir, fileName, `${JSON.stringify(stored)}\n`);
+    await replaceFile(disk, this.#dir, fileName, `${JSON.stringify(record)}\n`);
+    if ((await disk.list(this.#dir)).includes(earlierFileName))
+      await disk.remove(`${this.#dir}/${earlierFileName}`);
     return record;
   }
 }
