@@ -12,17 +12,18 @@ import {
   ScalarType,
 } from "@bufbuild/protobuf";
 import { nestedTypes } from "@bufbuild/protobuf/reflect";
+import { otherSchemas } from "../src/codec/other-schemas.ts";
 import { schemas } from "../src/codec/schemas.ts";
 
 const types = [
   schemas.file_authpb_auth,
   schemas.file_etcdserverpb_rpc,
-  schemas.file_etclitepb_explore,
-  schemas.file_grpc_health_v1_health,
-  schemas.file_grpc_reflection_v1_reflection,
+  otherSchemas.file_etclitepb_explore,
+  otherSchemas.file_grpc_health_v1_health,
+  otherSchemas.file_grpc_reflection_v1_reflection,
   schemas.file_mvccpb_kv,
-  schemas.file_v3electionpb_v3election,
-  schemas.file_v3lockpb_v3lock,
+  otherSchemas.file_v3electionpb_v3election,
+  otherSchemas.file_v3lockpb_v3lock,
 ].flatMap((file) => [...nestedTypes(file)]);
 
 /** The TypeScript type of each scalar. The others, and enums, are numbers. */

@@ -1,2 +1,3 @@
-/** Evaluates `schemas.ts` at the first call. */
-export default function loadSchemas(): typeof import("./schemas.ts");
+/** Each function evaluates its module at the first call. */
+export function loadSchemas(): typeof import("./schemas.ts");
+export function loadOtherSchemas(): typeof import("./other-schemas.ts");

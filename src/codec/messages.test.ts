@@ -20,13 +20,14 @@ import {
   toBinary,
   toBinaryChunks,
 } from "./messages.ts";
+import { otherSchemas } from "./other-schemas.ts";
 import { DecodeError } from "./protowire-read.ts";
 import { schemas } from "./schemas.ts";
 import type { PlainName } from "./services.ts";
 import { forSeeds, randomBytes, randomMessage } from "./testing/random-message.ts";
 
 /** Every message except the one with a map, which is never decoded. */
-const names = Object.values(schemas)
+const names = Object.values({ ...otherSchemas, ...schemas })
   .flatMap((desc) => ("kind" in desc && desc.kind === "message" ? [desc.name as MessageName] : []))
   .filter((name) => name !== "HealthListResponse");
 

@@ -6,13 +6,14 @@ import type { DescField, DescMessage, MessageInitShape, MessageShape } from "@bu
 import type { PlainMessages } from "../gen/plain.ts";
 import { finish, type Steps } from "../lib/steps.ts";
 import { FieldWriter } from "./field-writer.ts";
-import loadSchemas from "./load-schemas.cjs";
+import { loadOtherSchemas, loadSchemas } from "./load-schemas.cjs";
 import { DecodeError, messageDepthLimit, Reader } from "./protowire-read.ts";
 import { encodeUtf8 } from "./protowire-write.ts";
 import type { NameOf, PlainInit, PlainName } from "./services.ts";
 
 type Library = ReturnType<typeof loadSchemas>;
-type Exports = Library["schemas"];
+/** `Member` is the only message name that two packages share. It means the one in etcd's main API. */
+type Exports = Library["schemas"] & Omit<ReturnType<typeof loadOtherSchemas>["otherSchemas"], "MemberSchema">;
 type Schemas = {
   [Key in keyof Exports as Key extends `${infer Name}Schema`
     ? Exports[Key] extends DescMessage
@@ -36,7 +37,15 @@ export function loadLibrary(): Library {
   return loaded;
 }
 
-export const schemaOf = (name: MessageName): DescMessage => loadLibrary().schemas[`${name}Schema`];
+let descriptors: Partial<Exports> | undefined;
+
+export function schemaOf(name: MessageName): DescMessage {
+  const key = `${name}Schema` as const;
+  descriptors ??= loadLibrary().schemas;
+  if (descriptors[key] === undefined)
+    descriptors = { ...loadOtherSchemas().otherSchemas, ...loadLibrary().schemas };
+  return descriptors[key]!;
+}
 
 /** Creates a message from `init`, with defaults for missing fields. */
 export const create = <Name extends MessageName>(name: Name, init: MessageInit<Name>): MessageOf<Name> =>
