@@ -170,12 +170,12 @@ export class ServerConnection implements ExchangeConnection {
     this.#charge();
   }
 
-  /** Charges what the connection holds to its account. A stream's output has its own limits. */
+  /** Charges what the connection holds to its account. A Raft stream has its own limits, and must never be evicted. */
   #charge(): void {
     const socket = this.#socket;
-    let bytes = this.#parser.heldBytes + socket.readableLength;
-    if (this.#stream === undefined) bytes += socket.writableLength;
+    let bytes = this.#parser.heldBytes + socket.readableLength + socket.writableLength;
     if (this.#exchange !== undefined) bytes += this.#headBytes + this.#exchange.heldBytes;
+    if (this.#stream !== undefined) bytes = 0;
     if (bytes !== this.#chargedBytes) this.account.charge(bytes - this.#chargedBytes);
     this.#chargedBytes = bytes;
   }
