@@ -11,6 +11,8 @@ const runtimeBytesMin = 64 * MiB;
 const sharedBytesMin = 32 * MiB;
 /** A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush. */
 const copiesPerWrite = 8;
+/** Holds what 100 HTTP/2 connections may send before flow control reaches them, or 10,000 watchers. */
+const requestBytesMin = 17 * MiB;
 /** An idle connection takes 9 KiB, and one with TLS and a watcher about 38 KiB. */
 const bytesPerConnection = 32 * 1024;
 
@@ -63,7 +65,7 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     writerCacheBytes: share(32, 4 * MiB),
     raftLogBytes: share(32, 32 * MiB),
     proposalBytes: share(16, 32 * MiB),
-    requestBytes: Math.max(share(3, 256 * MiB), share(8, sharedBytes)),
+    requestBytes: Math.max(requestBytesMin, share(3, 256 * MiB), share(8, sharedBytes)),
     anonymousBytes: share(16, 32 * MiB),
     connectionsMax: Math.floor(sharedBytes / bytesPerConnection),
     responseBytes: share(8, 256 * MiB),

@@ -46,6 +46,7 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
       const grant = await proposed(server, proposal);
       // After a revision change, the user may have been recreated or the password changed.
       if (grant.authRevision === revision && auth.state.revision === revision) {
+        call.peer.account?.trust();
         return { header: responseHeader(server), token: await auth.tokens.issue({ ...grant, prefix }) };
       }
       auth.logger.info("revision when password checked became stale; retrying");

@@ -146,7 +146,7 @@ describe("a client that does not shrink the windows of its open streams", () => 
 describe("a slow reservation", () => {
   function setUp() {
     const clock = new FakeClock();
-    const budget = new RequestBudget(4 * MiB, clock);
+    const budget = new RequestBudget(6 * MiB, clock);
     const events: string[] = [];
     const reserve = (name: string, account = new RequestAccount(budget)) => {
       const charge = new MessageCharge(account, () =>

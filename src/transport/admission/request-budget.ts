@@ -19,7 +19,7 @@ export const throttledBytesMax = 1 * KiB;
  * messages have higher limits, so a connection that reserves as much as it can still leaves capacity for
  * both.
  */
-const reservedShares = { first: 1 / 2, small: 3 / 8, further: 1 / 4 };
+const reservedShares = { first: 1 / 3, small: 1 / 4, further: 1 / 6 };
 /**
  * Fractions of the budget for held bytes. Above `throttle` (counting only messages) senders need a reservation for almost
  * every message, and above `reject` a connection gets no more than its fair share. Above the whole budget, connections are
@@ -94,7 +94,10 @@ export class RequestBudget {
 
   /** The HTTP/2 connection window that each connection may have, in bytes. */
   get connectionWindowBytes(): number {
-    return Math.max(128 * KiB, Math.floor((this.messageBytes * heldShares.throttle) / this.accounts.size));
+    return Math.max(
+      unreservedBytesMax,
+      Math.floor((this.messageBytes * heldShares.throttle) / this.accounts.size),
+    );
   }
 
   /** Whether handlers hold so much for closed connections that only small requests are admitted. */
@@ -216,6 +219,8 @@ export class RequestAccount {
   staleSinceMs: number | undefined = undefined;
   /** While above 0, the connection's complete messages keep their reservations: they wait for the server, not for the client. */
   waitingRequests = 0;
+  /** True until a request on the connection has shown an identity. */
+  isAnonymous = false;
   isClosed = false;
   /** Closes the connection at once. Set by the connection. */
   onEvicted: (reason: string) => void = () => {};

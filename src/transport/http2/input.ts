@@ -60,9 +60,10 @@ export class Input implements FrameSink, TimerTarget {
       return;
     }
     this.lastReadMs = this.#connection.environment.timers.now();
-    this.#connection.account.spend(1 / 4, chunk.length);
     if (this.#backlog === undefined) this.#handle(chunk);
     else this.#backlog.push(chunk);
+    // Counted afterwards, because the chunk may have given the connection its identity.
+    this.#connection.account.spend(1 / 4, chunk.length);
     this.#charge();
   }
 
