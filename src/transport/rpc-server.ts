@@ -29,7 +29,7 @@ import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
-/** A connection may open one stream for this many bytes of the request budget, so that alone it never exceeds its share. */
+/** A connection may open one stream for this many bytes of the request budget, so that small calls wait instead of exceeding its share. */
 const budgetBytesPerStream = 4096;
 /** How long shutdown waits for the error responses of aborted requests to be sent. */
 const abortFlushMs = 250;

@@ -10,6 +10,7 @@ import type { Timer } from "../../lib/clock.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import { type WatchStream, watcherBytes } from "../../mvcc/watch/watch-stream.ts";
+import { AdmittedRequest } from "../../transport/admission/backpressure.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
 import { auditDenial, callerOf, pinStreamStart } from "../caller.ts";
 import { statusOfStream } from "../handler.ts";
@@ -94,7 +95,7 @@ class WatchHandler {
     const request = decodeWatchRequest(message);
     switch (request.kind) {
       case "create":
-        this.#createIfAllowed(request.create);
+        this.#createIfAllowed(request.create, message.length);
         break;
       case "cancel":
         if (this.#stream.cancel(request.watchId)) this.#responses.canceled(request.watchId);
@@ -110,27 +111,30 @@ class WatchHandler {
     if (this.#responses.isFull || !this.#responses.hasCapacity()) this.#call.pause();
   }
 
-  #createIfAllowed(create: WatchCreateRequest): void {
+  #createIfAllowed(create: WatchCreateRequest, bytes: number): void {
     if (!this.#server.auth.enabled) {
       this.#create(create, undefined);
       return;
     }
     try {
       const caller = callerOf(this.#server, this.#pinnedCall);
-      if (caller instanceof Promise) this.#createAfterAuth(create, caller);
+      if (caller instanceof Promise) this.#createAfterAuth(create, bytes, caller);
       else this.#createFor(create, caller);
     } catch (error) {
       this.#reject(create, error);
     }
   }
 
-  #createAfterAuth(create: WatchCreateRequest, caller: Promise<Caller | undefined>): void {
+  #createAfterAuth(create: WatchCreateRequest, bytes: number, caller: Promise<Caller | undefined>): void {
     this.#waiting = [];
     this.#call.pause();
+    const { account } = this.#call.peer;
+    const request = account && AdmittedRequest.of(account, bytes, true);
     caller
       .then((known) => this.#createFor(create, known))
       .catch((error: unknown) => this.#reject(create, error))
       .finally(() => {
+        request?.release();
         const waiting = this.#waiting ?? [];
         this.#waiting = undefined;
         this.#call.resume();
@@ -169,6 +173,7 @@ class WatchHandler {
       this.#auditDenial(range, error);
       this.#responses.canceled(range.id, goStatusText(error));
     }
+    this.#charge();
   }
 
   #auditDenial({ key, rangeEnd }: Pick<WatchCreateRequest, "key" | "rangeEnd">, error: unknown): void {

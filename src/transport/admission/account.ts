@@ -1,10 +1,10 @@
 /** What the admission policy knows of one connection: whether it has an identity, its memory and its rate. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import type { Clock } from "../../lib/clock.ts";
+import type { Clock, Timer } from "../../lib/clock.ts";
 import { noteGarbage } from "../../runtime/memory-pressure.ts";
-import type { Credentials } from "./credentials.ts";
-import { RequestAccount, type RequestBudget } from "./request-budget.ts";
+import { type Credentials, metadataBytes } from "./credentials.ts";
+import { MessageCharge, RequestAccount, type RequestBudget } from "./request-budget.ts";
 import type { ConnectionSendBudget, ServerSendBudget } from "./send-budget.ts";
 
 const KiB = 1024;
@@ -53,13 +53,11 @@ export const overShareError = (): EtcdError =>
 export class Account extends RequestAccount {
   readonly sendBudget: ConnectionSendBudget;
   readonly openedMs: number;
-  /** True until a request on the connection has shown an identity. */
-  isAnonymous: boolean;
   readonly #host: AccountHost;
   readonly #authenticator: Authenticator | undefined;
   #units = 0;
   #checkedMs: number;
-  #endPause: (() => void) | undefined = undefined;
+  #paused: { readonly timer: Timer; readonly resume: () => void } | undefined = undefined;
 
   constructor(host: AccountHost, isAnonymous: boolean, authenticator?: Authenticator) {
     super(isAnonymous ? host.anonymous : host.requests);
@@ -76,9 +74,14 @@ export class Account extends RequestAccount {
   identify(call: Credentials): Denial | Promise<Denial> {
     if (!this.isAnonymous) return undefined;
     const denial = this.#authenticator!.check(call);
-    return denial instanceof Promise
-      ? denial.then((later) => later ?? this.trust())
-      : (denial ?? this.trust());
+    if (!(denial instanceof Promise)) return denial ?? this.trust();
+    // The handler waits for the same check, and holds the call until then even if it is cancelled.
+    const head = new MessageCharge(this);
+    head.set(metadataBytes(call.metadata));
+    return denial.then((later) => {
+      head.release();
+      return later ?? this.trust();
+    });
   }
 
   /** Like `identify`, for a call that fails with the result because it is sending a large message. */
@@ -101,6 +104,8 @@ export class Account extends RequestAccount {
     this.isAnonymous = false;
     this.sendBudget.chargeTo(undefined);
     this.moveTo(this.#host.requests);
+    const resume = this.#endPause();
+    if (resume !== undefined) this.#host.clock.after(0, resume);
   }
 
   /** Counts requests, and bytes received or sent. Only a connection without an identity is limited by them. */
@@ -123,20 +128,22 @@ export class Account extends RequestAccount {
     this.#checkedMs = nowMs + Math.max(0, waitMs);
     if (waitMs <= 0) return false;
     host.pausedConnections++;
-    const timer = host.clock.after(waitMs, () => {
-      this.#endPause?.();
-      resume();
-    });
-    this.#endPause = () => {
-      timer.cancel();
-      host.pausedConnections--;
-      this.#endPause = undefined;
-    };
+    this.#paused = { resume, timer: host.clock.after(waitMs, () => this.#endPause()?.()) };
     return true;
   }
 
+  /** Returns the callback of the pause, if there was one. */
+  #endPause(): (() => void) | undefined {
+    const paused = this.#paused;
+    if (paused === undefined) return undefined;
+    this.#paused = undefined;
+    this.#host.pausedConnections--;
+    paused.timer.cancel();
+    return paused.resume;
+  }
+
   override close(): void {
-    this.#endPause?.();
+    this.#endPause();
     super.close();
   }
 }

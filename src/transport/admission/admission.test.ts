@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, it } from "node:test";
+import { gzipSync } from "node:zlib";
 import { errors } from "../../errors/table.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
 import { FakeTimerHost } from "../testing/fake-timer-host.ts";
@@ -44,6 +45,10 @@ describe("a connection that has used up its share", () => {
       client.call(id, "/test.Echo/Wait", padding);
       client.data(id, grpcMessage(Buffer.alloc(1)), true);
       client.reset(id);
+    },
+    "failed calls whose handler is waiting": (client, id) => {
+      client.call(id, "/test.Echo/Wait", padding);
+      client.data(id, Buffer.concat([grpcMessage(Buffer.alloc(1)), Buffer.of(0, 127, 0, 0, 0)]), true);
     },
   };
   for (const [name, open] of Object.entries(ways)) {
@@ -119,6 +124,48 @@ describe("connections without an identity", () => {
       { authenticator, admission: { connectionsMax: 3 } },
     ),
   );
+
+  it(
+    "have a large compressed message inflated only once a delayed check has given them one",
+    withClient(
+      {},
+      async (client) => {
+        const message = grpcMessage(gzipSync(Buffer.alloc(100_000))).fill(1, 0, 1);
+        for (const [id, fields, status] of [
+          [1, [], "3"],
+          [3, token, "0"],
+        ] as const) {
+          client.call(id, unaryPath, [["grpc-encoding", "gzip"], ...fields]);
+          client.data(id, message, true);
+          client.windowUpdate(0, MiB);
+          if (status === "0") client.windowUpdate(id, MiB);
+          assert.equal(await statusOf(client, id), status);
+        }
+      },
+      {
+        limits: { ...testLimits, maxReceiveBytes: MiB },
+        authenticator: {
+          ...authenticator,
+          check: (call) => new Promise((resolve) => setTimeout(resolve, 20, authenticator.check(call))),
+        },
+      },
+    ),
+  );
+
+  it("use none of the others' response budget, and are not paused once they have one", () => {
+    const host = new FakeTimerHost();
+    const admission = new Admission({}, new CoarseTimers(host));
+    const account = admission.open(true);
+    account.sendBudget.changeReserved(MiB);
+    assert.equal(admission.responses.usedBytes, 0);
+    let isResumed = false;
+    account.spend(10_000, 0);
+    assert.ok(account.pause(() => (isResumed = true)));
+    account.trust();
+    host.advanceTo(host.nowMs + 100);
+    assert.ok(isResumed);
+    assert.equal(admission.responses.usedBytes, MiB);
+  });
 
   it("share one rate, of which an occasional caller never runs out", () => {
     const host = new FakeTimerHost();

@@ -41,10 +41,12 @@ export class AdmittedRequest {
 
   /**
    * The call was cancelled. A handler that does not listen for that still holds the request, and the `headBytes` of its
-   * call, until it responds. Otherwise a client could make the server hold any amount by cancelling its calls.
+   * call, until it responds. Otherwise a client could make the server hold any amount by cancelling its calls. No
+   * handler stops waiting for a token, so a connection without an identity is charged in either case.
    */
   onCancelled(isHandlerListening: boolean, headBytes: number): void {
-    if (isHandlerListening || this.#cancelWait !== undefined) this.release();
+    const isFreed = isHandlerListening && !this.#charge.account.isAnonymous;
+    if (isFreed || this.#cancelWait !== undefined) this.release();
     else this.#charge.abandon(headBytes);
   }
 

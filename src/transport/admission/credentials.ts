@@ -22,3 +22,10 @@ export interface RemoteEnd {
    */
   readonly certificateCommonName?: string | undefined;
 }
+
+/** The size of all names and values, in bytes. */
+export function metadataBytes(metadata: Metadata): number {
+  let bytes = 0;
+  for (const [name, value] of metadata.entries()) bytes += name.length + value.length;
+  return bytes;
+}

@@ -229,11 +229,14 @@ export class ConnectionSendBudget {
     return this.#server.isOverLimit ? smallReadBytes.overLimit : smallReadBytes.normal;
   }
 
-  /** Charges pending bytes to `payer` instead of the server's total, or to that total again if it is undefined. */
+  /** Takes the connection out of the server's total and charges its pending bytes to `payer`. Undefined reverses that. */
   chargeTo(payer: ((bytes: number) => void) | undefined): void {
     const { pendingBytes } = this;
+    const reservedBytes = this.#reservedBytes;
     this.changePending(-pendingBytes);
+    this.changeReserved(-reservedBytes);
     this.#payer = payer;
+    this.changeReserved(reservedBytes);
     this.changePending(pendingBytes);
   }
 
@@ -252,18 +255,19 @@ export class ConnectionSendBudget {
   changePending(bytes: number): void {
     this.pendingBytes += bytes;
     if (bytes < 0) this.drainedBytes -= bytes;
-    if (this.#payer === undefined) {
-      this.#server.pendingBytes += bytes;
-      this.#server.changed(this, bytes);
-    } else {
-      this.#payer(bytes);
-      if (bytes < 0 && this.waitingCalls > 0) this.#server.notifyWaiting(this);
-    }
+    if (this.#payer === undefined) this.#server.pendingBytes += bytes;
+    else this.#payer(bytes);
+    this.#changed(bytes);
   }
 
   changeReserved(bytes: number): void {
     this.#reservedBytes += bytes;
-    this.#server.changed(this, bytes);
+    this.#changed(bytes);
+  }
+
+  #changed(bytes: number): void {
+    if (this.#payer === undefined) this.#server.changed(this, bytes);
+    else if (bytes < 0 && this.waitingCalls > 0) this.#server.notifyWaiting(this);
   }
 
   changePausedReads(count: number): void {

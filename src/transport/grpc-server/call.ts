@@ -2,6 +2,7 @@ import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { type Denial, overheadBytes, overShareError } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
+import { unreservedBytesMax } from "../admission/request-budget.ts";
 import { largeResponseBytes } from "../admission/send-budget.ts";
 import type { CallTimes, GrpcCall, Metadata, Peer, Reread, SingleRequestHandler } from "../grpc.ts";
 import type { Http2Connection } from "../http2/connection.ts";
@@ -132,10 +133,9 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     buffer.append(bytes, start, end);
     this.#deliverBuffered(buffer);
     if (this.#buffer !== buffer) return;
-    if (buffer.needsIdentity && !buffer.isIdentifying) this.#requireIdentity(buffer);
     // A reservation, if it is granted at once, covers the bytes.
     this.refillWindow();
-    if (buffer.exceedsShare && !this.isUrgent) this.fail(overShareError());
+    if (buffer.exceedsShare && !this.isUrgent) this.#fail(overShareError());
   }
 
   #openBuffer(): MessageBuffer {
@@ -143,10 +143,15 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     return this.#buffer;
   }
 
-  #requireIdentity(buffer: MessageBuffer): void {
-    buffer.isIdentifying = true;
-    const proceed = (denial: Denial) => (denial === undefined ? this.refillWindow() : this.fail(denial));
-    const denial = this.connection.account.require(this);
+  /** Pauses the call until its caller has an identity, or fails it. */
+  #requireIdentity(): void {
+    const { account } = this.connection;
+    const proceed = (denial: Denial) => {
+      if (denial !== undefined) this.#fail(denial);
+      else if (!account.isAnonymous) this.resume();
+    };
+    this.pause();
+    const denial = account.require(this);
     if (denial instanceof Promise) void denial.then(proceed);
     else proceed(denial);
   }
@@ -172,7 +177,11 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
       const length = deframer.messageLength;
       if (length > maxReceiveBytes) {
         const text = `grpc: received message larger than max (${length} vs. ${maxReceiveBytes})`;
-        this.fail(new EtcdError(GrpcCode.resourceExhausted, text));
+        this.#fail(new EtcdError(GrpcCode.resourceExhausted, text));
+        return;
+      }
+      if (buffer.needsIdentity) {
+        this.#requireIdentity();
         return;
       }
       if (!deframer.hasMessage) return;
@@ -187,13 +196,14 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
   #deliverFlagged(flag: number, message: Uint8Array): void {
     const { isGzip, service } = this.#plan;
     const { account } = this.connection;
+    const maxBytes = Math.min(service.maxReceiveBytes, account.isAnonymous ? unreservedBytesMax : Infinity);
     try {
-      const plain = gunzipMessage(flag, message, isGzip, service.maxReceiveBytes);
+      const plain = gunzipMessage(flag, message, isGzip, maxBytes);
       account.spend(0, plain.length);
       this.#deliver(plain);
     } catch (cause) {
-      account.spend(0, service.maxReceiveBytes);
-      this.fail(EtcdError.from(cause));
+      account.spend(0, maxBytes);
+      this.#fail(EtcdError.from(cause));
     }
   }
 
@@ -469,6 +479,7 @@ export class Call extends Http2Stream<Http2Connection> implements GrpcCall, Time
     this.#fail(error);
   }
 
+  /** Fails the call without releasing its request, which the handler may still hold. */
   #fail(error: EtcdError): void {
     if (this.isOver) return;
     this.#finishWith(error.code);

@@ -72,6 +72,13 @@ export class Deframer {
     return this.#bytes.readUInt32BE(this.#start + 1);
   }
 
+  /** The length of the first message or, once a gzip message is complete, the size in its trailer (RFC 1952) if that is more. */
+  get declaredBytes(): number {
+    const length = this.messageLength;
+    if (this.messageFlag !== 1 || !this.hasMessage || length < 4) return length;
+    return Math.max(length, this.#bytes.readUInt32LE(this.#start + messagePrefixBytes + length - 4));
+  }
+
   get hasMessage(): boolean {
     return this.hasPrefix && this.heldBytes - messagePrefixBytes >= this.messageLength;
   }

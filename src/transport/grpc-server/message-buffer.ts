@@ -12,8 +12,6 @@ const contendedWindowBytes = 256 * 1024;
 export class MessageBuffer {
   readonly deframer = new Deframer();
   isPaused = false;
-  /** Set once the caller's identity is being checked. */
-  isIdentifying = false;
   readonly #account: Account;
   /** Its reservation is for the first message. */
   readonly #charge: MessageCharge;
@@ -28,10 +26,9 @@ export class MessageBuffer {
     });
   }
 
-  /** Whether the first message is too large for a connection without an identity, and this is one. */
+  /** Whether the first message is too large for a connection without an identity, and this is one. Requires a prefix. */
   get needsIdentity(): boolean {
-    const { deframer } = this;
-    return this.#account.isAnonymous && deframer.hasPrefix && deframer.messageLength > unreservedBytesMax;
+    return this.#account.isAnonymous && this.deframer.declaredBytes > unreservedBytesMax;
   }
 
   /**
@@ -43,7 +40,7 @@ export class MessageBuffer {
     const charge = this.#charge;
     if (charge.reservedBytes === 0 && !this.isPaused && deframer.hasPrefix && !deframer.hasMessage) {
       const bytes = messagePrefixBytes + deframer.messageLength;
-      if (bytes > Math.min(baseBytes, unreservedBytesMax) && !this.needsIdentity) charge.reserve(bytes);
+      if (bytes > Math.min(baseBytes, unreservedBytesMax)) charge.reserve(bytes);
     }
     const windowBytes = baseBytes + this.#grantedBytes - deframer.heldBytes;
     return this.#account.budget.hasWaiters ? Math.min(windowBytes, contendedWindowBytes) : windowBytes;

@@ -8,6 +8,7 @@ import { errors } from "../../errors/table.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import { overheadBytes, overShareError } from "../admission/account.ts";
 import { AdmittedRequest } from "../admission/backpressure.ts";
+import { metadataBytes } from "../admission/credentials.ts";
 import { largeResponseBytes, type PendingResponse } from "../admission/send-budget.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer, SingleRequestHandler } from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
@@ -251,7 +252,10 @@ export class LocalCall implements GrpcCall {
 
   #cancelWith(status: EtcdError): void {
     this.release();
-    this.#admitted?.onCancelled(this.#onCancel.length > 0, headBytesOf(this.metadata));
+    this.#admitted?.onCancelled(
+      this.#onCancel.length > 0,
+      overheadBytes.exchange + metadataBytes(this.metadata),
+    );
     this.#finish(status);
     this.#notifyCancelled();
   }
@@ -416,13 +420,6 @@ export function joinParts(parts: MessageParts): Uint8Array {
 export function sizeOf(parts: MessageParts): number {
   let bytes = 0;
   for (const part of parts) bytes += part.length;
-  return bytes;
-}
-
-/** The memory of the HTTP request behind a call, without its body. */
-function headBytesOf(metadata: Metadata): number {
-  let bytes = overheadBytes.exchange;
-  for (const [name, value] of metadata.entries()) bytes += name.length + value.length;
   return bytes;
 }
 
