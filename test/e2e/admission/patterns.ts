@@ -3,6 +3,7 @@
  * each pattern keeps a fixed number of connections, and replaces those that the server closes.
  */
 import { connect, type Socket } from "node:net";
+import { gzipSync } from "node:zlib";
 import { encode } from "../../../src/codec/messages.ts";
 import { encodeFields, type Field } from "../../../src/transport/hpack/encoder.ts";
 import { clientPreface } from "../../../src/transport/http2/protocol.ts";
@@ -158,9 +159,38 @@ function waitingRequests({ clientPort }: Target, cancels: boolean): void {
   });
 }
 
+/** Like `waitingRequests`, in ways that end the call or bypass the charge of a unary request while its handler holds it. */
+function abandonedRequests({ clientPort }: Target): void {
+  const token = "unknown.999999999";
+  const watchOf = (bytes: number) =>
+    encode("WatchRequest", { create_request: { key: Buffer.alloc(bytes, 1) } });
+  const compressed = grpcMessage(gzipSync(watchOf(1_500_000))).fill(1, 0, 1);
+  const tooLarge = Buffer.concat([Buffer.of(0), uint32(2 ** 30)]);
+  for (const [head, body] of [
+    [grpcHead(putPath, token), Buffer.concat([putOf(60_000), tooLarge])],
+    [grpcHead("/v3lockpb.Lock/Lock", token), putOf(60_000)],
+    [grpcHead(watchPath, token, [["padding", "~".repeat(60_000)]]), grpcMessage(watchOf(1))],
+    [grpcHead(watchPath, token, [["grpc-encoding", "gzip"]]), compressed],
+  ] as const) {
+    keep(10, clientPort, (socket) => {
+      const { stream, lastId } = http2(socket, true);
+      const cancelled = () =>
+        Buffer.concat([stream(head, body, false), frameBytes(3, 0, lastId(), uint32(8))]);
+      every(100, socket, cancelled);
+    });
+  }
+}
+
 /** The patterns of the first group need no credentials. Those of the second are open to anyone while authentication is disabled. */
 export const patterns: Readonly<Record<string, (target: Target) => void>> = {
   scrapes: ({ metricsPort }) => pages(metricsPort, "/metrics", true),
+  "many-scrapers": ({ metricsPort }) => {
+    const head = encodeFields(requestFields("GET", "/metrics"));
+    keep(50, metricsPort, (socket) => {
+      const { stream } = http2(socket, true);
+      every(250, socket, () => stream(head, none, true));
+    });
+  },
   "unread-pages": ({ clientPort, metricsPort }) => {
     pages(clientPort, "/openapi.json", false);
     pages(metricsPort, "/metrics", false);
@@ -170,6 +200,7 @@ export const patterns: Readonly<Record<string, (target: Target) => void>> = {
   "slow-uploads": (target) => slowUploads(target, 5),
   "waiting-handlers": (target) => waitingRequests(target, false),
   "cancelled-calls": (target) => waitingRequests(target, true),
+  "abandoned-requests": abandonedRequests,
   "decoded-headers": (target) => largeHeads(target),
   "incomplete-heads": ({ clientPort }) => incompleteHeads(clientPort, 3_000, 60_000),
   "incomplete-header-blocks": ({ clientPort }) => {

@@ -107,6 +107,10 @@ async function holdLease(server: ServerProcess, endMs: number): Promise<void> {
 const anonymousBytes = ({ pid }: ServerProcess) =>
   Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) * 1024;
 
+/** The CPU time of the event loop's thread. Unlike latency, it does not depend on what else the host runs. */
+const cpuMs = ({ pid }: ServerProcess) =>
+  Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, "utf8"), 10) / 1e6;
+
 /** Runs the well-behaved clients against the leader. Their calls are not retried, and any failure rejects. */
 async function measure(leader: ServerProcess, metricsPort: number) {
   const endMs = performance.now() + durationMs;
@@ -156,10 +160,12 @@ async function run(selected: readonly string[]) {
   const attack = spawn(process.execPath, [script, JSON.stringify(target), ...selected], { stdio: "inherit" });
   killOnExit(attack);
   try {
+    const startCpuMs = cpuMs(leader);
     const { peakBytes, p99Ms, slowest } = await measure(leader, metricsPort);
     const slowestText = Object.entries(slowest).map(([name, ms]) => `${name} ${Math.round(ms)} ms`);
+    const cpuPercent = Math.round((100 * (cpuMs(leader) - startCpuMs)) / durationMs);
     console.log(
-      `peak ${Math.ceil(peakBytes / MiB)} MiB; p99 ${p99Ms.toFixed(1)} ms; slowest ${slowestText.join(", ")}`,
+      `peak ${Math.ceil(peakBytes / MiB)} MiB; leader's CPU ${cpuPercent} %; p99 ${p99Ms.toFixed(1)} ms; slowest ${slowestText.join(", ")}`,
     );
     assert.ok(selected.length === 0 || attack.exitCode === null, "the pattern has stopped");
     assert.ok(peakBytes < 128 * MiB, "anonymous memory exceeds the limit");
