@@ -1,11 +1,14 @@
 /** Starts the server's periodic tasks: auto-compaction, quota monitoring and certificate expiry warnings. */
 import type { Config } from "../config/config.ts";
+import { AlarmType } from "../gen/services.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
+import { alarmChange } from "../requests/alarm/alarm.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { startAutoCompaction } from "../server/auto-compaction/auto-compactor.ts";
-import { watchQuota } from "../server/auto-compaction/near-quota.ts";
+import { type NearQuotaOptions, watchQuota } from "../server/auto-compaction/near-quota.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
+import { quotaBytes } from "../server/server-options.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
 import type { ServerTls } from "./tls.ts";
 
@@ -25,14 +28,14 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
       logger: logger.at("mvcc"),
       revision: () => server.store.revision,
       isLeader: () => server.isLeader,
-      compact: (revision) => server.compact(revision),
+      compact: (revision) => server.maintenance.compact(revision),
       revisionAt: (timeMs) => retainedRevisionAt(server, timeMs),
     }),
     watchQuota({
       clock: systemClock,
       logger: logger.at("mvcc"),
       compacts: config.autoCompactionNearQuota,
-      ...server.quotaSource(),
+      ...quotaSourceOf(server),
     }),
     new CertificateWatch({
       identities: [tls.client, tls.peer].filter((identity) => identity !== undefined),
@@ -44,10 +47,38 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
   return { stop: () => started.forEach((work) => void work?.stop()) };
 }
 
+/** Returns the quota usage and the operations that near-quota compaction needs. */
+function quotaSourceOf(server: EtcdServer): Omit<NearQuotaOptions, "clock" | "logger" | "compacts"> {
+  const { machine, quota, maintenance } = server;
+  const noSpace = () => machine.alarms.list(AlarmType.NOSPACE);
+  return {
+    quotaBytes: quotaBytes(server.settings),
+    usedBytes: () => quota.usedBytes,
+    slackBytes: () => machine.storage.backend.sizes().slackBytes ?? 0,
+    defragment: () => machine.defragment(false),
+    checkOverrun: () => quota.checkOverrun(),
+    spareBytes: () => {
+      const { totalBytes, inUseBytes, slackBytes = 0, spareBytes } = machine.storage.backend.sizes();
+      return totalBytes - inUseBytes - slackBytes + (spareBytes ?? Number.POSITIVE_INFINITY);
+    },
+    isLeader: () => server.isLeader,
+    revision: () => server.store.revision,
+    compactRevision: () => server.store.compactRevision,
+    compact: (revision) =>
+      maintenance.compact(revision).then(() => machine.storage.compaction.done(revision)),
+    hasAlarm: () => noSpace().length > 0,
+    disarmAlarm: async () => {
+      for (const { memberID } of noSpace()) {
+        await server.proposeAndWait(alarmChange("DEACTIVATE", memberID, AlarmType.NOSPACE));
+      }
+    },
+  };
+}
+
 /** Returns the revision at `timeMs`, or undefined if it is unknown or has been compacted. */
 function retainedRevisionAt(server: EtcdServer, timeMs: number): number | undefined {
   try {
-    const { revision } = server.revisionAt(timeMs);
+    const { revision } = server.machine.storage.times.at(timeMs);
     return revision > server.store.compactRevision ? revision : undefined;
   } catch {
     // The store has already logged any corruption. Retention is then measured from startup, as in etcd.

@@ -14,20 +14,16 @@ import type { Config } from "../config/config.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { formatId } from "../membership/member.ts";
+import type { BackupSource, RecoveryPointList } from "../rpc/method.ts";
 import { randomU32 } from "../runtime/random.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
-import type { BackupProgress, RecoveryPointList } from "../server/server-options.ts";
 import type { PeerPort } from "./peer-port.ts";
 
 /** Backup state that is created before the server starts. */
-export interface Backups {
+export interface Backups extends BackupSource {
   /** The encoded checkpoint, for peers. Empty until the writer has started. */
   readonly checkpoint: () => string;
-  /** Undefined unless this member writes the backup. */
-  readonly progress: () => BackupProgress | undefined;
-  /** Concurrent callers share one listing. Rejects if the target is unreachable. */
-  readonly listRecoveryPoints: () => Promise<RecoveryPointList>;
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
@@ -82,7 +78,7 @@ export const isInDataDir = ({ backupTo, dataDir }: Pick<Config, "backupTo" | "da
 
 async function peerCheckpoints(server: EtcdServer, peerPort: BackedUp["peerPort"]): Promise<string[]> {
   if (peerPort === undefined) return [];
-  const { leader } = server.raftStatus();
+  const { leader } = server.log;
   const { cluster, isLeader } = server;
   const peers = cluster.members().filter(({ id }) => id !== cluster.localId && (isLeader || id === leader));
   const responses = await Promise.allSettled(peers.map((peer) => peerPort.backupCheckpointOf(peer)));
@@ -116,14 +112,14 @@ async function startWriter(
     target,
     server: {
       get isLeaderReady() {
-        return server.isLeader && server.store.position.appliedTerm === server.raftStatus().term;
+        return server.isLeader && server.store.position.appliedTerm === server.log.term;
       },
       get applied() {
         const { appliedIndex: index, appliedTerm: term, revision } = server.store.position;
         return { index, term, revision };
       },
       isRejected: (index) => server.corruption.isRejected(index),
-      openSnapshot: (reader) => server.openSnapshot(reader),
+      openSnapshot: (reader) => server.maintenance.openSnapshot(reader),
       runSteps: (steps, done, failed, isCancelled) => server.runSteps(steps, done, failed, isCancelled),
     },
     log: server.log,

@@ -11,14 +11,17 @@ import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { formatId } from "../membership/member.ts";
 import { registerGauges } from "../metrics/server-metrics.ts";
+import { requestTimeoutMs } from "../replication/log.ts";
 import { callTimes } from "../rpc/call-times.ts";
 import { createAuthenticator } from "../rpc/caller.ts";
 import { HealthStatus } from "../rpc/health/health-status.ts";
+import type { BackupSource } from "../rpc/method.ts";
 import { createRoutes, extensionServices, services } from "../rpc/services.ts";
 import { type CallTracer, traceRoutes } from "../rpc/trace-routes.ts";
 import { registerWatchMetrics } from "../rpc/watch/watch.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import type { EtcdServer } from "../server/etcd-server.ts";
+import { quotaBytes } from "../server/server-options.ts";
 import { CallRecords } from "../transport/grpc-server/call-records.ts";
 import { requiresClientCertificates } from "../transport/tls/tls-settings.ts";
 import { loadProfiles, variablesOf } from "./debug.ts";
@@ -38,6 +41,8 @@ export interface ClientHandlerOptions {
   readonly tracer?: CallTracer | undefined;
   /** For `--initial-cluster-state auto`. */
   readonly monitor?: { readonly splitBrain: string | undefined } | undefined;
+  /** For `--backup-to`. */
+  readonly backups?: BackupSource | undefined;
   /** For `etclite dev`. */
   readonly faults?: { readonly controlUrl: string | undefined } | undefined;
 }
@@ -64,7 +69,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
   registerVersionMetrics(metrics, config.featureGates);
   if (config.enablePprof) logger.info("pprof is enabled", { path: "/debug/pprof" });
   const health = healthStatusOf(server);
-  const plainRoutes = createRoutes(server, health, metrics);
+  const plainRoutes = createRoutes(server, health, metrics, options.backups);
   const routes = tracer ? traceRoutes(plainRoutes, tracer) : plainRoutes;
   const times = callTimes({
     metrics,
@@ -83,7 +88,7 @@ export function createClientHandlers(options: ClientHandlerOptions) {
     metrics,
     logger: logger.at("http"),
     health: { ...healthOf(server, health), splitBrain: monitor && (() => monitor.splitBrain) },
-    versions: () => server.versions,
+    versions: () => server.status.versions,
     cors: config.cors,
     requiresClientCertificate: requiresClientCertificates(config),
     maxReceiveBytes: maxReceiveBytes(config),
@@ -124,22 +129,22 @@ function gaugesOf(server: EtcdServer) {
     get store() {
       return server.store;
     },
-    backendSizes: () => server.backendSizes(),
+    backendSizes: () => server.machine.storage.backend.sizes(),
     memberId: formatId(server.cluster.localId),
-    quotaBackendBytes: server.quotaBackendBytes,
+    quotaBackendBytes: quotaBytes(server.settings),
     hasLeader: () => server.hasLeader,
     isLeader: () => server.isLeader,
     isLearner: () => server.cluster.isLearner,
-    committed: () => server.raftStatus().commitIndex,
-    applied: () => server.raftStatus().appliedIndex,
+    committed: () => server.log.commitIndex,
+    applied: () => server.machine.appliedIndex,
     pendingProposals: () => server.pendingProposals,
-    walBytes: () => server.walBytes,
-    openReads: () => server.scheduler.active,
+    walBytes: () => server.log.sizeBytes,
+    openReads: () => server.machine.scheduler.active,
     authRevision: () => server.auth.state.revision,
     clusterVersion: () => server.cluster.version?.replace(/\.\d+$/, ""),
     memberIds: () => server.cluster.members().map(({ id }) => formatId(id)),
     alarms: () =>
-      server
+      server.status
         .alarms()
         .map(({ memberID, alarm }) => ({ memberId: formatId(memberID as MemberId), type: alarmName(alarm) })),
   };
@@ -160,9 +165,9 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
   const { dependency } = server.log;
   return {
     alarms: () =>
-      server
+      server.status
         .alarms()
-        .filter(({ alarm }) => alarm === AlarmType.NOSPACE || server.isClusterCorrupt)
+        .filter(({ alarm }) => alarm === AlarmType.NOSPACE || server.machine.alarms.has(AlarmType.CORRUPT))
         .map(({ alarm }) => alarmName(alarm)),
     isCorrupt: () => server.corruption.alarm !== undefined,
     hasLeader: () => server.hasLeader,
@@ -175,7 +180,7 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
       if (problem !== undefined) throw new Error(problem);
       if ((await waitForStartup(server, health)) !== Status.SERVING) throw errors.unhealthy();
       // A sole voter can serve reads while its WAL is stalled, but it is not healthy.
-      if (server.isWalStalled) throw errors.timeout();
+      if (server.status.isWalStalled) throw errors.timeout();
       await new Promise<void>((resolve, reject) => server.linearizable(resolve, reject));
     },
   };
@@ -190,7 +195,7 @@ function waitForStartup(server: EtcdServer, health: HealthStatus): Status | Prom
       unwatch();
       resolve(health.current);
     };
-    const timer = server.after(server.requestTimeoutMs, end);
+    const timer = server.clock.after(requestTimeoutMs(server.settings), end);
     const unwatch = health.watch(end);
   });
 }

@@ -18,14 +18,14 @@ export function variablesOf(server: EtcdServer): Variables {
       return { Alloc: heapUsed, Sys: rss, HeapAlloc: heapUsed, HeapSys: heapTotal, OtherSys: external };
     },
     "raft.status": () => {
-      const { term, leader, commitIndex, appliedIndex } = server.raftStatus();
+      const { term, leader, commitIndex } = server.log;
       return {
         id: formatId(server.cluster.localId),
         term,
         commit: commitIndex,
         lead: formatId(leader),
         raftState: server.isLeader ? "StateLeader" : "StateFollower",
-        applied: appliedIndex,
+        applied: server.machine.appliedIndex,
       };
     },
   };

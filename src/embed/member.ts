@@ -202,7 +202,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
   const monitor = startMonitor(startup, server, peerPort);
   shutdown.defer(() => monitor?.stop());
 
-  const { served, health } = createClientHandlers({ ...startup, server, tracer, monitor });
+  const { served, health } = createClientHandlers({ ...startup, server, tracer, monitor, backups });
   const ports = await openPorts(config, logger, served, tls.client);
   shutdown.defer((graceMs) => ports.stop(graceMs));
   // Clients of a removed member must fail over immediately.
@@ -235,7 +235,7 @@ async function assemble(startup: Startup): Promise<Omit<RunningMember, "failed" 
     clientPorts: ports.clientPorts,
     endpoint: endpointOf(config, ports.clientPorts),
     started,
-    activity: () => server.raftStatus().appliedIndex + ports.clients.counters.streamsOpened,
+    activity: () => server.machine.appliedIndex + ports.clients.counters.streamsOpened,
     stop: () => shutdown.run(shutdownGraceMs),
     abort: () => shutdown.run(0),
   };
@@ -314,8 +314,6 @@ function serverOptions(
     walFiles:
       data.walDir === undefined ? undefined : { disk: nodeDisk, dir: data.walDir, clock: systemClock },
     openWal: (metadata, from) => data.openWal({ metadata, onSync }, from),
-    backupProgress: backups?.progress,
-    listRecoveryPoints: backups?.listRecoveryPoints,
     reportDetails: () => ({ metrics: reportedMetrics(registry), etcliteVersion }),
     initialClusterState: config.initialClusterState === "existing" ? "existing" : "new",
     initialCluster: async () => {
@@ -354,7 +352,7 @@ const noPeerFinder: ClusterFinder = {
 
 async function checkInitialHash(server: RunningMember["server"], logger: Logger): Promise<void> {
   try {
-    await server.checkInitialHash();
+    await server.corruptionChecks.initial();
   } catch (error) {
     logger.error("checkInitialHashKV failed", { error: (error as Error).message });
     throw error;

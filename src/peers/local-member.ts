@@ -5,15 +5,17 @@
 
 import type { Message } from "../codec/raftpb/message.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
-import type { LeaseId, MemberId } from "../lib/ids.ts";
-import type { MemberVersions } from "../lib/versions.ts";
+import type { MemberId } from "../lib/ids.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import type { Member } from "../membership/member.ts";
 import type { Joined, JoinOrigin, JoinRequest, JoinResponse } from "../replication/raft/auto/protocol.ts";
 import type { IncomingSnapshot } from "../replication/raft/receive-snapshot.ts";
 import type { SnapshotSpace } from "../replication/raft/snapshot-space.ts";
-import type { MemberReport } from "../server/members/member-report.ts";
-import type { LeaseTimes, MaintenanceTask, PeerHash } from "../server/peers.ts";
+import type { AuditLog } from "../server/audit/audit-log.ts";
+import type { StoreHashes } from "../server/corruption/store-hashes.ts";
+import type { LeaseCalls } from "../server/leases/lease-calls.ts";
+import type { MemberStatus } from "../server/members/member-status.ts";
+import type { MaintenanceTask } from "../server/peers.ts";
 
 /** The member's Raft log. Implemented by `RaftLog`. */
 export interface LocalRaftLog {
@@ -54,28 +56,15 @@ export interface LocalRaftLog {
 
 export interface LocalMember {
   readonly cluster: Pick<Cluster, "members" | "downgrade">;
-  readonly versions: MemberVersions;
   readonly log: LocalRaftLog;
-
-  /** This member's status report. */
-  report(): MemberReport;
-  /** This member's audit records for `revisions`. Rejects with the file system's error. */
-  auditLines(revisions: readonly number[]): Promise<readonly string[]>;
+  readonly status: Pick<MemberStatus, "versions" | "report">;
+  /** `--audit-log`. */
+  readonly audit?: Pick<AuditLog, "linesAt"> | undefined;
+  readonly hashes: Pick<StoreHashes, "forPeer">;
+  readonly leaseCalls: Pick<LeaseCalls, "renewHere" | "timesHere">;
   /** Runs a task that a peer forwarded. Rejects with etcd's errors. */
   readonly maintenance: { runHere(task: MaintenanceTask): Promise<void> };
 
   /** Calls `ready` once everything committed so far is applied. */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
-  /**
-   * Returns the hash of the data at `revision`; 0 means the current revision. Rejects with EtcdError
-   * `compacted` or `futureRev`.
-   */
-  peerHash(revision: number): Promise<PeerHash>;
-  /** Returns the TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist. Rejects unless this member is the leader. */
-  renewLeasesHere(ids: readonly LeaseId[]): Promise<number[]>;
-  /**
-   * Returns a lease's TTLs and, if `withKeys`, its keys. Rejects with EtcdError `leaseNotFound`, or with
-   * another error if this member is not the leader.
-   */
-  leaseTimesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes>;
 }

@@ -1,30 +1,32 @@
 /** The Cluster service. */
 
 import { checkUser } from "../auth/permission.ts";
+import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
+import type { Reconfiguration } from "../replication/log.ts";
 import type { SingleRequestHandler } from "../transport/grpc.ts";
 import { asCaller, audited, tokenOf } from "./caller.ts";
 import { linearized, unaryMessages } from "./handler.ts";
 import type { RpcMethod } from "./method.ts";
-import type { ClusterSource, MembersService, RpcServer } from "./rpc-server.ts";
+import type { ClusterSource, RpcServer } from "./rpc-server.ts";
 
 /** Cluster.MemberAdd: adds a voter or a learner. */
-export const memberAddMethod: RpcMethod<MembersService> = {
+export const memberAddMethod: RpcMethod = {
   path: "/etcdserverpb.Cluster/MemberAdd",
   access: "root",
   learnerServes: "none",
   handler: memberAddHandler,
 };
 
-function memberAddHandler(server: MembersService): SingleRequestHandler {
+function memberAddHandler(server: RpcServer): SingleRequestHandler {
   return unaryMessages(
     "MemberAddRequest",
     "MemberAddResponse",
     audited(server, async ({ peerURLs, isLearner }) => {
-      const { member, members } = await server.members.add(checkedUrls(peerURLs), isLearner);
+      const { member, members } = await reconfigurationOf(server).add(checkedUrls(peerURLs), isLearner);
       const added = { ...memberMessage(member), name: "", clientURLs: [] };
       return { header: memberHeader(server), member: added, members: memberMessages(members) };
     }),
@@ -32,38 +34,41 @@ function memberAddHandler(server: MembersService): SingleRequestHandler {
 }
 
 /** Cluster.MemberRemove. */
-export const memberRemoveMethod: RpcMethod<MembersService> = {
+export const memberRemoveMethod: RpcMethod = {
   path: "/etcdserverpb.Cluster/MemberRemove",
   access: "root",
   learnerServes: "none",
   handler: memberRemoveHandler,
 };
 
-function memberRemoveHandler(server: MembersService): SingleRequestHandler {
+function memberRemoveHandler(server: RpcServer): SingleRequestHandler {
   return unaryMessages(
     "MemberRemoveRequest",
     "MemberRemoveResponse",
     audited(server, async ({ ID }) => {
-      const members = await server.members.remove(ID as MemberId);
+      const members = await reconfigurationOf(server).remove(ID as MemberId);
       return { header: memberHeader(server), members: memberMessages(members) };
     }),
   );
 }
 
 /** Cluster.MemberUpdate: changes a member's peer URLs. */
-export const memberUpdateMethod: RpcMethod<MembersService> = {
+export const memberUpdateMethod: RpcMethod = {
   path: "/etcdserverpb.Cluster/MemberUpdate",
   access: "root",
   learnerServes: "none",
   handler: memberUpdateHandler,
 };
 
-function memberUpdateHandler(server: MembersService): SingleRequestHandler {
+function memberUpdateHandler(server: RpcServer): SingleRequestHandler {
   return unaryMessages(
     "MemberUpdateRequest",
     "MemberUpdateResponse",
     audited(server, async ({ ID, peerURLs }) => {
-      const members = await server.members.update(ID as MemberId, urlsFor(server, ID as MemberId, peerURLs));
+      const members = await reconfigurationOf(server).update(
+        ID as MemberId,
+        urlsFor(server, ID as MemberId, peerURLs),
+      );
       return { header: memberHeader(server), members: memberMessages(members) };
     }),
   );
@@ -73,7 +78,7 @@ function memberUpdateHandler(server: MembersService): SingleRequestHandler {
  * Validates the URLs. etcd accepts unparsable URLs, which are rejected here. As in etcd, an unknown member
  * takes precedence.
  */
-function urlsFor(server: MembersService, id: MemberId, texts: readonly string[]): string[] {
+function urlsFor(server: RpcServer, id: MemberId, texts: readonly string[]): string[] {
   try {
     return checkedUrls(texts);
   } catch (error) {
@@ -99,29 +104,35 @@ function memberListHandler(server: RpcServer): SingleRequestHandler {
 }
 
 /** Cluster.MemberPromote: promotes a learner that has caught up to a voter. */
-export const memberPromoteMethod: RpcMethod<MembersService> = {
+export const memberPromoteMethod: RpcMethod = {
   path: "/etcdserverpb.Cluster/MemberPromote",
   access: "root",
   learnerServes: "none",
   handler: memberPromoteHandler,
 };
 
-function memberPromoteHandler(server: MembersService): SingleRequestHandler {
+function memberPromoteHandler(server: RpcServer): SingleRequestHandler {
   return unaryMessages(
     "MemberPromoteRequest",
     "MemberPromoteResponse",
     audited(server, async ({ ID }, call) => {
       const token = server.auth.enabled ? tokenOf(call.metadata) : undefined;
-      const members = await server.members.promote(ID as MemberId, token);
+      const members = await reconfigurationOf(server).promote(ID as MemberId, token);
       return { header: memberHeader(server), members: memberMessages(members) };
     }),
   );
 }
 
+/** @throws EtcdError Unimplemented if the log has a fixed membership. */
+function reconfigurationOf({ log }: RpcServer): Reconfiguration {
+  if (log.reconfiguration) return log.reconfiguration;
+  throw new EtcdError(GrpcCode.unimplemented, "etclite: the members of this cluster cannot be changed");
+}
+
 /** Returns the header of Cluster responses. As in etcd, it has no revision. */
 function memberHeader(server: ClusterSource) {
   const { cluster } = server;
-  return { clusterId: cluster.id, memberId: cluster.localId, raftTerm: BigInt(server.raftStatus().term) };
+  return { clusterId: cluster.id, memberId: cluster.localId, raftTerm: BigInt(server.log.term) };
 }
 
 export function memberMessage(member: Member) {

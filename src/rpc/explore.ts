@@ -10,7 +10,7 @@ import type { SingleRequestHandler } from "../transport/grpc.ts";
 import { asCaller, audited, callerOf, checkNotStale } from "./caller.ts";
 import { memberMessage } from "./cluster.ts";
 import { linearized, responseHeader, stepped, unaryList, unaryMessages } from "./handler.ts";
-import type { RpcMethod } from "./method.ts";
+import type { RpcMethod, ServiceDependencies } from "./method.ts";
 import type { MaintenanceSource, RpcServer } from "./rpc-server.ts";
 
 /** Maximum number of entries per response. */
@@ -110,7 +110,7 @@ export const revisionAtMethod: RpcMethod = {
 function revisionAtHandler(server: RpcServer): SingleRequestHandler {
   return unaryMessages("RevisionAtRequest", "RevisionAtResponse", async ({ timeMs }) => {
     await linearized(server);
-    const { revision, latestRevision, isUncertain } = server.revisionAt(Number(timeMs));
+    const { revision, latestRevision, isUncertain } = server.machine.storage.times.at(Number(timeMs));
     return {
       header: responseHeader(server, server.store.revision),
       revision: BigInt(revision),
@@ -138,7 +138,7 @@ function timesOfHandler(server: RpcServer): SingleRequestHandler {
     }
     if (!serializable) await linearized(server);
     const query = revisions.map((revision) => Number(revision) as Revision);
-    const times = await stepped(server, call, server.timesOf(query));
+    const times = await stepped(server, call, server.machine.storage.times.of(query));
     return {
       header: responseHeader(server, server.store.revision),
       times: times.map(({ revision, timeMs, isUncertain }) => ({
@@ -164,7 +164,7 @@ export const auditLinesMethod: RpcMethod<MaintenanceSource> = {
 function auditLinesHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryList(server, "AuditLinesRequest", "AuditLinesResponse", async ({ revisions }) => {
     if (revisions.length > auditRevisionsMax) throw invalid(`more than ${auditRevisionsMax} revisions`);
-    return { lines: await server.allAuditLines(revisions.map(Number)) };
+    return { lines: await server.memberStates.auditLines(revisions.map(Number)) };
   });
 }
 
@@ -186,10 +186,10 @@ function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
     return {
       header: responseHeader(server),
       authEnabled: server.auth.enabled,
-      leader: server.raftStatus().leader,
-      leaderMs: BigInt(Math.round(server.leaderMs)),
+      leader: server.log.leader,
+      leaderMs: BigInt(Math.round(server.log.leaderAgeMs)),
       members: states.map(({ member, ...state }) => ({ member: memberMessage(member), ...state })),
-      alarms: [...server.alarms()],
+      alarms: [...server.status.alarms()],
       user: caller?.username ?? "",
     };
   });
@@ -203,9 +203,9 @@ export const backupStateMethod: RpcMethod<MaintenanceSource> = {
   handler: backupStateHandler,
 };
 
-function backupStateHandler(server: MaintenanceSource): SingleRequestHandler {
+function backupStateHandler(server: RpcServer, { backups }: ServiceDependencies): SingleRequestHandler {
   return unaryMessages("BackupStateRequest", "BackupStateResponse", async () => {
-    const progress = server.backupProgress();
+    const progress = backups?.progress();
     return {
       header: responseHeader(server),
       isWriting: progress !== undefined,
@@ -220,9 +220,11 @@ export const listRecoveryPointsMethod: RpcMethod<MaintenanceSource> = {
   path: "/etclitepb.Explore/ListRecoveryPoints",
   access: "root",
   learnerServes: "all",
-  handler: (server) =>
-    unaryMessages("ListRecoveryPointsRequest", "ListRecoveryPointsResponse", () =>
-      server.listRecoveryPoints(),
+  handler: (_server, { backups }) =>
+    unaryMessages(
+      "ListRecoveryPointsRequest",
+      "ListRecoveryPointsResponse",
+      async () => (await backups?.listRecoveryPoints()) ?? {},
     ),
 };
 

@@ -16,8 +16,8 @@ it("rejects gRPC health checks on a learner", () => {
     isLearner: true,
     hasLeader: true,
     auth: { isPendingEnable: false },
-    electionTimeoutMs: 1000,
-    after: clock.after.bind(clock),
+    settings: { tickMs: 100, electionTicks: 10 },
+    clock,
   };
   const guard = new RouteGuard(learner, new ClientRequests(new Metrics()));
   for (const { path, learnerServes } of [healthCheckMethod, healthListMethod, healthWatchMethod]) {
@@ -49,8 +49,8 @@ describe("streams of clients that require a leader", () => {
       isLearner: false,
       hasLeader: true,
       auth: { isPendingEnable: false },
-      electionTimeoutMs: 1000,
-      after: clock.after.bind(clock),
+      settings: { tickMs: 100, electionTicks: 10 },
+      clock,
     };
     const guard = new RouteGuard(server, new ClientRequests(new Metrics()));
     const handler: StreamRequestHandler = {

@@ -4,8 +4,8 @@
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import type { Timer } from "../lib/clock.ts";
-import type { ReplicatedLog } from "../replication/log.ts";
+import type { Clock } from "../lib/clock.ts";
+import { electionTimeoutMs, type ReplicatedLog, type Timing } from "../replication/log.ts";
 import type { GrpcCall, GrpcHandler, SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import type { ClientRequests, Kind } from "./client-requests.ts";
 import type { LearnerServes } from "./method.ts";
@@ -20,8 +20,8 @@ export interface GuardedServer {
   readonly hasLeader: boolean;
   readonly log?: Pick<ReplicatedLog, "name" | "outage" | "isStuck">;
   readonly auth: { readonly isPendingEnable: boolean };
-  readonly electionTimeoutMs: number;
-  after(delayMs: number, callback: () => void): Timer;
+  readonly settings: Timing;
+  readonly clock: Pick<Clock, "after">;
 }
 
 /** Streams that require a leader are closed after this many election timeouts without one. */
@@ -109,7 +109,7 @@ export class RouteGuard {
   }
 
   #schedulePoll(): void {
-    this.#server.after(this.#server.electionTimeoutMs, () => {
+    this.#server.clock.after(electionTimeoutMs(this.#server.settings), () => {
       for (const call of this.#streamsRequiringLeader) {
         if (missesEvents(this.#server, call)) call.fail(errors.unhealthy());
         if (call.cancelled || call.isOver) this.#streamsRequiringLeader.delete(call);

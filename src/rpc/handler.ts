@@ -135,6 +135,6 @@ export function responseHeader(server: ClusterSource, revision?: number): Messag
     clusterId: server.cluster.id,
     memberId: server.cluster.localId,
     revision: BigInt(revision ?? server.store.revision),
-    raftTerm: BigInt(server.raftStatus().term),
+    raftTerm: BigInt(server.log.term),
   };
 }

@@ -63,9 +63,9 @@ import { hashKvMethod, hashMethod } from "./maintenance/hash.ts";
 import { moveLeaderMethod } from "./maintenance/move-leader.ts";
 import { snapshotMethod } from "./maintenance/snapshot.ts";
 import { alarmMethod, statusMethod } from "./maintenance/status.ts";
-import type { RpcMethod, RpcStreamMethod } from "./method.ts";
+import type { BackupSource, RpcMethod, RpcStreamMethod } from "./method.ts";
 import { reflectionMethods, reflectionServices } from "./reflection/reflection.ts";
-import type { LeaseSource, MaintenanceSource, MembersService, WatchService } from "./rpc-server.ts";
+import type { LeaseSource, MaintenanceSource, WatchService } from "./rpc-server.ts";
 import { WaiterQueue } from "./waiters/waiter-queue.ts";
 import { watchMethod } from "./watch/watch.ts";
 
@@ -85,7 +85,7 @@ export const services: readonly Service[] = [
 /** etclite's extension services. */
 export const extensionServices: readonly Service[] = [Explore, ...reflectionServices];
 
-type FullServer = MaintenanceSource & LeaseSource & WatchService & MembersService & GuardedServer;
+type FullServer = MaintenanceSource & LeaseSource & WatchService & GuardedServer;
 
 export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServer>)[] = [
   rangeMethod,
@@ -148,6 +148,7 @@ export function createRoutes(
   server: FullServer,
   health: HealthStatus,
   metrics: Metrics = new Metrics(),
+  backups?: BackupSource,
 ): Map<string, GrpcHandler> {
   const routes = new Map<string, GrpcHandler>();
   // Internal Lock and Election calls use the same routes, and so the same checks, as external calls.
@@ -159,7 +160,7 @@ export function createRoutes(
       .flatMap(({ path, kind }) => (kind === "unary" ? [path] : [])),
   );
   for (const { path, access, learnerServes, isUrgent, handler: handlerFor } of methods) {
-    const handler = handlerFor(server, { waiters, health });
+    const handler = handlerFor(server, { waiters, health, backups });
     const guarded = handler.kind === "single" ? guardAccess(server, access, handler) : handler;
     const kind = unaryPaths.has(path) ? "unary" : "stream";
     const heldBytes = access === "in its own calls" ? waiterBytes : undefined;

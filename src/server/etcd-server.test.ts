@@ -45,8 +45,8 @@ describe("single-member server", () => {
       [{ name: "a", clientUrls: ["http://a:2379"], peerUrls: ["http://a:2380"] }],
     );
     // As in etcd: the initial member entry, the leader's empty entry, and the two proposals above.
-    assert.equal(server.raftStatus().appliedIndex, 4);
-    assert.equal(server.raftStatus().term, 2);
+    assert.equal(server.machine.appliedIndex, 4);
+    assert.equal(server.log.term, 2);
     assert.equal(server.store.revision, 1);
   });
 
@@ -212,7 +212,7 @@ describe("leases on a single member", () => {
     await test.put("a", "1", 7n as LeaseId);
     await test.pass(4_000);
     test.clock.pause(3_600_000);
-    const { remainingSeconds } = await test.server.leaseTimes(7n as LeaseId, false);
+    const { remainingSeconds } = await test.server.leaseCalls.times(7n as LeaseId, false);
     assert.equal(remainingSeconds, 5);
     await test.pass(5_800);
     assert.equal(test.get("a"), "1");
@@ -296,7 +296,7 @@ describe("leases on a single member", () => {
       return test.propose(requestKinds.alarm, toBinary(AlarmRequestSchema, request), request);
     };
     await alarm(Action.ACTIVATE);
-    assert.equal(test.server.alarms().length, 1);
+    assert.equal(test.server.status.alarms().length, 1);
     await assert.rejects(test.put("a", "2"), { message: errors.noSpace.text });
     await assert.rejects(test.grant(1n, 10), { message: errors.noSpace.text });
     assert.equal(test.get("a"), "1");

@@ -49,10 +49,10 @@ it("a member with a full disk serves reads and compactions, and accepts writes a
   await assert.rejects(test.grant(1n, 100), { message: errors.noSpace.text });
   assert.deepEqual([test.get("a"), test.get("b"), test.get("c")], ["1", "2", undefined]);
   assert.deepEqual(
-    server.alarms().map(({ alarm, memberID }) => [alarm, memberID]),
+    server.status.alarms().map(({ alarm, memberID }) => [alarm, memberID]),
     [[AlarmType.NOSPACE, server.cluster.localId]],
   );
-  const compacted = server.compact(server.store.revision);
+  const compacted = server.maintenance.compact(server.store.revision);
   await test.pass(200);
   await compacted;
   await clock.advance(10_000);
@@ -61,7 +61,7 @@ it("a member with a full disk serves reads and compactions, and accepts writes a
   backend.isFull = false;
   await clock.advance(10_000);
   await test.pass(200);
-  assert.deepEqual(server.alarms(), []);
+  assert.deepEqual(server.status.alarms(), []);
   await test.put("c", "3");
   await test.pass(200);
   assert.equal(backend.position.revision, server.store.revision);

@@ -1,6 +1,5 @@
 /** The server's settings and dependencies, and the values derived from the settings. */
 
-import type { MessageInit } from "../codec/messages.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Timing } from "../replication/log.ts";
 import type { StateMachineOptions, StateMachineSettings } from "../state/state-machine.ts";
@@ -50,10 +49,6 @@ export interface EtcdServerOptions extends StateMachineOptions {
   readonly authentication?: AuthenticationOptions | undefined;
   /** `--audit-log`. */
   readonly audit?: AuditLog | undefined;
-  /** `--backup-to`. Returns undefined unless this member writes the backup. */
-  readonly backupProgress?: (() => BackupProgress | undefined) | undefined;
-  /** `--backup-to`. Lists the backup target, and rejects if it is unreachable. */
-  readonly listRecoveryPoints?: (() => Promise<RecoveryPointList>) | undefined;
   /** Returns the parts of this member's report that only the composition root knows. */
   readonly reportDetails?: (() => Pick<MemberReport, "metrics" | "etcliteVersion">) | undefined;
   readonly peers: PeerQueries;
@@ -62,16 +57,6 @@ export interface EtcdServerOptions extends StateMachineOptions {
   /** Called at most once, when this member has been removed from the cluster and must stop. */
   readonly onRemoved: () => void;
 }
-
-/** Progress of the backup that this member writes. */
-export interface BackupProgress {
-  /** The latest restorable point in time, in Unix milliseconds; 0 if there is none yet. */
-  readonly latestMs: number;
-  /** Number of applied entries that are not backed up yet. */
-  readonly waitingEntries: number;
-}
-
-export type RecoveryPointList = MessageInit<"ListRecoveryPointsResponse">;
 
 /** etcd's default quota: 2 GiB. */
 const defaultQuotaBytes = 2 * 1024 ** 3;

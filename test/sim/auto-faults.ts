@@ -225,7 +225,7 @@ export class AutoFaults {
       // The member exits once its peers have applied the removal.
       victim.isGone = isRemoved && !victim.isRunning;
       if (victim.isGone) return;
-      if (!isRemoved) server?.members.remove(id).catch(() => {});
+      if (!isRemoved) server?.log.reconfiguration?.remove(id).catch(() => {});
       this.#cluster.events.after(500, attempt);
     };
     attempt();

@@ -267,7 +267,7 @@ export class Faults {
     const { leader } = this.#cluster;
     const targets = this.#cluster.members.filter((member) => member !== leader && member.id !== undefined);
     if (leader?.server === undefined || targets.length === 0) return false;
-    leader.server.moveLeader(this.#random.pick(targets).id!).catch(() => {});
+    leader.server.maintenance.moveLeader(this.#random.pick(targets).id!).catch(() => {});
     return true;
   }
 }

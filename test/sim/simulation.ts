@@ -309,7 +309,7 @@ export class Simulation {
       // A member that never joined may have been removed before it started.
       const isNone = id === undefined && this.#operator?.isMember(peerUrl) === false;
       if (isGone || isNone || this.#isDouble(name, server)) continue;
-      const applied = server?.raftStatus().appliedIndex;
+      const applied = server?.machine.appliedIndex;
       if (applied !== this.#truth.index) return `${name} to apply ${this.#truth.index} (it is at ${applied})`;
       if (server?.corruption.alarm !== undefined) return `${name} to clear its alarm`;
       if (node?.isRecovering) return `${name} to recover from its loss`;

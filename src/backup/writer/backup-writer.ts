@@ -4,12 +4,12 @@
  */
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { BackupProgress } from "../../server/server-options.ts";
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, type VerifiedFiles } from "../checkpoint.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
 import { type FoundParent, findParent } from "./find-parent.ts";
 import { Housekeeper } from "./housekeeper.ts";
+import type { BackupProgress } from "./metrics.ts";
 import { RecoveryPointIndex } from "./recovery-points.ts";
 import { TimelineWriter } from "./timeline-writer.ts";
 import { FileGoneError } from "./upload.ts";

@@ -1,6 +1,13 @@
 /** Backup metrics. Registered only on servers with `--backup-to`. */
 import type { Metrics } from "../../lib/metrics.ts";
-import type { BackupProgress } from "../../server/server-options.ts";
+
+/** Progress of the backup that this member writes. */
+export interface BackupProgress {
+  /** The latest restorable point in time, in Unix milliseconds; 0 if there is none yet. */
+  readonly latestMs: number;
+  /** Number of applied entries that are not backed up yet. */
+  readonly waitingEntries: number;
+}
 
 export type BackupMetrics = ReturnType<typeof createBackupMetrics>;
 

@@ -325,7 +325,7 @@ export class EtcdCluster implements AsyncDisposable {
   }
 }
 
-const termOf = ({ running }: LocalMember): number => running!.server.raftStatus().term;
+const termOf = ({ running }: LocalMember): number => running!.server.log.term;
 
 function loggerOf({ command, onLog, logLevel: level = "info" }: EtcdClusterOptions): Logger {
   if (command) return command.logger;

@@ -11,7 +11,7 @@ import type { LocalMember } from "../local-member.ts";
 /** GET /version: the server, cluster and storage versions. */
 export function handleVersion(exchange: Exchange, member: LocalMember): void {
   if (!exchange.allows("GET")) return;
-  exchange.respond(200, { "Content-Type": "application/json" }, versionPage(member.versions));
+  exchange.respond(200, { "Content-Type": "application/json" }, versionPage(member.status.versions));
 }
 
 /** GET /members: the member list, for a joining member. */

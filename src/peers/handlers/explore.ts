@@ -9,9 +9,9 @@ import type { LocalMember } from "../local-member.ts";
  */
 export const reportPath = "/etclite/report";
 
-export function handleReport(exchange: Exchange, member: Pick<LocalMember, "report">): void {
+export function handleReport(exchange: Exchange, member: Pick<LocalMember, "status">): void {
   if (!exchange.allows("GET")) return;
-  const body = toBinary("MemberState", member.report());
+  const body = toBinary("MemberState", member.status.report());
   exchange.respond(200, { "Content-Type": "application/protobuf" }, body);
 }
 
@@ -22,12 +22,12 @@ const requestBytesMax = 64 * 1024;
 
 export async function handleAuditLines(
   exchange: Exchange,
-  member: Pick<LocalMember, "auditLines">,
+  member: Pick<LocalMember, "audit">,
 ): Promise<void> {
   if (!exchange.allows("POST")) return;
   try {
     const { revisions } = fromBinary("AuditLinesRequest", await exchange.readBody(requestBytesMax));
-    const lines = await member.auditLines(revisions.map(Number));
+    const lines = (await member.audit?.linesAt(revisions.map(Number))) ?? [];
     const body = toBinary("AuditLinesResponse", { lines: [...lines] });
     exchange.respond(200, { "Content-Type": "application/protobuf" }, body);
   } catch (error) {

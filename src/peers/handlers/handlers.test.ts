@@ -68,15 +68,17 @@ describe("the peer port", () => {
           if (isStopping) failed(errors.stopped());
           else if (!isBehind) queueMicrotask(ready);
         },
-        renewLeasesHere: async (ids) => {
-          if (ids.includes(6n as LeaseId)) throw errors.notLeader();
-          return ids.map((id) => (id === 5n ? 60 : 0));
-        },
-        leaseTimesHere: async (id, withKeys) => {
-          if (id === 6n) throw errors.notLeader();
-          if (id !== 5n) throw errors.leaseNotFound();
-          const keys = withKeys ? [new Uint8Array([1]), new Uint8Array([2, 3])] : [];
-          return { remainingSeconds: 30, grantedTtlSeconds: 60, keys };
+        leaseCalls: {
+          renewHere: async (ids) => {
+            if (ids.includes(6n as LeaseId)) throw errors.notLeader();
+            return ids.map((id) => (id === 5n ? 60 : 0));
+          },
+          timesHere: async (id, withKeys) => {
+            if (id === 6n) throw errors.notLeader();
+            if (id !== 5n) throw errors.leaseNotFound();
+            const keys = withKeys ? [new Uint8Array([1]), new Uint8Array([2, 3])] : [];
+            return { remainingSeconds: 30, grantedTtlSeconds: 60, keys };
+          },
         },
       },
     });

@@ -17,7 +17,7 @@ describe("GET /members/hashkv", () => {
       if (revision === 98) throw new Error("store.db is corrupt");
       return revision === 0 ? { ...found, hashRevision: 9 } : found;
     };
-    member = await TestMember.start({ id: 1, member: { peerHash } });
+    member = await TestMember.start({ id: 1, member: { hashes: { forPeer: peerHash } } });
   });
   after(() => member?.stop());
 

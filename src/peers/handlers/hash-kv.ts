@@ -36,7 +36,7 @@ export async function handleHashKv(exchange: Exchange, context: HashKvContext): 
     return;
   }
   try {
-    const found = await member.peerHash(revision);
+    const found = await member.hashes.forPeer(revision);
     const response = {
       header: { revision: found.revision },
       hash: found.hash,

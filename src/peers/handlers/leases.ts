@@ -67,7 +67,7 @@ async function renewBatch(exchange: Exchange, { member }: LeaseContext, body: Ui
   const ids = decoded(exchange, () => decodeInt64s(body) as LeaseId[]);
   if (ids === undefined) return;
   try {
-    const ttls = await member.renewLeasesHere(ids);
+    const ttls = await member.leaseCalls.renewHere(ids);
     exchange.respond(200, { "Content-Type": "application/octet-stream" }, encodeInt64s(ttls.map(BigInt)));
   } catch (error) {
     reject(exchange, error, 400);
@@ -79,7 +79,7 @@ async function renew(exchange: Exchange, context: LeaseContext, body: Uint8Array
   if (request === undefined) return;
   const { ID } = request;
   try {
-    const [ttl] = await whenCaughtUp(context, context.member.renewLeasesHere([ID as LeaseId]));
+    const [ttl] = await whenCaughtUp(context, context.member.leaseCalls.renewHere([ID as LeaseId]));
     if (!ttl) throw errors.leaseNotFound();
     respond(exchange, toBinary("LeaseKeepAliveResponse", { ID, TTL: BigInt(ttl) }));
   } catch (error) {
@@ -92,7 +92,7 @@ async function timeToLive(exchange: Exchange, context: LeaseContext, body: Uint8
   if (request === undefined) return;
   const { ID = 0n, keys = false } = request.LeaseTimeToLiveRequest ?? {};
   try {
-    const found = await whenCaughtUp(context, context.member.leaseTimesHere(ID as LeaseId, keys));
+    const found = await whenCaughtUp(context, context.member.leaseCalls.timesHere(ID as LeaseId, keys));
     const LeaseTimeToLiveResponse = {
       header: {},
       ID,

@@ -46,7 +46,7 @@ describe("a joining member", () => {
 
   it("fetches a member's versions, trying each of its URLs", async () => {
     const versions = { server: "3.6.1", cluster: "3.6.0", storage: "3.6.0" };
-    const a = await TestMember.start({ id: 1, member: { versions } });
+    const a = await TestMember.start({ id: 1, member: { status: { versions, report: assert.fail } } });
     const dead = await TestMember.start({ id: 2 });
     await dead.stop();
     assert.deepEqual(await fetchVersions(memberOf(1n, "a", [dead.url, a.url]), requestOptions), versions);

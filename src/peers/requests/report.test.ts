@@ -6,6 +6,7 @@ import { errors } from "../../errors/table.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
 import { requestMaintenance } from "../maintenance.ts";
+import { stubVersions } from "../testing/stub-member.ts";
 import { requestOptions, TestMember } from "../testing/test-member.ts";
 import { fetchAuditLines } from "./audit-lines.ts";
 import { fetchReport } from "./report.ts";
@@ -23,7 +24,12 @@ describe("status requests to a peer", () => {
     const status = { header: { memberId: 1n }, version: "3.7.4", leader: 2n };
     const a = await TestMember.start({
       id: 1,
-      member: { report: () => ({ status, problem: "a full disk", etcliteVersion: "1.2.3" }) },
+      member: {
+        status: {
+          versions: stubVersions,
+          report: () => ({ status, problem: "a full disk", etcliteVersion: "1.2.3" }),
+        },
+      },
     });
     const dead = await TestMember.start({ id: 2 });
     await dead.stop();
@@ -37,9 +43,8 @@ describe("status requests to a peer", () => {
   });
 
   it("return its audit records", async () => {
-    const auditLines = async (revisions: readonly number[]) =>
-      revisions.map((each) => `{"revision":${each}}`);
-    const a = await TestMember.start({ id: 1, member: { auditLines } });
+    const linesAt = async (revisions: readonly number[]) => revisions.map((each) => `{"revision":${each}}`);
+    const a = await TestMember.start({ id: 1, member: { audit: { linesAt } } });
     const lines = await fetchAuditLines(memberAt(1, a.url), [3, 2 ** 40], requestOptions);
     assert.deepEqual(lines, ['{"revision":3}', '{"revision":1099511627776}']);
     await a.stop();

@@ -3,6 +3,8 @@ import type { LocalMember, LocalRaftLog } from "../local-member.ts";
 
 const unknown = () => Promise.reject(new Error("not implemented by the stub member"));
 
+export const stubVersions = { server: "3.7.4", cluster: "3.7.0", storage: "3.7.0" };
+
 export type StubOverrides = Partial<LocalMember & LocalRaftLog>;
 
 /** The stub is its own log, so a test overrides both in one object. */
@@ -12,22 +14,19 @@ export function stubMember(changes: StubOverrides): LocalMember & LocalRaftLog {
       return stub;
     },
     cluster: { members: () => [], downgrade: { enabled: false, targetVersion: "" } },
-    versions: { server: "3.7.4", cluster: "3.7.0", storage: "3.7.0" },
+    status: { versions: stubVersions, report: () => ({ problem: "" }) },
     reconfiguration: { promoteHere: unknown },
     receive() {},
     receiveSnapshot: async () => {},
     reportUnreachable() {},
     isRemoved: () => false,
     wasRemoved() {},
-    report: () => ({ problem: "" }),
-    auditLines: async () => [],
     maintenance: { runHere: unknown },
     bootstrapStatus: () => undefined,
     admission: undefined,
     linearizable: (ready) => queueMicrotask(ready),
-    peerHash: unknown,
-    renewLeasesHere: unknown,
-    leaseTimesHere: unknown,
+    hashes: { forPeer: unknown },
+    leaseCalls: { renewHere: unknown, timesHere: unknown },
     ...changes,
   };
   return stub;

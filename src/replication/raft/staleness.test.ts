@@ -128,7 +128,7 @@ describe("staleness", () => {
     const { server, clock, put, pass } = await startTestServer();
     const isUncertain = async () => {
       await put("k", "v");
-      return finish(server.timesOf([server.store.revision as Revision]))[0]!.isUncertain;
+      return finish(server.machine.storage.times.of([server.store.revision as Revision]))[0]!.isUncertain;
     };
     await pass(1_000);
     // The first revision after startup is always uncertain.

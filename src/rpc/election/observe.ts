@@ -107,7 +107,7 @@ class Observer {
       cluster_id: cluster.id,
       member_id: cluster.localId,
       revision: BigInt(revision),
-      raft_term: BigInt(this.#server.raftStatus().term),
+      raft_term: BigInt(this.#server.log.term),
     };
     return { header, kv: asMessage(kv), revision: modRevision };
   }

@@ -27,7 +27,7 @@ function compactHandler(server: RpcServer): SingleRequestHandler {
       if (error) call.fail(error);
       else if (!request.physical) respond(appliedMs);
       else {
-        server.physicallyCompacted(request.revision).then(
+        server.machine.storage.compaction.done(request.revision).then(
           () => respond(server.readTimes.now()),
           (failure: unknown) => call.fail(statusOf(failure)),
         );

@@ -27,8 +27,8 @@ export const txnMethod: RpcMethod = {
 
 function txnHandler(server: RpcServer): SingleRequestHandler {
   return unary((call, message) => {
-    const request = decodeTxnRequest(message, server.maxTxnOps);
-    const check = checkTxnInSteps(request, server.maxTxnOps);
+    const request = decodeTxnRequest(message, server.settings.maxTxnOps);
+    const check = checkTxnInSteps(request, server.settings.maxTxnOps);
     const execute = () => executeTxn(server, call, request, message);
     if (check.next().done) execute();
     else
@@ -63,7 +63,7 @@ function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, mess
   }
   const propose = (reservation?: ReadReservation) =>
     proposeTxn(server, call, { request, bytes: message, reservation });
-  if (mayExceedResponseLimit(request, server.maxRequestBytes)) {
+  if (mayExceedResponseLimit(request, server.settings.maxRequestBytes)) {
     checkResponseSize(server, call, { request, bytes: message }, propose);
   } else propose();
 }

@@ -24,7 +24,7 @@ function grantHandler(server: LeaseSource): SingleRequestHandler {
   return unary((call, message) => {
     const decoded = decodeLeaseGrantRequest(message);
     // The ID must be in the entry so that every member grants the same lease.
-    const request = decoded.id === noLease ? { ...decoded, id: server.newLeaseId() } : decoded;
+    const request = decoded.id === noLease ? { ...decoded, id: server.leases.newId() } : decoded;
     const bytes = request === decoded ? message : encodeLeaseGrantRequest(request);
     withCaller(server, call, (caller) => {
       checkUser(server.auth.state, caller);

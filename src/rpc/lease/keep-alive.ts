@@ -118,7 +118,7 @@ class KeepAliveStream {
     this.#isPumping = true;
     while (this.#operations < operationsPerYield && (this.#respond() || this.#start())) {
       if (++this.#operations < operationsPerYield) continue;
-      this.#server.after(0, () => {
+      this.#server.clock.after(0, () => {
         this.#operations = 0;
         this.#pump();
       });

@@ -22,7 +22,7 @@ function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
     const id = request.ID as LeaseId;
     await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
     try {
-      const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseTimes(id, request.keys);
+      const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseCalls.times(id, request.keys);
       if (request.keys) await checkLeases(server, call, (caller) => checkReadable(server, caller, keys));
       return {
         header: responseHeader(server),

@@ -17,7 +17,7 @@ function defragmentHandler(server: MaintenanceSource): SingleRequestHandler {
     "DefragmentRequest",
     "DefragmentResponse",
     audited(server, async () => {
-      await server.defragment();
+      await server.machine.defragment();
       return {};
     }),
   );

@@ -14,7 +14,7 @@ export const hashMethod: RpcMethod<MaintenanceSource> = {
 
 function hashHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages("HashRequest", "HashResponse", async (_request, call) => {
-    const { hash, revision } = await stepped(server, call, server.hashAll());
+    const { hash, revision } = await stepped(server, call, server.hashes.all());
     return { header: responseHeader(server, revision), hash };
   });
 }
@@ -29,9 +29,9 @@ export const hashKvMethod: RpcMethod<MaintenanceSource> = {
 
 function hashKvHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages("HashKVRequest", "HashKVResponse", async (request, call) => {
-    const result = await stepped(server, call, server.hashKv(Number(request.revision)));
+    const result = await stepped(server, call, server.hashes.keys(Number(request.revision)));
     return {
-      header: responseHeader(server, result.currentRevision),
+      header: responseHeader(server, result.revision),
       hash: result.hash,
       compactRevision: BigInt(result.compactRevision),
       hashRevision: BigInt(result.hashRevision),

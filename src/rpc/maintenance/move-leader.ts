@@ -5,22 +5,22 @@ import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { audited } from "../caller.ts";
 import { unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { MembersService } from "../rpc-server.ts";
+import type { MaintenanceSource } from "../rpc-server.ts";
 
-export const moveLeaderMethod: RpcMethod<MembersService> = {
+export const moveLeaderMethod: RpcMethod<MaintenanceSource> = {
   path: "/etcdserverpb.Maintenance/MoveLeader",
   access: "root",
   learnerServes: "none",
   handler: moveLeaderHandler,
 };
 
-function moveLeaderHandler(server: MembersService): SingleRequestHandler {
+function moveLeaderHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(
     "MoveLeaderRequest",
     "MoveLeaderResponse",
     audited(server, async ({ targetID }) => {
       if (!server.isLeader) throw errors.notLeader();
-      await server.moveLeader(targetID as MemberId);
+      await server.maintenance.moveLeader(targetID as MemberId);
       return {};
     }),
   );

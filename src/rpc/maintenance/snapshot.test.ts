@@ -93,13 +93,15 @@ function sourceOf(count: number, failure?: { readonly at: number; readonly error
     },
   };
   test.source = {
-    versions: { server: "3.7.4", storage: "3.7.0" },
+    status: { versions: { server: "3.7.4", storage: "3.7.0" } },
     logger: silentLogger,
     auth: { enabled: false, state: new AuthState(), streams: new OpenStreams(new AuthState()) },
-    monotonicMs: () => 0,
-    openSnapshot: async (reader: SnapshotReader) => {
-      test.reader = reader;
-      return snapshot as unknown as DatabaseSnapshot;
+    clock: { monotonicMs: () => 0 },
+    maintenance: {
+      openSnapshot: async (reader: SnapshotReader) => {
+        test.reader = reader;
+        return snapshot as unknown as DatabaseSnapshot;
+      },
     },
     runSteps<T>(steps: Steps<T>, done: (value: T) => void, failed: (error: EtcdError) => void) {
       try {
@@ -185,7 +187,10 @@ describe("Maintenance.Snapshot", () => {
 
     const rejected = new TestCall();
     const never = sourceOf(1);
-    const source = { ...never.source, openSnapshot: async () => Promise.reject(errors.tooManyRequests()) };
+    const source = {
+      ...never.source,
+      maintenance: { openSnapshot: async () => Promise.reject(errors.tooManyRequests()) },
+    } as unknown as MaintenanceSource;
     snapshotMethod
       .handler(source as MaintenanceSource, noDependencies)
       .onRequest(rejected as unknown as GrpcCall, new Uint8Array(0));

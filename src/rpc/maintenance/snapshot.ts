@@ -38,7 +38,7 @@ function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
     withCaller(server, call, (caller) => {
       checkAdmin(state, caller);
       const release = keepAuthorized(server, call, caller, (current) => checkAdmin(state, current));
-      server.openSnapshot(reader).then(
+      server.maintenance.openSnapshot(reader).then(
         (snapshot) => new SnapshotCall(server, call, snapshot, release).start(),
         (error: unknown) => call.fail(statusOf(error)),
       );
@@ -65,8 +65,8 @@ class SnapshotCall {
     this.#call = call;
     this.#reservation = new ReadReservation(call.peer.sendBudget, 0);
     this.#snapshot = snapshot;
-    this.#version = encodeUtf8(server.versions.storage);
-    this.#startMs = server.monotonicMs();
+    this.#version = encodeUtf8(server.status.versions.storage);
+    this.#startMs = server.clock.monotonicMs();
   }
 
   start(): void {
@@ -123,7 +123,7 @@ class SnapshotCall {
     this.#call.write(encodeSnapshotResponse(0, checksum, this.#version));
     this.#call.end();
     this.#release();
-    const took = formatGoDuration(this.#server.monotonicMs() - this.#startMs);
+    const took = formatGoDuration(this.#server.clock.monotonicMs() - this.#startMs);
     this.#logger.info("successfully sent database snapshot to client", { ...this.#logFields(), took });
   }
 
@@ -136,7 +136,7 @@ class SnapshotCall {
     return {
       "total-bytes": totalBytes,
       size: humanBytes(totalBytes),
-      "storage-version": this.#server.versions.storage,
+      "storage-version": this.#server.status.versions.storage,
     };
   }
 }

@@ -4,7 +4,6 @@ import { fromBinary } from "../../codec/messages.ts";
 import type { AlarmMember } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { AlarmRequest_AlarmAction, AlarmType } from "../../gen/services.ts";
 import { alarm } from "../../requests/alarm/alarm.ts";
-import { statusFields } from "../../server/members/member-report.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { proposed, responseHeader, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
@@ -19,7 +18,7 @@ export const statusMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function statusHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages("StatusRequest", "StatusResponse", async () => statusFields(server));
+  return unaryMessages("StatusRequest", "StatusResponse", async () => server.status.fields());
 }
 
 /** Maintenance.Alarm: lists, raises and disarms alarms through Raft. */
@@ -30,8 +29,9 @@ export const alarmMethod: RpcMethod<MaintenanceSource> = {
   handler: alarmHandler,
 };
 
-const isSame = (a: AlarmMember, b: Pick<AlarmMember, "memberID" | "alarm">): boolean =>
-  a.memberID === b.memberID && a.alarm === b.alarm;
+type Alarm = Pick<AlarmMember, "memberID" | "alarm">;
+
+const isSame = (a: Alarm, b: Alarm): boolean => a.memberID === b.memberID && a.alarm === b.alarm;
 
 /** A malformed request counts as a change, so only root gets the handler's decode error. */
 function isList(message: Uint8Array): boolean {
@@ -46,14 +46,18 @@ function alarmHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages("AlarmRequest", "AlarmResponse", async (request, call, bytes) => {
     const alarms = await proposed(server, { kind: alarm, request, bytes, origin: call });
     if (request.action === AlarmRequest_AlarmAction.DEACTIVATE) {
-      const local = server.alarms().filter((raised) => isSame(raised, request));
-      server.disarmLocal(request);
-      const isCleared = alarms.length === 0 && !server.alarms().some((raised) => isSame(raised, request));
+      const local = server.status.alarms().filter((raised) => isSame(raised, request));
+      if (isSame(request, { memberID: server.cluster.localId, alarm: AlarmType.CORRUPT }))
+        server.corruption.disarm();
+      const isCleared =
+        alarms.length === 0 && !server.status.alarms().some((raised) => isSame(raised, request));
       return { header: responseHeader(server), alarms: isCleared ? local : alarms };
     }
     if (request.action !== AlarmRequest_AlarmAction.GET) return { header: responseHeader(server), alarms };
     // Local alarms that have not been replicated.
-    const localOnly = server.alarms().filter((raised) => !alarms.some((known) => isSame(known, raised)));
+    const localOnly = server.status
+      .alarms()
+      .filter((raised) => !alarms.some((known) => isSame(known, raised)));
     const matchesFilter = (raised: AlarmMember) =>
       request.alarm === AlarmType.NONE || request.alarm === raised.alarm;
     return { header: responseHeader(server), alarms: [...alarms, ...localOnly.filter(matchesFilter)] };

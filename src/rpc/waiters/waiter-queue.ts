@@ -11,7 +11,7 @@ import type { PlainInit, PlainName } from "../../codec/services.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { PlainMessages, ResponseHeader } from "../../gen/plain.ts";
-import type { Timer } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { GrpcCall, GrpcRoutes, SingleRequestHandler } from "../../transport/grpc.ts";
@@ -34,7 +34,7 @@ const removeRetryMs = 1_000;
 export interface WaiterQueueServer extends AuthSource {
   readonly watchHub: WatchHub;
   readonly logger: Logger;
-  after(delayMs: number, callback: () => void): Timer;
+  readonly clock: Clock;
 }
 
 export interface Acquisition {
@@ -203,7 +203,7 @@ export class WaiterQueue {
     } catch (error) {
       const { message } = EtcdError.from(error);
       if (attemptsLeft > 1)
-        this.#server.after(removeRetryMs, () => void this.#retryRemoval(attempt, attemptsLeft - 1));
+        this.#server.clock.after(removeRetryMs, () => void this.#retryRemoval(attempt, attemptsLeft - 1));
       else this.#server.logger.warn("failed to remove lock or election waiter", { error: message });
     }
   }

@@ -22,7 +22,11 @@ const header = (revision: number) => ({
   revision,
   raftTerm: 3,
 });
-const server = { maxRequestBytes, headerAt: header, store: { revision: 9 } } as unknown as WatchService;
+const server = {
+  settings: { maxRequestBytes },
+  headerAt: header,
+  store: { revision: 9 },
+} as unknown as WatchService;
 
 /** A call that takes `capacity` responses before it reports that it is full. */
 function callAccepting(capacity: number) {

@@ -139,7 +139,7 @@ export class WatchResponseWriter implements WatchSink {
   /** etcd fragments a response that reaches the request size limit plus gRPC's overhead. */
   #fragmentBytes(watchId: bigint, revision: Revision): number {
     const head = encodeWatchHead(this.#server.headerAt(revision), watchId, false);
-    return this.#server.maxRequestBytes + grpcOverheadBytes - head.length;
+    return this.#server.settings.maxRequestBytes + grpcOverheadBytes - head.length;
   }
 
   #notify(response: Partial<WatchResponse>, revision: number): boolean {

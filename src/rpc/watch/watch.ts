@@ -223,12 +223,15 @@ class WatchHandler {
   #scheduleProgress(): void {
     if (this.#progressTimer) return;
     const server = this.#server;
-    this.#progressTimer = server.after(server.watchProgressIntervalMs * (1 + server.jitter() / 10), () => {
-      this.#progressTimer = undefined;
-      if (this.#stream.closed) return;
-      this.#stream.tick();
-      this.#scheduleProgress();
-    });
+    this.#progressTimer = server.clock.after(
+      server.settings.watchProgressIntervalMs * (1 + server.jitter() / 10),
+      () => {
+        this.#progressTimer = undefined;
+        if (this.#stream.closed) return;
+        this.#stream.tick();
+        this.#scheduleProgress();
+      },
+    );
   }
 
   #close(): void {

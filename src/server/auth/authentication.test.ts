@@ -94,9 +94,9 @@ describe("authentication at apply", () => {
 
   it("advances the applied index past a rejected entry", async () => {
     const { test, as } = await secured();
-    const { appliedIndex } = test.server.raftStatus();
+    const { appliedIndex } = test.server.machine;
     await assertRejects(put(test, "x", as("eve")), errors.permissionDenied);
-    assert.equal(test.server.raftStatus().appliedIndex, appliedIndex + 1);
+    assert.equal(test.server.machine.appliedIndex, appliedIndex + 1);
     await put(test, "x", as("root"));
     assert.equal(test.get("x"), "v");
   });

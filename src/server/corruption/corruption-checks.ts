@@ -50,8 +50,8 @@ export interface CorruptionChecksOptions {
   readonly onFatal: (error: Error) => void;
   readonly server: {
     readonly corruption: CorruptionPolicy;
+    readonly maintenance: { moveLeader(to: MemberId): Promise<void> };
     propose(request: ProposedRequest): void;
-    moveLeader(to: MemberId): Promise<void>;
   };
 }
 
@@ -152,7 +152,7 @@ export class CorruptionChecks {
       peers,
       log,
       prepareReplacement: this.#replacesData ? async () => settings.auto?.prepareReplacement?.() : undefined,
-      moveLeader: (to: MemberId) => server.moveLeader(to),
+      moveLeader: (to: MemberId) => server.maintenance.moveLeader(to),
     };
     const ownCause = () => {
       if (this.#replacesData) return corruption.lasting;

@@ -48,7 +48,7 @@ describe("Maintenance.Hash", () => {
         return 1;
       },
     });
-    assert.deepEqual([...test.server.hashAll()], []);
+    assert.deepEqual([...test.server.hashes.all()], []);
     for (const bucket of ["auth", "authUsers", "authRoles", "members_removed", "lease", "alarm"]) {
       assert.ok(requested.includes(bucket), bucket);
     }

@@ -8,7 +8,7 @@ import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Clock } from "../../lib/clock.ts";
-import type { LeaseId } from "../../lib/ids.ts";
+import { type LeaseId, noLease } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import type { ServerMetrics } from "../../metrics/server-metrics.ts";
@@ -40,6 +40,7 @@ export interface LeaseManagerOptions {
   readonly proposer: Pick<Proposer, "proposeHere">;
   readonly auth: Pick<Authentication, "asRoot">;
   readonly scheduler: CooperativeScheduler;
+  readonly random64: () => bigint;
   /** Forwards a renewal to the current leader. */
   readonly forwardRenewal: (id: LeaseId, done: KeepAliveDone) => void;
   readonly onFatal: (error: Error) => void;
@@ -79,6 +80,15 @@ export class LeaseManager {
   /** The time to pass to the lessor, in milliseconds: see `LeaseClock`. */
   nowMs(): number {
     return this.#clock.nowMs();
+  }
+
+  /** Returns an unused positive lease ID. It is hard to guess, because anyone who knows it can revoke the lease. */
+  newId(): LeaseId {
+    const { lessor, random64 } = this.#options;
+    for (;;) {
+      const id = BigInt.asUintN(63, random64()) as LeaseId;
+      if (id !== noLease && !lessor.has(id)) return id;
+    }
   }
 
   /** Call when this member is the leader and has applied all entries of earlier terms. */

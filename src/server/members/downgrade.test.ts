@@ -39,13 +39,13 @@ describe("a downgrade", () => {
     assert.equal(await done(downgrades.enable("3.6.0")), errors.downgradeInProcess.text);
     await test.pass(5_000);
     assert.equal(cluster.version, "3.6.0");
-    assert.equal(test.server.versions.storage, "3.6.0");
+    assert.equal(test.server.status.versions.storage, "3.6.0");
     assert.equal(await done(downgrades.validate("3.6.0")), errors.invalidDowngradeTargetVersion.text);
     assert.equal(await done(downgrades.cancel()), undefined);
     assert.deepEqual(cluster.downgrade, { enabled: false, targetVersion: "" });
     await test.pass(5_000);
     assert.equal(cluster.version, "3.7.0");
-    assert.equal(test.server.versions.storage, "3.7.0");
+    assert.equal(test.server.status.versions.storage, "3.7.0");
     assert.equal(await done(downgrades.cancel()), undefined);
   });
 });

@@ -1,32 +1,79 @@
 /**
- * Runs maintenance on any member for an operator who can reach only this one, as a browser behind a tunnel can. etcd's
- * Defragment and MoveLeader must be sent to the member that does the work.
+ * Compaction, snapshots and leadership transfers on this member. It also runs maintenance on any member for an operator who can
+ * reach only this one, as a browser behind a tunnel can: etcd's Defragment and MoveLeader must be sent to the member that does the work.
  */
+import { encodeCompactionRequest } from "../../codec/compaction.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
-import type { MemberId } from "../../lib/ids.ts";
-import type { Cluster } from "../../membership/cluster.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { type MemberId, noMember } from "../../lib/ids.ts";
+import type { ServerMetrics } from "../../metrics/server-metrics.ts";
+import type { ReplicatedLog } from "../../replication/log.ts";
+import { compaction } from "../../requests/kv/compaction.ts";
+import type { ProposedRequest } from "../../requests/request-kind.ts";
+import type { DatabaseSnapshot, SnapshotReader } from "../../state/snapshot/database-snapshot.ts";
+import type { StateMachine } from "../../state/state-machine.ts";
+import type { LeaseManager } from "../leases/lease-manager.ts";
 import type { MaintenanceTask, PeerQueries } from "../peers.ts";
 
-interface MaintainedServer {
-  readonly cluster: Pick<Cluster, "localId" | "member">;
-  readonly store: { readonly compactRevision: number };
-  readonly isLeader: boolean;
-  readonly hasLeader: boolean;
-  raftStatus(): { readonly leader: MemberId };
-  linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
-  physicallyCompacted(revision: number): Promise<void>;
-  defragment(): Promise<void>;
-  moveLeader(target: MemberId): Promise<void>;
+export interface MemberMaintenanceOptions {
+  readonly machine: StateMachine;
+  readonly log: Pick<ReplicatedLog, "leader" | "isLeader" | "transferLeadership">;
+  readonly leases: Pick<LeaseManager, "checkpointAll">;
+  readonly peers: Pick<PeerQueries, "maintain">;
+  readonly clock: Clock;
+  readonly metrics: Pick<ServerMetrics, "backendSnapshotSeconds">;
+  readonly server: {
+    linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
+    proposeAndWait<Request>(request: ProposedRequest<Request>): Promise<void>;
+  };
+}
+
+/** Waits for `work`, but for at most a second. */
+export function withinOneSecond(clock: Clock, work: Promise<void>): Promise<void> {
+  return Promise.race([work, new Promise<void>((resolve) => clock.after(1000, resolve))]);
 }
 
 export class MemberMaintenance {
-  readonly #server: MaintainedServer;
-  readonly #peers: Pick<PeerQueries, "maintain">;
+  readonly #options: MemberMaintenanceOptions;
 
-  constructor(server: MaintainedServer, peers: Pick<PeerQueries, "maintain">) {
-    this.#server = server;
-    this.#peers = peers;
+  constructor(options: MemberMaintenanceOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Transfers leadership to `target`.
+   * @throws EtcdError
+   */
+  async moveLeader(target: MemberId): Promise<void> {
+    const { log, leases, clock } = this.#options;
+    if (log.isLeader) await withinOneSecond(clock, leases.checkpointAll());
+    return log.transferLeadership(target);
+  }
+
+  /**
+   * Proposes a compaction at `revision` and resolves when it is applied.
+   * @throws EtcdError
+   */
+  compact(revision: number): Promise<void> {
+    const request = { revision, physical: false };
+    const bytes = encodeCompactionRequest(revision);
+    return this.#options.server.proposeAndWait({ kind: compaction, bytes, request });
+  }
+
+  /** Opens a snapshot of the store in etcd's database file format. Rejects with etcd's errors. */
+  openSnapshot(reader: SnapshotReader): Promise<DatabaseSnapshot> {
+    const { machine, clock, metrics } = this.#options;
+    return machine.snapshot(reader).then((snapshot) => {
+      const startMs = clock.monotonicMs();
+      let isOpen = true;
+      const close = () => {
+        if (isOpen) metrics.backendSnapshotSeconds.observe((clock.monotonicMs() - startMs) / 1000);
+        isOpen = false;
+        snapshot.close();
+      };
+      return { ...snapshot, close };
+    });
   }
 
   /**
@@ -35,14 +82,14 @@ export class MemberMaintenance {
    *   `Unavailable` if it does not respond.
    */
   async run(task: MaintenanceTask): Promise<void> {
-    const server = this.#server;
-    if (task.kind === "move-leader" && !server.hasLeader) throw errors.noLeader();
-    const id = task.kind === "defragment" ? task.memberId : server.raftStatus().leader;
-    if (id === server.cluster.localId) return this.runHere(task);
-    const member = server.cluster.member(id);
+    const { machine, log, peers } = this.#options;
+    if (task.kind === "move-leader" && log.leader === noMember) throw errors.noLeader();
+    const id = task.kind === "defragment" ? task.memberId : log.leader;
+    if (id === machine.cluster.localId) return this.runHere(task);
+    const member = machine.cluster.member(id);
     if (member === undefined) throw errors.memberNotFound();
     try {
-      await this.#peers.maintain(member, task);
+      await peers.maintain(member, task);
     } catch (error) {
       if (error instanceof EtcdError) throw error;
       const name = member.name || "the member";
@@ -58,15 +105,16 @@ export class MemberMaintenance {
    * @throws EtcdError `memberNotFound` or `notLeader` if the task is for another member.
    */
   async runHere({ kind, memberId }: MaintenanceTask): Promise<void> {
-    const server = this.#server;
+    const { machine, log, server } = this.#options;
     if (kind === "move-leader") {
-      if (!server.isLeader) throw errors.notLeader();
-      return server.moveLeader(memberId);
+      if (!log.isLeader) throw errors.notLeader();
+      return this.moveLeader(memberId);
     }
-    if (memberId !== server.cluster.localId) throw errors.memberNotFound();
+    if (memberId !== machine.cluster.localId) throw errors.memberNotFound();
     // A compaction that was requested through another member must free its pages here first.
-    if (server.hasLeader) await new Promise<void>((resolve, reject) => server.linearizable(resolve, reject));
-    await server.physicallyCompacted(server.store.compactRevision);
-    await server.defragment();
+    if (log.leader !== noMember)
+      await new Promise<void>((resolve, reject) => server.linearizable(resolve, reject));
+    await machine.storage.compaction.done(machine.storage.store.compactRevision);
+    await machine.defragment();
   }
 }

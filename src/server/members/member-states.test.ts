@@ -28,7 +28,7 @@ describe("MemberStates", () => {
       return { status: { version: "3.7.4" }, problem: "" };
     };
     const own = () => ({ status: { version: "own" }, problem: "" });
-    const states = new MemberStates({ cluster, peers: { report }, own });
+    const states = new MemberStates({ cluster, peers: { report, auditLines: async () => [] }, own });
     assert.deepEqual(
       states.localOnly().map(({ status }) => status?.version),
       ["own", undefined, undefined],

@@ -1,10 +1,12 @@
 /**
- * Collects the status of all members for an operator who queries one of them. Peers are queried at their peer
- * URLs.
+ * Collects the status and the audit records of all members for an operator who queries one of them. Peers are
+ * queried at their peer URLs.
  */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
+import type { AuditLog } from "../audit/audit-log.ts";
+import { currentLines } from "../audit/timelines.ts";
 import type { PeerQueries } from "../peers.ts";
 import type { MemberReport } from "./member-report.ts";
 
@@ -15,7 +17,8 @@ export interface MemberState extends MemberReport {
 
 export interface MemberStatesOptions {
   readonly cluster: Cluster;
-  readonly peers: Pick<PeerQueries, "report">;
+  readonly peers: Pick<PeerQueries, "report" | "auditLines">;
+  readonly audit?: Pick<AuditLog, "linesAt"> | undefined;
   readonly own: () => MemberReport;
 }
 
@@ -42,6 +45,17 @@ export class MemberStates {
     });
     const reports = await this.#pendingReports;
     return this.localOnly().map((state) => ({ ...state, ...reports.get(state.member.id) }));
+  }
+
+  /** Returns the audit records of `revisions`, merged from all members that respond. */
+  async auditLines(revisions: readonly number[]): Promise<string[]> {
+    const { cluster, peers, audit } = this.#options;
+    const others = cluster.members().filter(({ id }) => id !== cluster.localId);
+    const results = await Promise.allSettled([
+      audit?.linesAt(revisions) ?? [],
+      ...others.map((member) => peers.auditLines(member, revisions)),
+    ]);
+    return currentLines(results.map((result) => (result.status === "fulfilled" ? result.value : [])));
   }
 
   async #fetchReports(): Promise<ReadonlyMap<MemberId, MemberReport>> {

@@ -13,13 +13,15 @@ import {
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
+import { quotaBytes } from "../server-options.ts";
 import { SpaceQuota } from "./space-quota.ts";
 
 const withQuota = (quotaBackendBytes: number) =>
   startTestServer({ settings: { ...testSettings, quotaBackendBytes } });
 
 const noSpace = { message: errors.noSpace.text };
-const raised = ({ server }: TestServer) => server.alarms().map(({ alarm, memberID }) => [alarm, memberID]);
+const raised = ({ server }: TestServer) =>
+  server.status.alarms().map(({ alarm, memberID }) => [alarm, memberID]);
 
 async function fill(test: TestServer): Promise<number> {
   for (let count = 0; count < 1000; count++) {
@@ -66,10 +68,10 @@ describe("a member with a quota", () => {
     await fill(test);
     await deleteAll(test);
     await test.revoke(7n);
-    const compacted = test.server.compact(test.server.store.revision);
+    const compacted = test.server.maintenance.compact(test.server.store.revision);
     await test.run();
     await compacted;
-    const physical = test.server.physicallyCompacted(test.server.store.revision);
+    const physical = test.server.machine.storage.compaction.done(test.server.store.revision);
     await test.pass(200);
     await physical;
     await assert.rejects(test.put("a", "1"), noSpace, "the alarm stays active until it is disarmed");
@@ -102,7 +104,7 @@ describe("a member with a quota", () => {
   it("has no limit if the quota is negative", async () => {
     const test = await withQuota(-1);
     for (let i = 0; i < 100; i++) await test.put(`key${i}`, "x".repeat(500));
-    assert.equal(test.server.quotaBackendBytes, -1);
+    assert.equal(quotaBytes(test.server.settings), -1);
   });
 });
 

@@ -37,7 +37,7 @@ async function serverWithKeys(): Promise<TestServer & { backend: MemoryBackend }
 async function open(test: TestServer, reader: SnapshotReader = new Reader()): Promise<DatabaseSnapshot> {
   let snapshot: DatabaseSnapshot | undefined;
   let failure: unknown;
-  test.server.openSnapshot(reader).then(
+  test.server.maintenance.openSnapshot(reader).then(
     (opened) => {
       snapshot = opened;
     },
@@ -65,7 +65,7 @@ async function stop(test: TestServer): Promise<void> {
 
 /** Compacts and advances the clock until the compaction is applied. */
 async function compact(test: TestServer, revision: number): Promise<void> {
-  const compacted = test.server.compact(revision);
+  const compacted = test.server.maintenance.compact(revision);
   await test.pass(200);
   await compacted;
 }
@@ -129,7 +129,7 @@ describe("a snapshot of a running server", () => {
     await receive(1);
     await compact(test, revision);
     let isCompacted = false;
-    void test.server.physicallyCompacted(revision).then(() => {
+    void test.server.machine.storage.compaction.done(revision).then(() => {
       isCompacted = true;
     });
     for (let i = 0; i < 20 && !isCompacted; i++) await test.pass(100);
@@ -250,7 +250,7 @@ describe("a snapshot of a running server", () => {
     const readers = [new Reader(), new Reader(), new Reader()];
     const opened: number[] = [];
     const waiting = readers.map((reader, at) =>
-      test.server.openSnapshot(reader).then((snapshot) => {
+      test.server.maintenance.openSnapshot(reader).then((snapshot) => {
         opened.push(at);
         return snapshot;
       }),

@@ -177,7 +177,7 @@ describe("a restore from a backup", () => {
     await enableAuth(server);
     await server.propose(requestKinds.deleteRange, noSuchKey);
     const { server: running } = server.test;
-    const wanted = { ...stateOf(running.store), index: running.raftStatus().appliedIndex };
+    const wanted = { ...stateOf(running.store), index: running.machine.appliedIndex };
     await server.propose(requestKinds.deleteRange, encode("DeleteRangeRequest", { key }));
     await server.propose(requestKinds.put, encode("PutRequest", { key, value: key }));
     server.second();

@@ -118,12 +118,14 @@ export class BareMember {
       wasRemoved: () => {
         this.isRemoved = true;
       },
-      renewLeasesHere: async (ids) => ids.map(() => fakeTtlSeconds),
-      leaseTimesHere: async (id) => ({
-        remainingSeconds: fakeTtlSeconds,
-        grantedTtlSeconds: fakeTtlSeconds + 1,
-        keys: [new TextEncoder().encode(`key of ${id}`)],
-      }),
+      leaseCalls: {
+        renewHere: async (ids) => ids.map(() => fakeTtlSeconds),
+        timesHere: async (id) => ({
+          remainingSeconds: fakeTtlSeconds,
+          grantedTtlSeconds: fakeTtlSeconds + 1,
+          keys: [new TextEncoder().encode(`key of ${id}`)],
+        }),
+      },
     });
   }
 

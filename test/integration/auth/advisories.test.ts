@@ -110,7 +110,7 @@ describe("authorization advisories", () => {
     await assertRejected(alarm(1, {}), errors.userEmpty);
     await assertRejected(alarm(1, eve), errors.permissionDenied);
     await assertRejected(alarm(2, eve), errors.permissionDenied);
-    assert.deepEqual(server.server.alarms(), []);
+    assert.deepEqual(server.server.status.alarms(), []);
     const grant = (as: Headers) =>
       server.call(
         "/etcdserverpb.Lease/LeaseGrant",

@@ -57,9 +57,9 @@ async function startCluster(
   const peers: Peers = {
     ...noPeers,
     activeSinceMs: (id) => (servers.get(id)?.isStopped === false ? Number.NEGATIVE_INFINITY : undefined),
-    versions: async ({ id }) => servers.get(id)!.versions,
-    renewLeases: ({ id }, ids) => servers.get(id)!.renewLeasesHere(ids),
-    leaseTimes: ({ id }, lease, withKeys) => servers.get(id)!.leaseTimesHere(lease, withKeys),
+    versions: async ({ id }) => servers.get(id)!.status.versions,
+    renewLeases: ({ id }, ids) => servers.get(id)!.leaseCalls.renewHere(ids),
+    leaseTimes: ({ id }, lease, withKeys) => servers.get(id)!.leaseCalls.timesHere(lease, withKeys),
     ...transport,
   };
   async function until<T>(promise: Promise<T>): Promise<T> {

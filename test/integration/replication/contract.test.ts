@@ -25,7 +25,7 @@ function pendingPut({ server }: TestServer, key: string): { entry: Entry; applie
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const bytes = Uint8Array.of(0x0a, 1, key.charCodeAt(0), 0x12, 1, "v".charCodeAt(0));
   const request = { kind: requestKinds.put, bytes, request: requestKinds.put.decode(bytes) };
-  const entry = server.machine.proposals.entry(request, server.monotonicMs(), (error) =>
+  const entry = server.machine.proposals.entry(request, server.clock.monotonicMs(), (error) =>
     error ? reject(error) : resolve(),
   );
   return { entry, applied: promise };
@@ -203,7 +203,7 @@ for (const [name, start] of Object.entries(clusters)) {
       await until(follower.grant(7n, 3));
       await until(follower.put("k", "v", 7n as LeaseId));
       for (let second = 0; second < 6; second++) {
-        if (second === 2) await until(leader.server.moveLeader(idOf(next)));
+        if (second === 2) await until(leader.server.maintenance.moveLeader(idOf(next)));
         assert.equal(await until(follower.keepAlive(7n)), 3);
         await leader.pass(1000);
       }

@@ -84,9 +84,9 @@ describe("a member that restarts", () => {
     const settings = { ...testSettings, quotaBackendBytes: 2_000 };
     const test = await startTestServer({ openWal, hasWal: true, settings });
     await test.pass(500);
-    assert.equal(test.server.alarms().length, 0);
+    assert.equal(test.server.status.alarms().length, 0);
     await assert.rejects(test.put("k", "x".repeat(5_000)), /database space exceeded/);
-    assert.equal(test.server.alarms().length, 1);
+    assert.equal(test.server.status.alarms().length, 1);
   });
 });
 
@@ -104,7 +104,7 @@ for (const [name, start] of Object.entries({ Raft: localLogs["Raft"]!, "a shared
     await leader.pass(ttlMs + 500);
     isolated.clear();
     await leader.pass(1_500);
-    assert.equal(server.appliedIndex(), leader.server.appliedIndex());
+    assert.equal(server.machine.appliedIndex, leader.server.machine.appliedIndex);
     assert.equal(await accepts(server, expired), false);
     // An idle cluster is not lagging.
     await leader.pass(ttlMs);

@@ -34,7 +34,7 @@ describe("a caller without an identity", () => {
 
   it("adds nothing to the log", async () => {
     const client = await server.readingClient();
-    const { commitIndex } = server.server.raftStatus();
+    const { commitIndex } = server.server.log;
     const txn = encode("TxnRequest", { success: [{ request_put: { key } }] });
     for (const [path, message] of [
       [putPath, put],
@@ -47,7 +47,7 @@ describe("a caller without an identity", () => {
     }
     const { message } = await call(client, "/etcdserverpb.Auth/AuthStatus", none);
     assert.equal(decode("AuthStatusResponse", message!).enabled, true);
-    assert.equal(server.server.raftStatus().commitIndex, commitIndex);
+    assert.equal(server.server.log.commitIndex, commitIndex);
   });
 
   it("is rejected at the start of a large message: gRPC", async () => {

@@ -128,7 +128,7 @@ describe("unread responses", () => {
       client.destroy();
       await waitFor(
         "all memory to be released",
-        () => server.usedBytes === 0 && server.server.scheduler.active === 0,
+        () => server.usedBytes === 0 && server.server.machine.scheduler.active === 0,
       );
     });
   }
@@ -147,13 +147,13 @@ describe("unread responses", () => {
     client.destroy();
     await waitFor(
       "all memory to be released",
-      () => server.usedBytes === 0 && server.server.scheduler.active === 0,
+      () => server.usedBytes === 0 && server.server.machine.scheduler.active === 0,
     );
     assert.equal(server.ports.sendBudget.waitingCalls, 0);
   });
 
   it("do not block compaction", async () => {
-    const { scheduler } = server.server;
+    const { scheduler } = server.server.machine;
     const client = await server.stalledClient();
     const calls = 20;
     // A stream always stops in the middle of its read. A unary read may finish first, or wait before it starts.

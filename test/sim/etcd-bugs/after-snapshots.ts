@@ -20,7 +20,7 @@ import type { EtcdBug } from "./etcd-bug.ts";
 
 type Plant = (server: RaftServer, member: SimMember) => void;
 
-const appliedBy = ({ server }: SimMember): number => server?.raftStatus().appliedIndex ?? 0;
+const appliedBy = ({ server }: SimMember): number => server?.machine.appliedIndex ?? 0;
 
 /** Authentication is enabled while a member is partitioned, and then an unauthorized user writes. */
 export async function authenticateMeanwhile(seed: number, onServer: Plant = () => {}): Promise<void> {
@@ -93,7 +93,7 @@ export async function defragmentMeanwhile(seed: number, onServer: Plant = () => 
     const onError = (error: Error) => {
       rejection = error;
     };
-    behind.server!.defragment().then(() => cluster.events.after(1, again), onError);
+    behind.server!.machine.defragment().then(() => cluster.events.after(1, again), onError);
   };
   cluster.network.heal();
   again();
@@ -123,11 +123,11 @@ const removesFirst: Plant = (server, member) => {
  * Injected bug: defragmentation closes the current store in order to reopen it with a new file, even if a
  * snapshot has replaced the original store in the meantime.
  */
-const closesAnother: Plant = (server, member) => {
-  const { defragment } = server;
-  server.defragment = async () => {
+const closesAnother: Plant = ({ machine }, member) => {
+  const { defragment } = machine;
+  machine.defragment = async () => {
     const before = member.stores?.current;
-    await defragment.call(server);
+    await defragment.call(machine);
     const now = member.stores?.current;
     if (now !== before) await now?.close();
   };

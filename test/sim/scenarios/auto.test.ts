@@ -224,7 +224,7 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
       cluster.network.cut(member, unaware!);
     }
     let hasLeft = false;
-    void leaving!.server!.members.remove(id).then(() => {
+    void leaving!.server!.log.reconfiguration!.remove(id).then(() => {
       hasLeft = true;
     });
     await cluster.until("its removal", () => cluster.leader?.server?.cluster.isRemoved(id) === true);

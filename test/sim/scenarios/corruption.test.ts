@@ -45,7 +45,7 @@ function flipBit(member: SimMember, key: string): void {
 }
 
 const corrupted = ({ server }: SimMember) =>
-  server!
+  server!.status
     .alarms()
     .filter(({ alarm }) => alarm === AlarmType.CORRUPT)
     .map(({ memberID }) => memberID);
@@ -63,11 +63,11 @@ describe("a member with silently corrupted data", () => {
 
   it("is detected after a compaction", async () => {
     const { cluster, client, follower } = await started({ checkMs: 0, compactHashCheckMs: 1_000 });
-    await client.wait(cluster.leader!.server!.compact(10));
+    await client.wait(cluster.leader!.server!.maintenance.compact(10));
     await cluster.run(3_000);
     for (const member of cluster.members) assert.deepEqual(corrupted(member), []);
     flipBit(follower, "key2");
-    await client.wait(cluster.leader!.server!.compact(cluster.leader!.server!.store.revision));
+    await client.wait(cluster.leader!.server!.maintenance.compact(cluster.leader!.server!.store.revision));
     await cluster.until("an alarm", () => cluster.members.every((member) => corrupted(member).length > 0));
     assert.deepEqual(corrupted(cluster.leader!), [follower.id]);
   });

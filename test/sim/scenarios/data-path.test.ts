@@ -62,7 +62,7 @@ describe("renewals on one stream", () => {
     await grant(granted, 30);
     // Includes duplicates and a nonexistent lease, which needs one more quorum round than the rest.
     const ids = [-1n as LeaseId, ...granted, ...granted.slice(0, 100)];
-    const commitIndex = () => leader.server!.raftStatus().commitIndex;
+    const commitIndex = () => leader.server!.log.commitIndex;
     for (const member of [follower, leader]) {
       // The leader checkpoints a lease after half of its TTL, so after this wait each renewal has to reset a
       // checkpoint through the log.

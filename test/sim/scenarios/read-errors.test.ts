@@ -39,7 +39,9 @@ async function started(size: number, isAuto: boolean) {
   const assertHealed = async () => {
     // A joining member learns that it is a learner only when it applies its own addition.
     const isWell = ({ server }: SimMember) =>
-      server?.servesAll && server.cluster.member(server.cluster.localId) && server.alarms().length === 0;
+      server?.servesAll &&
+      server.cluster.member(server.cluster.localId) &&
+      server.status.alarms().length === 0;
     await cluster.until("all members to be well", () => cluster.members.every(isWell), 120_000);
     await client.put(cluster.leader!, "after", "1");
     for (const member of cluster.members)

@@ -12,7 +12,7 @@ function hashOf({ server }: SimMember): number {
   return finish(server!.store.hashByRevision(0)).hash;
 }
 
-const indexOf = ({ server }: SimMember): number => server?.raftStatus().appliedIndex ?? 0;
+const indexOf = ({ server }: SimMember): number => server?.machine.appliedIndex ?? 0;
 
 describe("a snapshot between members", () => {
   it("transfers keys, leases and members", { timeout: limitMs }, async () => {

@@ -49,7 +49,7 @@ it("a leader corrects a stale learner row on members that trust their rows", asy
   assert.equal(learnersOf(first!), 0);
   if (cluster.leader !== first) {
     assert.deepEqual(others.map(learnersOf), [1, 1]);
-    await client.wait(cluster.leader!.server!.moveLeader(first!.id!));
+    await client.wait(cluster.leader!.server!.maintenance.moveLeader(first!.id!));
   }
   await cluster.until("all to know who votes", () => others.every((other) => learnersOf(other) === 0));
   for (const member of cluster.members) await client.put(member, member.name, "1");

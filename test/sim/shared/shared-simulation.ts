@@ -224,8 +224,8 @@ export class SharedSimulation {
     const { index } = check.truth;
     for (const { name, server, isServing, id } of new Set([...active, ...cluster.running])) {
       if (server === undefined || !isServing) return `${name} to serve`;
-      if (server.appliedIndex() !== index)
-        return `${name} to apply ${index} (it is at ${server.appliedIndex()})`;
+      if (server.machine.appliedIndex !== index)
+        return `${name} to apply ${index} (it is at ${server.machine.appliedIndex})`;
       if (server.log.leader !== cluster.leader?.id) return `${name} to know the leader`;
       if (cluster.running.filter((other) => other.id === id).length > 1)
         return `${name} or its rival to stop`;

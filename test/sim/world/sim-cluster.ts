@@ -136,7 +136,7 @@ export class SimCluster {
   /** The member that considers itself the leader; of several, the one with the highest term. */
   get leader(): SimMember | undefined {
     const leading = this.members.filter(({ server }) => server?.isLeader);
-    leading.sort((a, b) => b.server!.raftStatus().term - a.server!.raftStatus().term);
+    leading.sort((a, b) => b.server!.log.term - a.server!.log.term);
     return leading[0];
   }
 

@@ -382,7 +382,7 @@ export class SimMember implements Station {
         versions: (member) => {
           const server = hooks.findByUrl(member.peerUrls[0]!)?.server;
           if (server === undefined) return Promise.reject(new Error("connection refused"));
-          return Promise.resolve(server.versions);
+          return Promise.resolve(server.status.versions);
         },
         difference: async (a, b) => (a.join() === b.join() ? undefined : "other URLs"),
       },

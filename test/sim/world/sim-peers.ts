@@ -122,12 +122,12 @@ export class SimPeers implements Peers {
   }
 
   versions(member: Member): Promise<MemberVersions> {
-    return this.#request(member.id, async ({ server }) => server.versions);
+    return this.#request(member.id, async ({ server }) => server.status.versions);
   }
 
   report(member: Member): Promise<MemberReport> {
     const atUrl = [...this.#known].findLast(([, urls]) => urls[0] === member.peerUrls[0])?.[0];
-    return this.#request(member.id || (atUrl ?? member.id), async ({ server }) => server.report());
+    return this.#request(member.id || (atUrl ?? member.id), async ({ server }) => server.status.report());
   }
 
   maintain(): Promise<void> {
@@ -135,19 +135,19 @@ export class SimPeers implements Peers {
   }
 
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {
-    return this.#request(member.id, ({ server }) => server.auditLines(revisions));
+    return this.#request(member.id, async ({ server }) => (await server.audit?.linesAt(revisions)) ?? []);
   }
 
   hashKv(member: Member, _url: string, revision: number): Promise<PeerHash> {
-    return this.#request(member.id, ({ server }) => server.peerHash(revision));
+    return this.#request(member.id, ({ server }) => server.hashes.forPeer(revision));
   }
 
   renewLeases(leader: Member, ids: readonly LeaseId[]): Promise<number[]> {
-    return this.#request(leader.id, ({ server }) => server.renewLeasesHere(ids));
+    return this.#request(leader.id, ({ server }) => server.leaseCalls.renewHere(ids));
   }
 
   leaseTimes(leader: Member, id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    return this.#request(leader.id, ({ server }) => server.leaseTimesHere(id, withKeys));
+    return this.#request(leader.id, ({ server }) => server.leaseCalls.timesHere(id, withKeys));
   }
 
   promote(leader: Member, id: MemberId): Promise<Member[]> {

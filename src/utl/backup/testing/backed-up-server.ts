@@ -120,7 +120,7 @@ export class BackedUpServer {
   /** Ends the current second: adds its applied entries and a recovery point to the entries file. */
   second(): RecoveryPoint {
     const { server } = this.#test;
-    const index = server.raftStatus().appliedIndex;
+    const index = server.machine.appliedIndex;
     const point = { index, revision: server.store.revision, atMs: startMs + this.states.length * 1000 };
     this.states.push({ ...stateOf(server.store), ...point });
     for (const entry of this.#wal.entries.slice(this.#sent, index)) this.#writer.addEntry(entry);
@@ -140,7 +140,7 @@ export class BackedUpServer {
   async snapshot(): Promise<void> {
     const { server } = this.#test;
     const snapshot = await this.#end(
-      server.openSnapshot({ isCancelled: () => false, onAborted: assert.fail }),
+      server.maintenance.openSnapshot({ isCancelled: () => false, onAborted: assert.fail }),
     );
     const bytes = restOf(snapshot);
     snapshot.close();
