@@ -14,7 +14,7 @@ import { parseArgs } from "node:util";
 import { buildConsole } from "./scripts/console.ts";
 import { bun, bundledPackages } from "./scripts/release/components.ts";
 import { licences } from "./scripts/release/documents.ts";
-import { withoutBuildPath } from "./scripts/release/paths.ts";
+import { withoutAddOns, withoutBuildPath } from "./scripts/release/paths.ts";
 import { signAdHoc } from "./scripts/sign-ad-hoc.ts";
 
 const root = dirname(fileURLToPath(import.meta.url));
@@ -74,6 +74,7 @@ function buildArguments(): string[] {
     "--no-compile-autoload-dotenv",
     "--no-compile-autoload-bunfig",
     ...withoutBuildPath,
+    ...withoutAddOns,
     ...(sha === undefined ? [] : ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha)}`]),
     join(src, "cmd", "main.ts"),
     ...workers(),

@@ -10,7 +10,7 @@ import { protoFiles } from "../src/gen/descriptors.ts";
 import { keepReachable } from "./package-types.ts";
 import { bundledPackages } from "./release/components.ts";
 import { licences } from "./release/documents.ts";
-import { root, withoutBuildPath } from "./release/paths.ts";
+import { root, withoutAddOns, withoutBuildPath } from "./release/paths.ts";
 
 const out = join(root, "dist", "npm");
 
@@ -81,6 +81,7 @@ run(
   "--minify-syntax",
   "--external=bun:*",
   ...withoutBuildPath,
+  ...withoutAddOns,
   ...(sha.status === 0 ? ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha.stdout.trim())}`] : []),
   "src/cmd/main.ts",
   "src/library/index.ts",

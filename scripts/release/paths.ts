@@ -12,3 +12,8 @@ export const withoutBuildPath = [
   "--define",
   "__filename=import.meta.filename",
 ];
+/** Bundler flags. `ws` would search for optional native add-ons at run time, in directories that are not etclite's. */
+export const withoutAddOns = [
+  '--define=process.env.WS_NO_BUFFER_UTIL="1"',
+  '--define=process.env.WS_NO_UTF_8_VALIDATE="1"',
+];

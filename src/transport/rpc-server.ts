@@ -367,7 +367,8 @@ function hasFetches({ streams }: Http2Connection): boolean {
  */
 function createFetchLimits({ limits, fetchLimits }: RpcServerOptions): FetchLimits {
   const maxBodyBytes = Math.max(defaultFetchLimits.maxBodyBytes, 2 * limits.maxReceiveBytes);
-  return { ...defaultFetchLimits, maxBodyBytes, ...fetchLimits };
+  const maxMessageBytes = 2 * limits.maxReceiveBytes + 64 * 1024;
+  return { ...defaultFetchLimits, maxBodyBytes, maxMessageBytes, ...fetchLimits };
 }
 
 function createConnectionLimits(options: RpcServerOptions, requestBytes: number): ConnectionLimits {

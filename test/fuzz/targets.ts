@@ -25,7 +25,6 @@ const files: Readonly<Record<string, () => Promise<TargetFile>>> = {
   raft: () => import("./targets/raft.ts"),
   rpc: () => import("./targets/rpc.ts"),
   snapshot: () => import("./targets/snapshot.ts"),
-  "web-socket": () => import("./targets/web-socket.ts"),
   x509: () => import("./targets/x509.ts"),
   yaml: () => import("./targets/yaml.ts"),
 };
@@ -49,7 +48,6 @@ export const targetDescriptions: Readonly<Record<string, string>> = {
   raft: "Raft messages",
   rpc: "every gRPC method",
   snapshot: "snapshots",
-  "web-socket": "WebSockets",
   x509: "certificate chains",
   yaml: "a configuration file",
 };

@@ -206,9 +206,9 @@ describe("gateway WebSockets", () => {
 
   it("close only the offending connection on a protocol violation", async () => {
     for (const [frame, expected] of [
-      [clientFrame(1, "{}", { isMasked: false }), "1002 bad MASK"],
-      [clientFrame(0, "{}"), "1002 continuation after FIN"],
-      [Buffer.concat([Buffer.of(0x81, 0xff), Buffer.alloc(12, 0x7f)]), "1009 a frame is too large"],
+      [clientFrame(1, "{}", { isMasked: false }), "1002"],
+      [clientFrame(0, "{}"), "1002"],
+      [Buffer.concat([Buffer.of(0x81, 0xff), Buffer.alloc(12, 0x7f)]), "1009"],
     ] as const) {
       const client = await WebSocketClient.open(port, "/v3/watch");
       client.send(frame);

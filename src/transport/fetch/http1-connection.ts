@@ -125,9 +125,8 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
 
   #onData(bytes: Buffer): void {
     this.account.spend(1 / 4, bytes.length);
-    if (this.#webSocket !== undefined) this.#webSocket.onData(bytes);
-    else if (this.#isClosing) this.#host.onDiscarded(bytes.length);
-    else this.#advance(bytes);
+    if (this.#isClosing) this.#host.onDiscarded(bytes.length);
+    else if (this.#webSocket === undefined) this.#advance(bytes);
     if (this.#mustSlowDown()) this.#updateReading();
   }
 
@@ -202,8 +201,10 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     const isHeld =
       this.#isBodyHeld || this.#webSocket?.isFull === true || parser.holdsMoreThan(readAheadBytes);
     const mustPause = this.#isOverRate || (isHeld && !this.#isClosing);
-    if (mustPause !== this.#isPaused) {
+    // A closing WebSocket resumes its socket by itself.
+    if (mustPause !== this.#isPaused || (mustPause && this.#webSocket !== undefined)) {
       this.#isPaused = mustPause;
+      this.#webSocket?.setPaused(mustPause);
       if (mustPause) pauseReading(this.socket);
       else this.socket.resume();
     }
@@ -274,23 +275,27 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   }
 
   async #upgrade(request: IncomingRequest, { plan, response }: Exchange): Promise<void> {
-    const { service, timers, isStopping } = this.#host;
+    const { service, isStopping } = this.#host;
     if (isStopping) return this.destroy();
-    const { rejectHandshake } = await import("./web-socket/handshake.ts");
+    const { acceptHandshake, rejectHandshake } = await import("./web-socket/handshake.ts");
     const { WebSocketConnection } = await import("./web-socket/web-socket.ts");
     const peer = this.#peer;
-    const rejection = service.handler.webSockets!.check(request, peer) ?? rejectHandshake(request);
+    const rejection = service.handler.webSockets!.check(request, peer);
     if (rejection !== undefined) return sendResponse(rejection, request.method, response, service.onError);
     // As in etcd, close the connection if the client sent frames before the handshake response.
-    if (this.isClosed || plan.head.body !== 0 || this.#parser.holdsMoreThan(0)) return this.destroy();
-    const { socket } = this;
+    const isEarly = request.method === "GET" && (plan.head.body !== 0 || this.#parser.holdsMoreThan(0));
+    if (this.isClosed || isEarly) return this.destroy();
+    const { socket, account } = this;
+    const webSocket = acceptHandshake(request, socket, service.limits.maxMessageBytes);
+    if (webSocket === undefined) return response.sendComplete(rejectHandshake(request));
     const unsent = this.#unsent;
     this.#webSocket = new WebSocketConnection({
       ...service,
+      webSocket,
       handshake: request,
       socket,
       peer,
-      timers,
+      account,
       unsent,
       onBuffered: () => this.#updateReading(),
     });

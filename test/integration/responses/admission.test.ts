@@ -5,6 +5,7 @@ import { after, before, describe, it } from "node:test";
 import { decode, encode } from "../../../src/codec/messages.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
+import { clientFrame, WebSocketClient } from "../../../src/transport/testing/web-socket-client.ts";
 import { BoundedServer, limits } from "./bounded-server.ts";
 
 const key = Buffer.from("k");
@@ -57,6 +58,13 @@ describe("a caller without an identity", () => {
     assert.match(client.fieldsOf(await client.frameOf(1, 1))["grpc-message"]!, /user name is empty/);
   });
 
+  it("is rejected early in a large message: WebSocket", async () => {
+    const client = await WebSocketClient.open(server.port, "/v3/kv/put");
+    client.send(clientFrame(1, Buffer.alloc(1_000_000)).subarray(0, 70_000));
+    assert.match(await client.closeReason(), /^1008 .*user name is empty/);
+    client.socket.destroy();
+  });
+
   for (const [name, path, type] of [
     ["JSON", "/v3/kv/put", "application/json"],
     ["Connect", putPath, "application/json"],
@@ -75,6 +83,42 @@ describe("a caller without an identity", () => {
       socket.destroy();
     });
   }
+});
+
+describe("an incomplete WebSocket message", () => {
+  let server: BoundedServer;
+  before(async () => {
+    server = await BoundedServer.start(limits, 8 * 1024 * 1024);
+  });
+  after(() => server?.stop());
+
+  for (const [name, bytes, heldBytesMin] of [
+    ["one frame", clientFrame(1, Buffer.alloc(60_000)).subarray(0, -1), 59_999],
+    ["a fragment", clientFrame(1, Buffer.alloc(60_000), { isLast: false }), 60_000],
+    [
+      "tiny fragments",
+      Buffer.concat(Array.from({ length: 1000 }, (_, at) => clientFrame(at ? 0 : 1, " ", { isLast: false }))),
+      200_000,
+    ],
+  ] as const) {
+    it(`is charged until the connection closes: ${name}`, async () => {
+      const client = await WebSocketClient.open(server.port, "/v3/kv/put");
+      client.send(bytes);
+      await waitFor("the charge", () => server.ports.heldRequestBytes >= heldBytesMin);
+      client.socket.destroy();
+      await waitFor("the release", () => server.ports.heldRequestBytes === 0);
+    });
+  }
+
+  it("waits for a reservation, so that senders who together exceed the budget all succeed", async () => {
+    const value = Buffer.alloc(900_000).toString("base64");
+    const frame = clientFrame(1, JSON.stringify({ key: "aw==", value }));
+    const open = () => WebSocketClient.open(server.port, "/v3/kv/put");
+    const clients = await Promise.all(Array.from({ length: 8 }, open));
+    for (const client of clients) client.send(frame);
+    for (const client of clients) assert.match(`${(await client.next())?.payload}`, /"revision"/);
+    for (const client of clients) client.socket.destroy();
+  });
 });
 
 describe("a connection with too many watchers", () => {

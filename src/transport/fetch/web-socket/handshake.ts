@@ -1,5 +1,8 @@
 /** The WebSocket opening handshake (RFC 6455, 4.2) and the HTTP request derived from it. */
-import { createHash } from "node:crypto";
+import type { IncomingMessage } from "node:http";
+import type { Duplex } from "node:stream";
+// An alias of `ws`. Bun resolves that name to its own module, which accepts only sockets of Bun's HTTP server.
+import { type WebSocket, WebSocketServer } from "ws-library";
 import {
   CompleteResponse,
   HeaderMap,
@@ -10,41 +13,59 @@ import {
 import { reasonOf } from "../../http1/head.ts";
 import { plainText } from "../respond.ts";
 
-/** Appended to the client's key (RFC 6455, 1.3). */
-const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+const serverOptions = {
+  noServer: true,
+  clientTracking: false,
+  // As in etcd, a text message may hold any bytes.
+  skipUTF8Validation: true,
+  // Pongs must not pile up for a client that does not read.
+  autoPong: false,
+  /** How long to wait for the client's reply to a close frame, in milliseconds. */
+  closeTimeout: 5_000,
+};
 
-/** Returns the response with which to reject an invalid handshake, or undefined if the handshake is valid. */
-export function rejectHandshake(request: HttpRequestHead): CompleteResponse | undefined {
-  const status = handshakeErrorStatus(request);
-  if (status === undefined) return undefined;
+/**
+ * Completes the handshake on `socket`. A message above `maxPayload` bytes closes the WebSocket with code 1009.
+ * Returns undefined if the handshake is invalid or the socket is closed.
+ */
+export function acceptHandshake(
+  { method, headers }: HttpRequestHead,
+  socket: Duplex,
+  maxPayload: number,
+): WebSocket | undefined {
+  const fields = {
+    upgrade: "websocket",
+    "sec-websocket-key": headers.get("sec-websocket-key"),
+    "sec-websocket-version": headers.get("sec-websocket-version"),
+    // The token is left out, because it need not be a valid name of a subprotocol.
+    "sec-websocket-protocol": headers.get("sec-websocket-protocol")?.startsWith("Bearer")
+      ? "Bearer"
+      : undefined,
+  };
+  let accepted: WebSocket | undefined;
+  new WebSocketServer({ ...serverOptions, maxPayload })
+    // With a listener, the library leaves the rejection to the caller.
+    .on("wsClientError", () => {})
+    .handleUpgrade(
+      { method, headers: fields } as unknown as IncomingMessage,
+      socket,
+      Buffer.alloc(0),
+      (webSocket) => {
+        accepted = webSocket;
+      },
+    );
+  return accepted;
+}
+
+/** Returns etcd's response to an invalid handshake. */
+export function rejectHandshake({ method }: HttpRequestHead): CompleteResponse {
+  const status = method === "GET" ? 400 : 405;
   const fields = {
     "Content-Type": plainText,
     "Sec-WebSocket-Version": "13",
     "X-Content-Type-Options": "nosniff",
   };
   return new CompleteResponse(new PreparedHead(status, fields), [Buffer.from(`${reasonOf(status)}\n`)]);
-}
-
-function handshakeErrorStatus({ method, headers }: HttpRequestHead): 400 | 405 | undefined {
-  if (method !== "GET") return 405;
-  const versions = (headers.get("sec-websocket-version") ?? "").split(",");
-  if (!versions.some((version) => version.trim() === "13")) return 400;
-  const key = headers.get("sec-websocket-key") ?? "";
-  return /^[A-Za-z0-9+/]{22}==$/.test(key) ? undefined : 400;
-}
-
-/** Returns the 101 response to a valid handshake. */
-export function handshakeResponse({ headers }: HttpRequestHead): string {
-  const accept = createHash("sha1")
-    .update(`${headers.get("sec-websocket-key")}${keySuffix}`)
-    .digest("base64");
-  const protocolHeader = headers.get("sec-websocket-protocol")?.startsWith("Bearer")
-    ? "Sec-WebSocket-Protocol: Bearer\r\n"
-    : "";
-  return (
-    "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n" +
-    `Sec-WebSocket-Accept: ${accept}\r\n${protocolHeader}\r\n`
-  );
 }
 
 /**

@@ -2,37 +2,37 @@
  * Converts each line of a response into a WebSocket message. Long lines are fragmented, so that no more than
  * `frameBytesMax` stays buffered.
  */
-import { encodeFrame, Opcode } from "./frames.ts";
+import type { WebSocket } from "ws-library";
 
 const frameBytesMax = 64 * 1024;
 const newline = 0x0a;
 
 export class LineFrames {
+  readonly #webSocket: WebSocket;
   #held: Uint8Array[] = [];
   #heldBytes = 0;
   /** Whether a fragment of the current line has been sent. */
   #isFragmented = false;
 
-  /** Appends `chunk` and returns the frames that are ready to send. */
-  push(chunk: Uint8Array): Buffer[] {
-    const frames: Buffer[] = [];
+  constructor(webSocket: WebSocket) {
+    this.#webSocket = webSocket;
+  }
+
+  /** Appends `chunk` and sends the frames that are ready. */
+  push(chunk: Uint8Array): void {
     let start = 0;
     for (let end = chunk.indexOf(newline); end >= 0; end = chunk.indexOf(newline, start)) {
       this.#hold(chunk.subarray(start, end));
-      frames.push(...this.end());
+      this.end();
       start = end + 1;
     }
     this.#hold(chunk.subarray(start));
-    if (this.#heldBytes >= frameBytesMax) frames.push(this.#take(false));
-    return frames;
+    if (this.#heldBytes >= frameBytesMax) this.#send(false);
   }
 
-  /** Ends the current line and returns its final frame. An empty line produces no message. */
-  end(): Buffer[] {
-    if (this.#heldBytes === 0 && !this.#isFragmented) return [];
-    const last = this.#take(true);
-    this.#isFragmented = false;
-    return [last];
+  /** Ends the current line. An empty line produces no message. */
+  end(): void {
+    if (this.#heldBytes > 0 || this.#isFragmented) this.#send(true);
   }
 
   #hold(bytes: Uint8Array): void {
@@ -41,11 +41,10 @@ export class LineFrames {
     this.#heldBytes += bytes.length;
   }
 
-  #take(isLast: boolean): Buffer {
-    const frame = encodeFrame(this.#isFragmented ? Opcode.continuation : Opcode.text, this.#held, isLast);
+  #send(isLast: boolean): void {
+    this.#webSocket.send(Buffer.concat(this.#held), { binary: false, fin: isLast });
     this.#held = [];
     this.#heldBytes = 0;
-    this.#isFragmented = true;
-    return frame;
+    this.#isFragmented = !isLast;
   }
 }
