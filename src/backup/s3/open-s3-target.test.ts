@@ -16,7 +16,7 @@ const ca = await TestCa.create();
 const certificate = await ca.issue({
   commonName: "s3",
   dns: ["s3.test", "backups.s3.test"],
-  ips: ["127.0.0.1"],
+  ips: ["127.0.0.1", "10.1.2.3"],
 });
 const proxyCertificate = await ca.issue({ commonName: "proxy", ips: ["127.0.0.1"] });
 
@@ -114,6 +114,7 @@ describe("S3 client settings", () => {
         open({ AWS_ENDPOINT_URL: `https://${host}:${secure.port}`, HTTPS_PROXY: url }, config);
       await roundTrip(await tunnel("s3.test"));
       assert.equal(via.requests.at(-1), `CONNECT s3.test:${secure.port}`);
+      await roundTrip(await tunnel("10.1.2.3"));
       assert.match(await failureOf(tunnel("other.test")), /altnames|not valid for/i);
     });
   }
