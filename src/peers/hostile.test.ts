@@ -93,12 +93,13 @@ describe("hostile requests", () => {
     const responses = [
       raw(a, "GET /raft HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n"),
       raw(a, `POST /raft HTTP/1.1\r\n${identity}Transfer-Encoding: chunked\r\n\r\nxyz\r\n`),
-      raw(a, `GET /raft/probing HTTP/1.1\r\n${"A: b\r\n".repeat(200)}\r\n`),
+      raw(a, `GET /raft/probing HTTP/1.1\r\nHost: a\r\n${"A: b\r\n".repeat(2_000)}\r\n`),
       raw(a, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
       raw(a, new Uint8Array(9_000).fill(0xee)),
     ];
     await until("all are closed", () => responses.every(({ isClosed }) => isClosed));
-    for (const { text } of responses.slice(0, 3)) assert.match(text, /^HTTP\/1\.1 400 |^$/);
+    for (const { text } of responses.slice(0, 2)) assert.match(text, /^HTTP\/1\.1 400 |^$/);
+    assert.match(responses[2]!.text, /^HTTP\/1\.1 431 |^$/);
     a.transport.send([heartbeat(a, b, 5)]);
     await until("the members still exchange messages", () => b.received.length === 1);
     await Promise.all(members.map((member) => member.stop()));
@@ -131,6 +132,36 @@ describe("hostile requests", () => {
     await until("no connection is left", () => a.server.openConnections === 0);
     assert.equal(a.received.length, 0);
     await a.stop();
+  });
+
+  it("that are rejected get no 100 Continue, and lose the connection", async () => {
+    const a = await TestMember.start({ id: 1 });
+    const head = `HTTP/1.1\r\n${identity}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n`;
+    const [accepted, rejected] = [raw(a, `POST /raft ${head}`), raw(a, `PUT /raft ${head}`)];
+    await until("both have a response", () => accepted.text !== "" && rejected.text !== "");
+    assert.equal(accepted.text, "HTTP/1.1 100 Continue\r\n\r\n");
+    assert.match(rejected.text, /^HTTP\/1\.1 405 [\s\S]*connection: close/);
+    await until("it is closed", () => rejected.isClosed);
+    accepted.socket.destroy();
+    await a.stop();
+  });
+
+  it("for a stream are not charged, whatever its backlog", async () => {
+    const a = await TestMember.start({ id: 1, admission: { requestBytes: 1_000 } });
+    const b = await TestMember.start({ id: 2 });
+    a.transport.add(peerOf(b));
+    const response = raw(a, `GET /raft/stream/message/2 HTTP/1.1\r\n${identity}X-Raft-To: 1\r\n\r\n`);
+    await until("the stream is open", () => response.text.includes("200 OK"));
+    response.socket.pause();
+    const context = new Uint8Array(1_000_000);
+    a.transport.send(Array.from({ length: 16 }, () => ({ ...heartbeat(a, b), context })));
+    const probe = raw(a, `GET /raft/probing HTTP/1.1\r\n${identity}Connection: close\r\n\r\n`);
+    await until("another request is served", () => probe.isClosed);
+    response.socket.resume();
+    await until("all of it arrives", () => response.text.length > 16_000_000 || response.isClosed);
+    assert.equal(response.isClosed, false);
+    response.socket.destroy();
+    await Promise.all([a.stop(), b.stop()]);
   });
 
   it("that abort a snapshot leave no files", async () => {

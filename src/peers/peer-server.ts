@@ -16,8 +16,8 @@ import { Listener } from "../transport/listen/listener.ts";
 import type { TlsGate } from "../transport/listen/tls-gate.ts";
 import { CoarseTimers } from "../transport/timers/coarse-timers.ts";
 import type { Exchange } from "./http1/exchange.ts";
-import { ServerConnection } from "./http1/server-connection.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
+import { PeerConnection } from "./peer-connection.ts";
 import type { PeerRoutes } from "./routes.ts";
 import { snapshotPath } from "./snapshot/snapshot-uploader.ts";
 
@@ -35,8 +35,8 @@ export interface PeerServerOptions {
 }
 
 /** Browsers add one of these headers to every POST and every cross-origin fetch, and scripts cannot remove them. Members send neither. */
-const isFromBrowser = ({ head }: Exchange): boolean =>
-  head.headers.has("origin") || head.headers.has("sec-fetch-site");
+const isFromBrowser = ({ request }: Exchange): boolean =>
+  request.headers.has("origin") || request.headers.has("sec-fetch-site");
 
 export class PeerServer implements AdmittingServer {
   readonly #options: PeerServerOptions;
@@ -45,7 +45,7 @@ export class PeerServer implements AdmittingServer {
   readonly #timers = new CoarseTimers();
   readonly #listeners = new Set<Listener>();
   /** Open connections, oldest first. */
-  readonly #connections = new Set<ServerConnection>();
+  readonly #connections = new Set<PeerConnection>();
   readonly #admission: Admission;
   #isClosing = false;
   #onIdle: (() => void) | undefined;
@@ -122,27 +122,29 @@ export class PeerServer implements AdmittingServer {
    */
   closeOldestIdle(minAgeMs: number): boolean {
     for (const connection of this.#connections) {
-      const { account, isStreaming, path } = connection;
-      if (account.isAnonymous || account.isClosed || isStreaming || path === snapshotPath) continue;
+      const { account, isStreaming } = connection.http;
+      if (account.isAnonymous || account.isClosed || isStreaming || connection.path === snapshotPath)
+        continue;
       if (this.#timers.now() - account.openedMs < minAgeMs) return false;
-      connection.destroy();
+      connection.http.destroy();
       return true;
     }
     return false;
   }
 
   /** Serves an already accepted socket. `first` holds the bytes read from it so far. */
-  accept(socket: Socket, peer: Peer, first: Uint8Array): void {
+  accept(socket: Socket, peer: Peer, first: Buffer): void {
     if (this.#isClosing) {
       socket.destroy();
       return;
     }
     const allowsHost = peer.secure ? undefined : this.#options.allowsHost;
     const account = this.#admission.open(true);
-    const connection = new ServerConnection({
+    const connection = new PeerConnection({
       socket,
-      account,
-      remoteAddress: peer.address,
+      peer: { ...peer, account },
+      timers: this.#timers,
+      logger: this.#logger,
       limits: this.#limits.http,
       clock: this.#options.clock,
       onRequest: (exchange) => {
@@ -152,7 +154,7 @@ export class PeerServer implements AdmittingServer {
         else if (allowsHost?.(exchange.header("host")) === false)
           exchange.sendError(421, "the Host header is neither a peer URL's host nor in --host-whitelist");
         else {
-          if (this.#options.isFromMember?.(exchange) !== false) account.trust();
+          if (this.#options.isFromMember?.(exchange) !== false) connection.trust();
           this.#options.routes(exchange);
         }
       },
@@ -161,10 +163,6 @@ export class PeerServer implements AdmittingServer {
         if (this.#connections.size === 0) this.#onIdle?.();
       },
     });
-    account.onEvicted = (error) => {
-      this.#logger.warn("closed connection on peer endpoint", { "remote-addr": peer.address, error });
-      connection.destroy();
-    };
     this.#connections.add(connection);
     connection.start(first);
   }
@@ -187,6 +185,6 @@ export class PeerServer implements AdmittingServer {
         };
       });
     }
-    for (const connection of this.#connections) connection.destroy();
+    for (const connection of this.#connections) connection.http.destroy();
   }
 }

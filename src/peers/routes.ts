@@ -48,8 +48,8 @@ const leaseRequestBytesMax = 64;
 export const isFromMember = (exchange: Exchange, { clusterId }: LocalIdentity): boolean =>
   exchange.header("x-etcd-cluster-id") === formatId(clusterId) ||
   (exchange.path.startsWith(leasesPath) &&
-    exchange.head.body >= 0 &&
-    exchange.head.body <= leaseRequestBytesMax);
+    exchange.header("transfer-encoding") === "" &&
+    Number(exchange.header("content-length")) <= leaseRequestBytesMax);
 
 /**
  * Creates the request router. Every request eventually gets a response. A handler error is a bug: it is

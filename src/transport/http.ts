@@ -66,6 +66,8 @@ export interface HttpRequest extends HttpRequestHead {
 
 /** A request body with one reader. The client waits while received bytes are unread. */
 export interface RequestBody {
+  /** Set at the end of an HTTP/1.1 body. */
+  readonly trailers?: HttpHeaders | undefined;
   /** Returns the entire body without consuming it, if all of it has arrived and none has been read. */
   peek(): Uint8Array | undefined;
   /**

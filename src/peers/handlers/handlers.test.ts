@@ -312,7 +312,7 @@ describe("the peer port", () => {
     assert.deepEqual([unknown.status, unknown.text], [404, "404 page not found\n"]);
     // A client that does not normalize the path: "//x" is part of the path, not a host.
     const socket = connect(Number(new URL(member.url).port), "127.0.0.1");
-    socket.write("GET //x/members HTTP/1.1\r\nHost: a/b\r\n\r\n");
+    socket.write("GET //x/members HTTP/1.1\r\nHost: a\r\n\r\n");
     const odd = String(await new Promise<Buffer>((resolve) => socket.once("data", resolve)));
     socket.destroy();
     assert.match(odd, /^HTTP\/1\.1 404 /);

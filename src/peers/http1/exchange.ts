@@ -2,26 +2,10 @@
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../lib/bytes.ts";
 import { overheadBytes } from "../../transport/admission/account.ts";
-import type { HttpHeaders } from "../../transport/http.ts";
-import { HttpError, type RequestHead } from "../../transport/http1/head.ts";
-
-/** Receives a request body. Exactly one of `end` and `fail` is called, and nothing after it. */
-export interface BodyConsumer {
-  data(bytes: Uint8Array): void;
-  end(trailers: HttpHeaders): void;
-  fail(error: Error): void;
-}
-
-/** The connection operations that an exchange uses. */
-export interface ExchangeConnection {
-  readonly remoteAddress: string;
-  /** Starts or resumes reading the request body. */
-  resumeBody(): void;
-  pauseBody(): void;
-  respond(status: number, headers: Readonly<Record<string, string>>, body: Uint8Array): void;
-  respondWithStream(status: number, headers: Readonly<Record<string, string>>): OutgoingStream;
-  destroy(): void;
-}
+import type { Http1Connection } from "../../transport/fetch/http1-connection.ts";
+import { CompleteResponse, type HeaderFields, type HttpRequest, PreparedHead } from "../../transport/http.ts";
+import { HttpError } from "../../transport/http1/head.ts";
+import type { IdleTimer } from "./idle-timer.ts";
 
 /** A response body of unbounded length. */
 export interface OutgoingStream {
@@ -55,91 +39,79 @@ export function sealChunk(buffer: Buffer, length: number): void {
   buffer[9] = buffer[length - 1] = 0x0a;
 }
 
-export class Exchange {
-  readonly head: RequestHead;
-  /** The memory of the body that the handler has buffered. It is charged to the connection. */
-  heldBytes = 0;
-  readonly #connection: ExchangeConnection;
-  #consumer: BodyConsumer | undefined;
-  #outcome: { trailers: HttpHeaders } | { error: Error } | undefined;
-  #hasResponded = false;
-
-  constructor(head: RequestHead, connection: ExchangeConnection) {
-    this.head = head;
-    this.#connection = connection;
-  }
-
-  get method(): string {
-    return this.head.method;
-  }
-  get path(): string {
-    return this.head.path;
-  }
+export interface ExchangeOptions {
+  readonly request: HttpRequest;
+  readonly connection: Http1Connection;
   /** The client's `ip:port`. */
-  get remoteAddress(): string {
-    return this.#connection.remoteAddress;
-  }
-  get hasResponded(): boolean {
-    return this.#hasResponded;
+  readonly remoteAddress: string;
+  /** Closes the connection. It runs only while the handler waits for more of the body. */
+  readonly bodyTimer: IdleTimer;
+  readonly send: (response: CompleteResponse) => void;
+}
+
+export class Exchange {
+  readonly request: HttpRequest;
+  readonly method: string;
+  readonly path: string;
+  readonly remoteAddress: string;
+  readonly #options: ExchangeOptions;
+  #heldBytes = 0;
+
+  constructor(options: ExchangeOptions) {
+    this.#options = options;
+    this.request = options.request;
+    this.method = options.request.method;
+    this.path = options.request.path;
+    this.remoteAddress = options.remoteAddress;
   }
 
   /** Returns a header by its lower-case name; empty if it is missing. */
   header(name: string): string {
-    return this.head.headers.get(name) ?? "";
+    return this.request.headers.get(name) ?? "";
   }
 
-  /** Starts reading the body. */
-  consume(consumer: BodyConsumer): void {
-    this.#consumer = consumer;
-    if (this.#outcome !== undefined) this.#notify(consumer);
-    else this.#connection.resumeBody();
+  /** Resolves to the next chunk of the body, or to undefined at its end. Rejects if the connection closes or stalls. */
+  async read(): Promise<Uint8Array | undefined> {
+    const { bodyTimer } = this.#options;
+    bodyTimer.start();
+    try {
+      return await this.request.body.read();
+    } finally {
+      bodyTimer.stop();
+    }
   }
 
-  pause(): void {
-    this.#connection.pauseBody();
+  /** Charges a chunk that the handler keeps to the connection, until the response is sent. */
+  hold(chunk: Uint8Array): void {
+    const bytes = chunk.length + overheadBytes.chunk;
+    this.#heldBytes += bytes;
+    this.#options.connection.account.charge(bytes);
   }
 
-  resume(): void {
-    this.#connection.resumeBody();
-  }
-
-  /**
-   * Reads the complete body. Rejects with `BodyTooLargeError`, or with the error that closed
-   * the connection.
-   */
-  readBody(maxBytes: number): Promise<Uint8Array> {
-    return new Promise((resolve, reject) => {
-      const parts: Uint8Array[] = [];
-      let bytes = 0;
-      this.consume({
-        data: (part) => {
-          bytes += part.length;
-          this.heldBytes += part.length + overheadBytes.chunk;
-          if (bytes > maxBytes) {
-            this.#consumer = undefined;
-            reject(new BodyTooLargeError("request body too large"));
-          } else parts.push(part);
-        },
-        end: () => resolve(concatBytes(parts)),
-        fail: reject,
-      });
-    });
+  /** Reads the complete body. Rejects with `BodyTooLargeError`, or as `read` does. */
+  async readBody(maxBytes: number): Promise<Uint8Array> {
+    const chunks: Uint8Array[] = [];
+    let bytes = 0;
+    for (let chunk = await this.read(); chunk !== undefined; chunk = await this.read()) {
+      bytes += chunk.length;
+      if (bytes > maxBytes) throw new BodyTooLargeError("request body too large");
+      this.hold(chunk);
+      chunks.push(chunk);
+    }
+    return concatBytes(chunks);
   }
 
   /** Sends the response. Ignored if a response was already sent or the connection is closed. */
-  respond(
-    status: number,
-    headers: Readonly<Record<string, string>> = {},
-    body: Uint8Array | string = "",
-  ): void {
-    if (this.#hasResponded) return;
-    this.#hasResponded = true;
-    this.#consumer = undefined;
-    this.#connection.respond(status, headers, typeof body === "string" ? Buffer.from(body) : body);
+  respond(status: number, headers: HeaderFields = {}, body: Uint8Array | string = ""): void {
+    const { connection, send } = this.#options;
+    connection.account.charge(-this.#heldBytes);
+    this.#heldBytes = 0;
+    const bytes = typeof body === "string" ? Buffer.from(body) : body;
+    send(new CompleteResponse(new PreparedHead(status, headers), [bytes]));
   }
 
   /** Sends an error response in the format of Go's http.Error. */
-  sendError(status: number, text: string, headers: Readonly<Record<string, string>> = {}): void {
+  sendError(status: number, text: string, headers: HeaderFields = {}): void {
     const plain = { "Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options": "nosniff" };
     this.respond(status, { ...headers, ...plain }, `${text}\n`);
   }
@@ -151,44 +123,24 @@ export class Exchange {
     return false;
   }
 
-  /** Starts a streamed response. */
-  stream(status: number, headers: Readonly<Record<string, string>>): OutgoingStream {
-    this.#hasResponded = true;
-    this.#consumer = undefined;
-    return this.#connection.respondWithStream(status, headers);
+  /** Starts a streamed response. Its output is not charged to the connection, because a stream has its own limits. */
+  stream(status: number, headers: HeaderFields): OutgoingStream {
+    const socket = this.#options.connection.takeOver(status, headers);
+    return {
+      get waitingBytes() {
+        return socket.writableLength;
+      },
+      write: (bytes) => socket.destroyed || socket.write(bytes),
+      onDrain: (callback) => void socket.on("drain", callback),
+      onClose: (callback) =>
+        socket.destroyed ? queueMicrotask(callback) : void socket.once("close", callback),
+      end: () => void (socket.destroyed || socket.end("0\r\n\r\n")),
+      destroy: () => this.destroy(),
+    };
   }
 
   destroy(): void {
-    this.#hasResponded = true;
-    this.#connection.destroy();
-  }
-
-  // The following methods are called by the connection.
-
-  bodyData(bytes: Uint8Array): void {
-    this.#consumer?.data(bytes);
-  }
-
-  bodyEnd(trailers: HttpHeaders): void {
-    this.#finish({ trailers });
-  }
-
-  bodyFailed(error: Error): void {
-    this.#hasResponded = true;
-    this.#finish({ error });
-  }
-
-  #finish(outcome: { trailers: HttpHeaders } | { error: Error }): void {
-    if (this.#outcome !== undefined) return;
-    this.#outcome = outcome;
-    if (this.#consumer !== undefined) this.#notify(this.#consumer);
-  }
-
-  #notify(consumer: BodyConsumer): void {
-    const outcome = this.#outcome!;
-    this.#consumer = undefined;
-    if ("error" in outcome) consumer.fail(outcome.error);
-    else consumer.end(outcome.trailers);
+    this.#options.connection.destroy();
   }
 }
 

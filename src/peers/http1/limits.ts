@@ -7,11 +7,6 @@ export interface Http1Limits extends ParserLimits {
   /** Idle timeout while reading a body. Time during which the reader has paused the body does not count. */
   readonly bodyTimeoutMs: number;
   /**
-   * How long the body of a rejected request is read and discarded. An immediate reset could lose the
-   * response.
-   */
-  readonly lingerMs: number;
-  /**
    * How long the client keeps an idle connection. Shorter than etcd's 5 s, so that etcd does not close it
    * during a new request.
    */
@@ -28,7 +23,6 @@ export const defaultHttp1Limits: Http1Limits = {
   chunkLineBytes: 256,
   headTimeoutMs: 30_000,
   bodyTimeoutMs: 30_000,
-  lingerMs: 2_000,
   idleTimeoutMs: 4_000,
   keepAliveTimeoutMs: 25_000,
   idleConnections: 256,

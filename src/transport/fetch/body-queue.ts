@@ -1,4 +1,4 @@
-import type { RequestBody } from "../http.ts";
+import type { HttpHeaders, RequestBody } from "../http.ts";
 
 /** Chunks of at least this size are kept by reference instead of being copied. */
 const uncopiedBytesMin = 32 * 1024;
@@ -17,6 +17,7 @@ export interface BodySource {
  * arrives one byte at a time uses no more memory than one that arrives at once.
  */
 export class BodyQueue implements RequestBody {
+  trailers: HttpHeaders | undefined = undefined;
   readonly #source: BodySource;
   #bytes: Uint8Array = noBytes;
   #length = 0;
@@ -97,7 +98,8 @@ export class BodyQueue implements RequestBody {
     this.#notify();
   }
 
-  end(): void {
+  end(trailers?: HttpHeaders): void {
+    this.trailers = trailers;
     this.#isEnded = true;
     this.#notify();
   }

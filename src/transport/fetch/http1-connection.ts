@@ -4,7 +4,7 @@ import { pauseReading } from "../../runtime/direct-socket.ts";
 import type { Account } from "../admission/account.ts";
 import { notReadingReason } from "../admission/send-budget.ts";
 import type { Peer } from "../grpc.ts";
-import { CompleteResponse } from "../http.ts";
+import { CompleteResponse, type HeaderFields, type HttpHeaders } from "../http.ts";
 import { HttpError, parseRequestHead, type RequestHead, reasonOf, writeHead } from "../http1/head.ts";
 import { HttpParser, type HttpSink } from "../http1/parser.ts";
 import { UnsentBytes } from "../http2/unsent-bytes.ts";
@@ -30,6 +30,11 @@ export interface Http1Host {
   readonly timers: CoarseTimers;
   readonly clock: YieldClock;
   readonly isStopping: boolean;
+  /**
+   * If set, `100 Continue` is sent only once the handler reads the body, and a response that precedes the end of the body closes the
+   * connection.
+   */
+  readonly readsOnDemand?: boolean;
   /** The connection has started a request. */
   onBusy(connection: Http1Connection): void;
   /** The connection has sent its response. */
@@ -46,12 +51,14 @@ interface Exchange {
   request: IncomingRequest | undefined;
   receivedBytes: number;
   isStarted: boolean;
+  /** Whether the client waits for `100 Continue`. */
+  owesContinue: boolean;
   /** Whether the entire request has been parsed. */
   isRead: boolean;
 }
 
 /**
- * The server side of an HTTP/1.1 connection on a client port. It serves one request at a time: a pipelined
+ * The server side of an HTTP/1.1 connection, on any port. It serves one request at a time: a pipelined
  * request is parsed only after the previous response has been sent.
  */
 export class Http1Connection implements HttpSink<RequestHead>, ResponseConnection, BodySource {
@@ -66,6 +73,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   #plan: Http1Plan | undefined = undefined;
   #exchange: Exchange | undefined = undefined;
   #webSocket: WebSocketConnection | undefined = undefined;
+  #isTakenOver = false;
   #isAdvancing = false;
   /** Whether reading waits until the handler requests more of the body. */
   #isBodyHeld = false;
@@ -126,6 +134,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
   #onData(bytes: Buffer): void {
     this.account.spend(1 / 4, bytes.length);
     if (this.#isClosing) this.#host.onDiscarded(bytes.length);
+    else if (this.#isTakenOver) this.destroy();
     else if (this.#webSocket === undefined) this.#advance(bytes);
     if (this.#mustSlowDown()) this.#updateReading();
   }
@@ -153,6 +162,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
       request: undefined,
       receivedBytes: 0,
       isStarted: false,
+      owesContinue: plan.expectsContinue,
       isRead: false,
     };
     this.account.spend(1, 0);
@@ -175,10 +185,10 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     }
   }
 
-  onEnd(): void {
+  onEnd(trailers: HttpHeaders): void {
     const exchange = this.#exchange!;
     exchange.isRead = true;
-    exchange.body.end();
+    exchange.body.end(trailers);
     this.#isBodyHeld = false;
     this.#parser.stop();
   }
@@ -188,7 +198,13 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     if (!this.#isAdvancing) this.#updateReading();
   }
 
+  #sendContinue(exchange: Exchange): void {
+    if (exchange.owesContinue && !exchange.isRead) this.send(continueResponse);
+    exchange.owesContinue = false;
+  }
+
   onBodyStarved(): void {
+    this.#sendContinue(this.#exchange!);
     if (!this.#isBodyHeld) return;
     this.#isBodyHeld = false;
     this.#updateReading();
@@ -211,6 +227,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     let bytes = parser.heldBytes + (mustPause ? this.socket.readableLength : 0);
     if (exchange !== undefined)
       bytes += exchange.plan.heldBytes + (this.#webSocket ?? exchange.body).heldBytes;
+    if (this.#isTakenOver) bytes = 0;
     if (bytes !== this.#chargedBytes) this.account.charge(bytes - this.#chargedBytes);
     this.#chargedBytes = bytes;
   }
@@ -268,7 +285,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
       this.#upgrade(request, exchange).catch((cause: unknown) => this.#fail(cause));
       return;
     }
-    if (plan.expectsContinue && !exchange.isRead) this.send(continueResponse);
+    if (!this.#host.readsOnDemand) this.#sendContinue(exchange);
     exchange.request = request;
     service.inFlight.add(request);
     void runHandler(service.handler, request, this.#peer, response, service.onError);
@@ -321,8 +338,27 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
     return this.socket.writableLength;
   }
 
-  get isStopping(): boolean {
-    return this.#host.isStopping;
+  get closesAfterResponse(): boolean {
+    return this.#host.isStopping || (this.#host.readsOnDemand === true && !this.#exchange!.isRead);
+  }
+
+  /**
+   * Sends the head of a chunked response, and returns the socket to which the caller writes the encoded chunks. From then on the
+   * connection is neither charged nor delayed. It serves no further request, and closes on any input.
+   */
+  takeOver(status: number, fields: HeaderFields): Socket {
+    const { response } = this.#exchange!;
+    response.writeHead(status, new Headers(fields), true);
+    response.flush();
+    this.#isTakenOver = true;
+    this.#unsent.stop();
+    this.#updateReading();
+    return this.socket;
+  }
+
+  /** Whether the caller of `takeOver` can still write. */
+  get isStreaming(): boolean {
+    return this.#isTakenOver && this.socket.writable;
   }
 
   send(bytes: Uint8Array): void {
@@ -364,7 +400,7 @@ export class Http1Connection implements HttpSink<RequestHead>, ResponseConnectio
 
   /** As with etcd, a client that closes its side of the connection cancels its request. */
   #onInputEnd(): void {
-    if (this.#webSocket !== undefined) this.destroy();
+    if (this.#webSocket !== undefined || this.#isTakenOver) this.destroy();
     else this.#linger();
   }
 

@@ -7,8 +7,8 @@ export interface ResponseConnection {
   readonly isClosed: boolean;
   /** Whether the socket is at its high-water mark, so that the producer must wait. */
   readonly isFull: boolean;
-  /** Whether the server is shutting down. */
-  readonly isStopping: boolean;
+  /** True during shutdown, for example. */
+  readonly closesAfterResponse: boolean;
   /** Bytes that the kernel has not accepted yet. While there are any, the socket may retain what was sent. */
   readonly unsentBytes: number;
   send(bytes: Uint8Array): void;
@@ -55,7 +55,8 @@ export class Http1Response implements ResponseSink {
 
   sendComplete({ head, parts, bodyBytes }: CompleteResponse): void {
     head.http1 ??= headText(head.status, head.fields);
-    this.#head = `${head.http1}content-length: ${bodyBytes}\r\n${this.#headEnd()}`;
+    const length = head.status === 204 ? "" : `content-length: ${bodyBytes}\r\n`;
+    this.#head = `${head.http1}${length}${this.#headEnd()}`;
     if (this.#framing.isHead) this.#send("", [], 0, "");
     else this.#send("", parts, bodyBytes, "");
     this.#finish();
@@ -79,7 +80,7 @@ export class Http1Response implements ResponseSink {
   }
 
   #headEnd(): string {
-    this.isLast ||= this.#connection.isStopping;
+    this.isLast ||= this.#connection.closesAfterResponse;
     if (this.isLast) return `connection: close\r\n${dateAndEmptyLine()}`;
     return this.#framing.isHttp10 ? `connection: keep-alive\r\n${dateAndEmptyLine()}` : dateAndEmptyLine();
   }

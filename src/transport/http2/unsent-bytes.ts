@@ -7,12 +7,18 @@ import type { ConnectionSendBudget } from "../admission/send-budget.ts";
  */
 export class UnsentBytes {
   readonly #socket: Duplex;
-  readonly #sendBudget: ConnectionSendBudget | undefined;
+  #sendBudget: ConnectionSendBudget | undefined;
   #bytes = 0;
 
   constructor(socket: Duplex, sendBudget: ConnectionSendBudget | undefined) {
     this.#socket = socket;
     this.#sendBudget = sendBudget;
+  }
+
+  /** Releases the charge for good. */
+  stop(): void {
+    this.#sendBudget?.changePending(-this.#bytes);
+    this.#sendBudget = undefined;
   }
 
   /** Refreshes the count. Call it after writing to the socket and after the socket drains. */
