@@ -3,7 +3,7 @@ import { parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { Member } from "../membership/member.ts";
 import { formatId } from "../membership/member.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
-import type { Exchange } from "./http1/exchange.ts";
+import type { Exchange } from "./exchange.ts";
 import { type RequestOptions, textOf } from "./requests/cluster.ts";
 import { atFirstUrl } from "./requests/first-url.ts";
 

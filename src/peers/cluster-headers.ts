@@ -9,7 +9,7 @@ import {
   parseVersion,
 } from "../lib/versions.ts";
 import { formatId } from "../membership/member.ts";
-import type { Exchange } from "./http1/exchange.ts";
+import type { Exchange } from "./exchange.ts";
 
 export const incompatibleVersion = "incompatible version";
 export const clusterIdMismatch = "cluster ID mismatch";

@@ -6,7 +6,7 @@ import { describe, it } from "node:test";
 import { encodeMessage } from "../codec/raft-message.ts";
 import type { MemberId } from "../lib/ids.ts";
 import { Prng } from "../lib/prng.ts";
-import { defaultHttp1Limits } from "./http1/limits.ts";
+import { defaultHttp1Limits } from "../transport/http1/limits.ts";
 import {
   heartbeat,
   peerOf,

@@ -1,5 +1,5 @@
 /** All limits on peer traffic. The values are etcd's where etcd has an equivalent. */
-import { defaultHttp1Limits, type Http1Limits } from "./http1/limits.ts";
+import { defaultHttp1Limits, type Http1Limits } from "../transport/http1/limits.ts";
 
 export interface PeerLimits {
   /** Maximum messages and bytes queued per stream. Further messages are dropped and reported to Raft. */

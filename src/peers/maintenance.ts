@@ -5,7 +5,7 @@ import type { MemberId } from "../lib/ids.ts";
 import { formatId, type Member } from "../membership/member.ts";
 import type { MaintenanceTask } from "../server/peers.ts";
 import { clusterIdMismatch, type LocalIdentity, parseId } from "./cluster-headers.ts";
-import type { Exchange } from "./http1/exchange.ts";
+import type { Exchange } from "./exchange.ts";
 import type { LocalMember } from "./local-member.ts";
 import { type RequestOptions, textOf } from "./requests/cluster.ts";
 import { atFirstUrl, bodyOf } from "./requests/first-url.ts";

@@ -6,10 +6,10 @@ import { defaultFetchLimits } from "../transport/fetch/fetch-limits.ts";
 import { Http1Connection, type Http1Host, type Http1Peer } from "../transport/fetch/http1-connection.ts";
 import type { FetchService } from "../transport/fetch/respond.ts";
 import type { CompleteResponse, HttpRequest } from "../transport/http.ts";
+import type { Http1Limits } from "../transport/http1/limits.ts";
 import type { CoarseTimers } from "../transport/timers/coarse-timers.ts";
-import { Exchange } from "./http1/exchange.ts";
-import { IdleTimer } from "./http1/idle-timer.ts";
-import type { Http1Limits } from "./http1/limits.ts";
+import { IdleTimer } from "../transport/timers/idle-timer.ts";
+import { Exchange } from "./exchange.ts";
 
 export interface PeerConnectionOptions {
   readonly socket: Socket;

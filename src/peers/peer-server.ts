@@ -15,7 +15,7 @@ import { parseListenUrl } from "../transport/listen/listen-url.ts";
 import { Listener } from "../transport/listen/listener.ts";
 import type { TlsGate } from "../transport/listen/tls-gate.ts";
 import { CoarseTimers } from "../transport/timers/coarse-timers.ts";
-import type { Exchange } from "./http1/exchange.ts";
+import type { Exchange } from "./exchange.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
 import { PeerConnection } from "./peer-connection.ts";
 import type { PeerRoutes } from "./routes.ts";

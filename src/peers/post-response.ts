@@ -2,13 +2,13 @@
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
+import type { ClientResponse } from "../transport/http1/messages.ts";
 import {
   clusterIdMismatch,
   incompatibleVersion,
   type LocalIdentity,
   memberRemoved,
 } from "./cluster-headers.ts";
-import type { HttpResponse } from "./http1/messages.ts";
 
 /** The error text for a message from a removed member. */
 export const fromRemovedMember = "cannot process message from removed member";
@@ -23,7 +23,7 @@ export class LocalRemovedError extends Error {
 
 /** Throws unless the peer accepted the POST. `where` is the request URL, for the error message. */
 export function checkPostResponse(
-  response: HttpResponse,
+  response: ClientResponse,
   about: {
     readonly local: LocalIdentity;
     readonly to: MemberId;

@@ -3,7 +3,7 @@ import type { Clock, Timer } from "../lib/clock.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
-import type { HttpClient } from "./http1/client.ts";
+import type { HttpClient } from "../transport/http1/client.ts";
 import type { PeerLimits } from "./limits.ts";
 import type { PeerSeries } from "./peer-metrics.ts";
 import type { UrlPicker } from "./url-picker.ts";

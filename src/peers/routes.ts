@@ -4,6 +4,7 @@ import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
 import { backupCheckpointPath, handleBackupCheckpoint } from "./backup-checkpoint.ts";
 import { clusterIdMismatch, isForOtherCluster, type LocalIdentity } from "./cluster-headers.ts";
+import type { Exchange } from "./exchange.ts";
 import {
   downgradeEnabledPath,
   handleDowngradeEnabled,
@@ -19,7 +20,6 @@ import { handlePipeline } from "./handlers/pipeline.ts";
 import { handlePromote, promotePath } from "./handlers/promote.ts";
 import { SnapshotHandler } from "./handlers/snapshot.ts";
 import { handleStream, streamPrefix } from "./handlers/stream.ts";
-import type { Exchange } from "./http1/exchange.ts";
 import { joinHerePath, joinPath, statusPath } from "./join-messages.ts";
 import type { LocalMember } from "./local-member.ts";
 import { handleMaintenance, maintenancePath } from "./maintenance.ts";

@@ -3,9 +3,9 @@
 import type { Clock } from "../../lib/clock.ts";
 import { versionPage } from "../../lib/versions.ts";
 import { formatId, type Member, memberToJson } from "../../membership/member.ts";
+import { defaultHttp1Limits } from "../../transport/http1/limits.ts";
 import type { LocalIdentity } from "../cluster-headers.ts";
-import type { Exchange } from "../http1/exchange.ts";
-import { defaultHttp1Limits } from "../http1/limits.ts";
+import type { Exchange } from "../exchange.ts";
 import type { LocalMember } from "../local-member.ts";
 
 /** GET /version: the server, cluster and storage versions. */

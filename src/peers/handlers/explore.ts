@@ -1,6 +1,6 @@
 /** The peer handlers behind the Explore service, an etclite extension. */
 import { fromBinary, toBinary } from "../../codec/messages.ts";
-import type { Exchange } from "../http1/exchange.ts";
+import type { Exchange } from "../exchange.ts";
 import type { LocalMember } from "../local-member.ts";
 
 /**

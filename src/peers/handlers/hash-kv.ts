@@ -1,7 +1,7 @@
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import { clusterIdMismatch, type LocalIdentity } from "../cluster-headers.ts";
-import type { Exchange } from "../http1/exchange.ts";
+import type { Exchange } from "../exchange.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { LocalMember } from "../local-member.ts";
 

@@ -3,7 +3,7 @@ import { EtcdError } from "../../errors/etcd-error.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { BootstrapStatus } from "../../replication/raft/auto/protocol.ts";
 import { parseId } from "../cluster-headers.ts";
-import type { Exchange } from "../http1/exchange.ts";
+import type { Exchange } from "../exchange.ts";
 import {
   decodeJoinRequest,
   encodeJoinResponse,

@@ -9,8 +9,8 @@ import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { renewalBatchMax } from "../../server/peers.ts";
-import type { Exchange } from "../http1/exchange.ts";
-import { BodyTooLargeError } from "../http1/exchange.ts";
+import type { Exchange } from "../exchange.ts";
+import { BodyTooLargeError } from "../exchange.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { LocalMember } from "../local-member.ts";
 

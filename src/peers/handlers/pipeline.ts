@@ -4,9 +4,9 @@ import { MessageType } from "../../codec/raftpb/message.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import { checkCompatible } from "../cluster-headers.ts";
+import type { Exchange } from "../exchange.ts";
 import { FrameError } from "../frames/frame.ts";
 import { readMessage } from "../frames/message-frames.ts";
-import type { Exchange } from "../http1/exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { checkParties, rememberSender, senderOf } from "./sender.ts";
 

@@ -5,7 +5,7 @@ import type { ErrorReason } from "../../errors/reasons.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
 import type { LocalIdentity } from "../cluster-headers.ts";
-import type { Exchange } from "../http1/exchange.ts";
+import type { Exchange } from "../exchange.ts";
 import type { LocalMember } from "../local-member.ts";
 import { respondWithMembers } from "./cluster.ts";
 

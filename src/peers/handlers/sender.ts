@@ -5,7 +5,7 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import { parseId } from "../cluster-headers.ts";
-import type { Exchange } from "../http1/exchange.ts";
+import type { Exchange } from "../exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { fromRemovedMember, toMismatchMember } from "../post-response.ts";
 

@@ -4,7 +4,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { etcdVersion } from "../../lib/versions.ts";
 import { formatId } from "../../membership/member.ts";
 import { checkCompatible, parseId } from "../cluster-headers.ts";
-import type { Exchange } from "../http1/exchange.ts";
+import type { Exchange } from "../exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { type StreamType, streamTypes } from "../streams/stream-type.ts";
 import { rememberSender } from "./sender.ts";

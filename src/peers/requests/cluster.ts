@@ -3,9 +3,9 @@ import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { type Member, memberFromJson } from "../../membership/member.ts";
+import type { HttpClient } from "../../transport/http1/client.ts";
+import type { ClientResponse } from "../../transport/http1/messages.ts";
 import { parseId } from "../cluster-headers.ts";
-import type { HttpClient } from "../http1/client.ts";
-import type { HttpResponse } from "../http1/messages.ts";
 
 export interface RequestOptions {
   readonly client: Pick<HttpClient, "request">;
@@ -54,7 +54,7 @@ export async function fetchPage(
   url: string,
   path: string,
   { client, timeoutMs }: RequestOptions,
-): Promise<HttpResponse> {
+): Promise<ClientResponse> {
   const request = { method: "GET", path, headers: {} };
   const response = await client.request(parseEtcdUrl(url), request, {
     timeoutMs,
@@ -64,7 +64,7 @@ export async function fetchPage(
   return response;
 }
 
-export function textOf(response: HttpResponse): string {
+export function textOf(response: ClientResponse): string {
   return new TextDecoder().decode(response.body);
 }
 

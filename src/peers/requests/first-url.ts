@@ -1,6 +1,6 @@
 /** Tries a member's peer URLs in order, because it may be reachable at only one of them. */
 import { EtcdError } from "../../errors/etcd-error.ts";
-import type { HttpResponse } from "../http1/messages.ts";
+import type { ClientResponse } from "../../transport/http1/messages.ts";
 import { textOf } from "./cluster.ts";
 
 /**
@@ -22,7 +22,7 @@ export async function atFirstUrl<T>(urls: readonly string[], send: (url: string)
 }
 
 /** Returns the body of a response with status 200. Throws the text of any other response. */
-export function bodyOf(response: HttpResponse): Uint8Array {
+export function bodyOf(response: ClientResponse): Uint8Array {
   if (response.status !== 200) throw new Error(textOf(response).trim() || `status ${response.status}`);
   return response.body;
 }

@@ -9,7 +9,7 @@ import {
   type JoinRequest,
   type JoinResponse,
 } from "../../replication/raft/auto/protocol.ts";
-import type { HttpRequest } from "../http1/messages.ts";
+import type { ClientRequest } from "../../transport/http1/messages.ts";
 import {
   decodeJoinResponse,
   decodeStatus,
@@ -60,7 +60,7 @@ export async function requestJoin(
 /** Returns the response body from the first URL that responds. */
 async function send(
   urls: readonly string[],
-  request: HttpRequest,
+  request: ClientRequest,
   { client, timeoutMs }: RequestOptions,
 ): Promise<Uint8Array> {
   const limits = { timeoutMs, maxBodyBytes: responseBytesMax };

@@ -5,7 +5,7 @@ import { create, toBinary } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { silentLogger as logger } from "../../lib/logger.ts";
-import type { HttpRequest } from "../http1/messages.ts";
+import type { ClientRequest } from "../../transport/http1/messages.ts";
 import { UrlPicker } from "../url-picker.ts";
 import type { RequestOptions } from "./cluster.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "./leader.ts";
@@ -15,7 +15,7 @@ const leader = { id: 2n as MemberId, name: "", peerUrls, clientUrls: [], isLearn
 const text = (status: number, body: string) => ({ status, body: new TextEncoder().encode(body) });
 
 /** Responds as an etcd leader with authentication enabled, in which the odd lease IDs exist and have their ID as TTL. */
-function etcd({ path, headers, body }: HttpRequest) {
+function etcd({ path, headers, body }: ClientRequest) {
   if (path.startsWith("/members/promote/")) {
     if (headers["Authorization"] !== "secret") return text(500, "Internal Server Error");
     return path.endsWith("/7")

@@ -7,6 +7,7 @@ import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
 import type { LeaseTimes } from "../../server/peers.ts";
+import type { ClientRequest, ClientResponse } from "../../transport/http1/messages.ts";
 import {
   decodeInt64s,
   encodeInt64s,
@@ -16,7 +17,6 @@ import {
   leaseTexts,
 } from "../handlers/leases.ts";
 import { memberNotFoundText, promotePath } from "../handlers/promote.ts";
-import type { HttpRequest, HttpResponse } from "../http1/messages.ts";
 import { parseMembers, type RequestOptions, textOf } from "./cluster.ts";
 import { atFirstUrl } from "./first-url.ts";
 
@@ -98,10 +98,10 @@ export function fetchLeaseTimes(
  * Checks the text too, to distinguish the leader's 404 from that of an unrelated server. A false match would
  * make the client abandon its lease.
  */
-const isLeaseNotFound = (response: HttpResponse): boolean =>
+const isLeaseNotFound = (response: ClientResponse): boolean =>
   response.status === 404 && errorText(response).includes(leaseTexts.notFound);
 
-function leaseBody(response: HttpResponse): Uint8Array {
+function leaseBody(response: ClientResponse): Uint8Array {
   if (response.status === 200) return response.body;
   if (response.status === 408) throw errors.timeoutWaitAppliedIndex();
   throw new Error(`lease: unknown error(${errorText(response)})`);
@@ -132,13 +132,14 @@ export function promote(
   });
 }
 
-const errorText = ({ body }: HttpResponse): string => new TextDecoder().decode(body.subarray(0, 200)).trim();
+const errorText = ({ body }: ClientResponse): string =>
+  new TextDecoder().decode(body.subarray(0, 200)).trim();
 
 function post(
   url: string,
-  request: Omit<HttpRequest, "method">,
+  request: Omit<ClientRequest, "method">,
   options: RequestOptions,
-): Promise<HttpResponse> {
+): Promise<ClientResponse> {
   const limits = { timeoutMs: options.timeoutMs, maxBodyBytes: responseBytesMax };
   return options.client.request(parseEtcdUrl(url), { method: "POST", ...request }, limits);
 }

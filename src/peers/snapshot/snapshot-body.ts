@@ -5,8 +5,8 @@
 import { createHash } from "node:crypto";
 import type { Message } from "../../codec/raftpb/message.ts";
 import { concatBytes } from "../../lib/bytes.ts";
+import type { Exchange } from "../exchange.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
-import type { Exchange } from "../http1/exchange.ts";
 import type { PeerLimits } from "../limits.ts";
 import { snapshotDigestTrailer } from "./snapshot-uploader.ts";
 

@@ -6,6 +6,9 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { isBefore } from "../../lib/versions.ts";
 import { formatId } from "../../membership/member.ts";
+import type { HttpClient } from "../../transport/http1/client.ts";
+import type { ResponseStream } from "../../transport/http1/response-stream.ts";
+import { IdleTimer } from "../../transport/timers/idle-timer.ts";
 import {
   clusterIdMismatch,
   identityHeaders,
@@ -17,9 +20,6 @@ import {
 import { AppendDecoder } from "../frames/append-frames.ts";
 import { type FrameDecoder, FrameError } from "../frames/frame.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
-import type { HttpClient } from "../http1/client.ts";
-import { IdleTimer } from "../http1/idle-timer.ts";
-import type { ResponseStream } from "../http1/response-stream.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerSeries } from "../peer-metrics.ts";
 import type { PeerStatus } from "../peer-status.ts";

@@ -2,7 +2,6 @@
  * Peer HTTP/1.1. The first byte of an input selects requests or responses, and the second the split point.
  */
 import assert from "node:assert/strict";
-import { defaultHttp1Limits } from "../../../src/peers/http1/limits.ts";
 import {
   HttpError,
   parseRequestHead,
@@ -10,6 +9,7 @@ import {
   type RequestHead,
   type ResponseHead,
 } from "../../../src/transport/http1/head.ts";
+import { defaultHttp1Limits } from "../../../src/transport/http1/limits.ts";
 import { HttpParser } from "../../../src/transport/http1/parser.ts";
 import { outcome, splitInTwo } from "../split.ts";
 import type { Target } from "../target.ts";

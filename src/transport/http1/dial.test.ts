@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { TestCa } from "../../transport/testing/test-ca.ts";
+import { TestCa } from "../testing/test-ca.ts";
 import { dial, hostPort } from "./dial.ts";
 
 describe("dialing a peer", () => {

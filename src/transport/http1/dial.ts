@@ -6,8 +6,8 @@ import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { hostForRequest } from "../../lib/request-host.ts";
 import { useDirectIo } from "../../runtime/direct-socket.ts";
 import { LookupError, lookupForSocket } from "../../runtime/lookup-host.ts";
-import { certificateErrorOf } from "../../transport/tls/client-error.ts";
-import { connectVerified, verified } from "../../transport/tls/connect-verified.ts";
+import { certificateErrorOf } from "../tls/client-error.ts";
+import { connectVerified, verified } from "../tls/connect-verified.ts";
 
 export interface TlsSource {
   /** Called on each dial, because certificates can be reloaded. */

@@ -1,4 +1,4 @@
-import type { ParserLimits } from "../../transport/http1/head.ts";
+import type { ParserLimits } from "./head.ts";
 
 /** Limits of HTTP/1.1 between members. */
 export interface Http1Limits extends ParserLimits {

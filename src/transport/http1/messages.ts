@@ -1,7 +1,7 @@
 /** The client's request and buffered response types. */
-import type { HttpHeaders } from "../../transport/http.ts";
+import type { HttpHeaders } from "../http.ts";
 
-export interface HttpRequest {
+export interface ClientRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -10,7 +10,7 @@ export interface HttpRequest {
   readonly isOnce?: boolean;
 }
 
-export interface HttpResponse {
+export interface ClientResponse {
   readonly status: number;
   readonly headers: HttpHeaders;
   readonly body: Uint8Array;

@@ -1,11 +1,11 @@
 /** One request and its response, as seen by a handler. */
 import { Buffer } from "node:buffer";
-import { concatBytes } from "../../lib/bytes.ts";
-import { overheadBytes } from "../../transport/admission/account.ts";
-import type { Http1Connection } from "../../transport/fetch/http1-connection.ts";
-import { CompleteResponse, type HeaderFields, type HttpRequest, PreparedHead } from "../../transport/http.ts";
-import { HttpError } from "../../transport/http1/head.ts";
-import type { IdleTimer } from "./idle-timer.ts";
+import { concatBytes } from "../lib/bytes.ts";
+import { overheadBytes } from "../transport/admission/account.ts";
+import type { Http1Connection } from "../transport/fetch/http1-connection.ts";
+import { CompleteResponse, type HeaderFields, type HttpRequest, PreparedHead } from "../transport/http.ts";
+import { HttpError } from "../transport/http1/head.ts";
+import type { IdleTimer } from "../transport/timers/idle-timer.ts";
 
 /** A response body of unbounded length. */
 export interface OutgoingStream {

@@ -1,8 +1,8 @@
 /** A response with an unbounded body: a stream of messages. */
 
-import type { HttpHeaders } from "../../transport/http.ts";
-import type { ResponseHead } from "../../transport/http1/head.ts";
+import type { HttpHeaders } from "../http.ts";
 import type { ClientConnection } from "./client-connection.ts";
+import type { ResponseHead } from "./head.ts";
 
 /** Exactly one of `end` and `fail` is called, and nothing after it. */
 export interface StreamConsumer {

@@ -5,12 +5,12 @@ import { Buffer } from "node:buffer";
 import { concatBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
-import type { HttpHeaders } from "../../transport/http.ts";
-import { HttpError, writeHead } from "../../transport/http1/head.ts";
+import type { HttpHeaders } from "../http.ts";
 import { ClientConnection } from "./client-connection.ts";
 import { aborted, dial, hostPort, type Redirect, type TlsSource } from "./dial.ts";
+import { HttpError, writeHead } from "./head.ts";
 import type { Http1Limits } from "./limits.ts";
-import type { HttpRequest, HttpResponse } from "./messages.ts";
+import type { ClientRequest, ClientResponse } from "./messages.ts";
 import { openResponse, type ResponseStream } from "./response-stream.ts";
 import { type UploadBody, upload } from "./upload.ts";
 
@@ -49,7 +49,7 @@ export class HttpClient {
   }
 
   /** Sends a small request and buffers the complete response. */
-  async request(url: EtcdUrl, request: HttpRequest, options: WaitOptions): Promise<HttpResponse> {
+  async request(url: EtcdUrl, request: ClientRequest, options: WaitOptions): Promise<ClientResponse> {
     const deadlineMs = this.#options.clock.monotonicMs() + options.timeoutMs;
     for (;;) {
       const kept = this.#takeIdle(url);
@@ -72,7 +72,7 @@ export class HttpClient {
   /** Sends a request with a streamed response. `timeoutMs` limits the wait for the response head. */
   async open(
     url: EtcdUrl,
-    request: HttpRequest,
+    request: ClientRequest,
     options: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<ResponseStream> {
     const connection = await this.#connect(url, options.signal);
@@ -81,7 +81,7 @@ export class HttpClient {
   }
 
   /** Sends a request with a body of unknown length. */
-  async upload(url: EtcdUrl, request: HttpRequest, body: UploadBody): Promise<HttpResponse> {
+  async upload(url: EtcdUrl, request: ClientRequest, body: UploadBody): Promise<ClientResponse> {
     const connection = await this.#connect(url, body.signal);
     try {
       const headers = {
@@ -131,11 +131,11 @@ export class HttpClient {
   #exchange(
     connection: ClientConnection,
     url: EtcdUrl,
-    request: HttpRequest,
+    request: ClientRequest,
     options: WaitOptions,
     deadlineMs: number,
-  ): Promise<HttpResponse> {
-    const response = new Promise<HttpResponse>((resolve, reject) => {
+  ): Promise<ClientResponse> {
+    const response = new Promise<ClientResponse>((resolve, reject) => {
       let status = 0;
       let headers: HttpHeaders = new Map();
       const parts: Uint8Array[] = [];
@@ -176,7 +176,7 @@ export class HttpClient {
     }
   }
 
-  #bytesOf(url: EtcdUrl, request: HttpRequest): Uint8Array {
+  #bytesOf(url: EtcdUrl, request: ClientRequest): Uint8Array {
     const { body } = request;
     const length = body === undefined ? {} : { "Content-Length": String(body.length) };
     const headers = { Host: hostPort(url), ...request.headers, ...length };

@@ -2,10 +2,10 @@
 import { Buffer } from "node:buffer";
 import { concatBytes } from "../../lib/bytes.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import type { HttpHeaders } from "../../transport/http.ts";
+import type { HttpHeaders } from "../http.ts";
 import type { ClientConnection } from "./client-connection.ts";
 import { aborted } from "./dial.ts";
-import type { HttpResponse } from "./messages.ts";
+import type { ClientResponse } from "./messages.ts";
 
 export interface UploadBody {
   /** The body, in chunks of any size. */
@@ -28,7 +28,7 @@ export async function upload(
   head: Uint8Array,
   body: UploadBody,
   clock: Clock,
-): Promise<HttpResponse> {
+): Promise<ClientResponse> {
   const { signal } = body;
   let hasResponded = false;
   const mayContinue = Promise.withResolvers<void>();
@@ -80,7 +80,7 @@ function receive(
   head: Uint8Array,
   maxBytes: number,
   interim: () => void,
-): Promise<HttpResponse> {
+): Promise<ClientResponse> {
   return new Promise((resolve, reject) => {
     let status = 0;
     let headers: HttpHeaders = new Map();
