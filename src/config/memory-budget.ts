@@ -11,8 +11,8 @@ const runtimeBytesMin = 64 * MiB;
 const sharedBytesMin = 32 * MiB;
 /** A write is held in this many forms at once: request, entry, WAL frame, peer messages, overlay and flush. */
 const copiesPerWrite = 8;
-/** Holds what 100 HTTP/2 connections may send before flow control reaches them, or 10,000 watchers. */
-const requestBytesMin = 17 * MiB;
+/** Holds what 100 HTTP/2 connections may send before flow control reaches them. */
+const requestBytesMin = 14 * MiB;
 /** An idle connection takes 9 KiB, and one with TLS and a watcher about 38 KiB. */
 const bytesPerConnection = 32 * 1024;
 

@@ -37,7 +37,7 @@ export const processMemory: ProcessMemory | undefined = canCollect
 
 /** The polls of the running `collectUnderPressure` calls. */
 const polls = new Set<() => void>();
-const bytesPerPoll = 4 * 1024 * 1024;
+const bytesPerPoll = 2 * 1024 * 1024;
 let unpolledBytes = 0;
 
 /** Reports bytes that will soon be garbage. One event-loop iteration can read a thousand sockets before any timer runs. */

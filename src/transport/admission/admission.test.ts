@@ -152,7 +152,7 @@ describe("connections without an identity", () => {
     ),
   );
 
-  it("use none of the others' response budget, and are not paused once they have one", () => {
+  it("use none of the shared response budget, and are not paused once they have one", () => {
     const host = new FakeTimerHost();
     const admission = new Admission({}, new CoarseTimers(host));
     const account = admission.open(true);

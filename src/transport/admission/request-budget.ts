@@ -19,7 +19,7 @@ export const throttledBytesMax = 1 * KiB;
  * messages have higher limits, so a connection that reserves as much as it can still leaves capacity for
  * both.
  */
-const reservedShares = { first: 1 / 3, small: 1 / 4, further: 1 / 6 };
+const reservedShares = { first: 3 / 8, small: 1 / 4, further: 1 / 6 };
 /**
  * Fractions of the budget for held bytes. Above `throttle` (counting only messages) senders need a reservation for almost
  * every message, and above `reject` a connection gets no more than its fair share. Above the whole budget, connections are

@@ -12,9 +12,6 @@ interface ReceiveConnection {
   readonly streams: StreamTable;
 }
 
-/** The connection window until a client has used half of it. Most connections never do. */
-const firstWindowBytes = 256 * 1024;
-
 /**
  * Inbound flow control of a connection. A client that buffers too much is throttled by lowering
  * SETTINGS_INITIAL_WINDOW_SIZE, after which only the streams that hold a reservation get a larger window. Withholding the
@@ -37,8 +34,9 @@ export class ReceiveWindow {
     this.streamBytes = connection.limits.streamWindowBytes;
   }
 
+  /** The connection window is that of one stream until the client has used half of it. Most never do, and it cannot be taken back. */
   start(): void {
-    this.#refill(firstWindowBytes);
+    this.#refill(this.streamBytes);
   }
 
   /**
