@@ -2,10 +2,9 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestCa } from "../src/transport/testing/test-ca.ts";
+import { Cluster } from "../test/support/cluster/cluster.ts";
 import { PeerNetwork } from "../test/support/cluster/peer-network.ts";
 import { exec } from "../test/support/exec.ts";
-import { freePort } from "../test/support/ports.ts";
-import { ServerProcess } from "../test/support/server-process.ts";
 import { buildGoBinary } from "../test/support/tools.ts";
 import type { Context, Shape, Subject } from "./context.ts";
 
@@ -44,30 +43,22 @@ export async function measure(
   const dir = join(context.dir, subject.name);
   const tls = shape.tls ? await issueCertificate(context.dir) : undefined;
   const network = peerLatencyMs > 0 ? new PeerNetwork(peerLatencyMs) : undefined;
-  const servers: ServerProcess[] = [];
-  const urlOf = (port: number) => `${tls ? "https" : "http"}://127.0.0.1:${port}`;
+  const flags = [
+    `--quota-backend-bytes=${quotaBytes}`,
+    "--log-level=error",
+    ...(tls?.serverFlags ?? []),
+    ...context.applications.flags,
+    ...(subject.name === "etclite" ? context.applications.etcliteFlags : []),
+  ];
+  const options = { binary: subject.binary, dir, size: shape.members, network, flags };
+  const cluster = await Cluster.create({ ...options, tls: { clients: shape.tls, peers: shape.tls } });
   try {
-    const members = await allocateMembers(shape.members, network);
-    for (const { name, clientPort, peerPort, advertisedPort } of members) {
-      const flags = [
-        `--name=${name}`,
-        `--listen-client-urls=${urlOf(clientPort)}`,
-        `--advertise-client-urls=${urlOf(clientPort)}`,
-        `--listen-peer-urls=${urlOf(peerPort)}`,
-        `--initial-advertise-peer-urls=${urlOf(advertisedPort)}`,
-        `--initial-cluster=${members.map((peer) => `${peer.name}=${urlOf(peer.advertisedPort)}`).join()}`,
-        `--quota-backend-bytes=${quotaBytes}`,
-        "--log-level=error",
-        ...(tls?.serverFlags ?? []),
-        ...context.applications.flags,
-        ...(subject.name === "etclite" ? context.applications.etcliteFlags : []),
-      ];
-      const options = { binary: subject.binary, dir: join(dir, name), clientPort, peerPort, flags };
-      servers.push(await ServerProcess.start(options));
-    }
+    // The load generator waits until the members are ready.
+    for (const member of cluster.members) await cluster.startMember(member);
+    const servers = cluster.members.map(({ server }) => server!);
     const args = [
       ["application", "-workload", workload, "-warm-up", `${warmUpSeconds}s`, "-for", `${seconds}s`],
-      ["-urls", servers.map(({ clientPort }) => urlOf(clientPort)).join()],
+      ["-urls", cluster.urls.join()],
       ["-pids", servers.map(({ pid }) => pid).join()],
       ["-ca-file", tls?.caFile ?? "", "-key-scale", `${context.scale}`, "-value-scale", `${valueScale}`],
     ];
@@ -77,22 +68,9 @@ export async function measure(
     const logs = servers.map((server) => server.logTail(5)).join("\n");
     throw new Error(`${workload} failed on ${subject.name}: ${timedOut ? "timed out\n" : stderr}${logs}`);
   } finally {
-    await Promise.all(servers.map((server) => server.kill()));
-    network?.close();
+    await cluster.close();
     rmSync(dir, { recursive: true, force: true });
   }
-}
-
-/** Allocates names and ports. With a network, each member advertises a proxy that delays its peer traffic. */
-async function allocateMembers(count: number, network: PeerNetwork | undefined) {
-  const members = [];
-  for (let i = 1; i <= count; i++) {
-    const [name, clientPort, peerPort] = [`n${i}`, await freePort(), await freePort()];
-    const advertisedPort = network ? await freePort() : peerPort;
-    await network?.listen(name, advertisedPort, peerPort);
-    members.push({ name, clientPort, peerPort, advertisedPort });
-  }
-  return members;
 }
 
 /** Writes a CA and a P-256 certificate that all members use for clients and peers. */

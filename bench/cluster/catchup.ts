@@ -1,7 +1,7 @@
 /** Measures put latency at the leader while a member that missed many puts catches up from a snapshot. */
 
-import { hashKv, status } from "../../test/support/cluster/calls.ts";
-import type { ClusterMember, ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
+import type { Cluster } from "../../test/support/cluster/cluster.ts";
+import type { ClusterMember } from "../../test/support/cluster/member.ts";
 import { mustExec } from "../../test/support/exec.ts";
 import { eventually } from "../../test/support/report.ts";
 import { buildGoBinary } from "../../test/support/tools.ts";
@@ -21,7 +21,7 @@ export async function catchup(context: Context): Promise<void> {
       const leader = await cluster.waitForLeader();
       const lagging = cluster.members.find((member) => member !== leader)!;
       await lagging.kill();
-      const endpoint = `127.0.0.1:${leader.address.clientPort}`;
+      const endpoint = `127.0.0.1:${leader.clientPort}`;
       await mustExec(load, ["fill", "-endpoint", endpoint, "-keys", String(keys)], { timeoutMs: 600_000 });
       await sleep(5_000); // Lets work that was deferred during the load finish.
       await measure(context, subject, cluster, leader, lagging);
@@ -32,7 +32,7 @@ export async function catchup(context: Context): Promise<void> {
 async function measure(
   context: Context,
   subject: Subject,
-  cluster: ProcessCluster,
+  cluster: Cluster,
   leader: ClusterMember,
   lagging: ClusterMember,
 ): Promise<void> {
@@ -43,11 +43,11 @@ async function measure(
   puts.take();
   await sleep(baselineMs);
   const baseline = takeLatencies(puts);
-  const { revision } = await status(leader.url);
+  const { revision } = await leader.client.status();
   const startedMs = performance.now();
   await cluster.startMember(lagging);
   // Each poll opens a new connection. Poll sparingly, because the benchmark shares the host with the servers.
-  const pollRevision = async () => (await status(lagging.url, 1_000).catch(() => undefined))?.revision;
+  const pollRevision = async () => (await lagging.client.status(1_000).catch(() => undefined))?.revision;
   await eventually("the member has caught up", async () => ((await pollRevision()) ?? 0) >= revision, {
     timeoutMs: catchUpTimeoutMs,
     intervalMs: 50,
@@ -75,14 +75,16 @@ function takeLatencies(puts: PacedPuts): number[] {
 }
 
 /** Waits until all members reach the highest current revision, then compares their HashKV results. */
-export async function verifyConsistency(cluster: ProcessCluster): Promise<void> {
-  const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
+export async function verifyConsistency(cluster: Cluster): Promise<void> {
+  const revisions = await Promise.all(
+    cluster.members.map(async ({ client }) => (await client.status()).revision),
+  );
   const revision = Math.max(...revisions);
-  for (const url of cluster.urls) {
-    await eventually(`${url} is at ${revision}`, async () => (await status(url)).revision >= revision, {
+  for (const { url, client } of cluster.members) {
+    await eventually(`${url} is at ${revision}`, async () => (await client.status()).revision >= revision, {
       timeoutMs: 30_000,
     });
   }
-  const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, revision)));
+  const hashes = await Promise.all(cluster.members.map(({ client }) => client.hashKv(revision)));
   if (new Set(hashes).size > 1) throw new Error(`HashKV differs: ${hashes.join(", ")}`);
 }

@@ -2,7 +2,7 @@
  * Measures how long writes are unavailable after the leader receives SIGKILL or SIGTERM, under load and with
  * default timeouts.
  */
-import type { ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
+import type { Cluster } from "../../test/support/cluster/cluster.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
 import { type PacedPut, PacedPuts, quantile } from "./paced-puts.ts";
 import { withCluster } from "./with-cluster.ts";
@@ -25,7 +25,7 @@ export async function failover(context: Context): Promise<void> {
 async function series(
   context: Context,
   subject: Subject,
-  cluster: ProcessCluster,
+  cluster: Cluster,
   puts: PacedPuts,
   signal: "SIGKILL" | "SIGTERM",
   times: number,

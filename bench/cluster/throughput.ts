@@ -1,8 +1,8 @@
 /** Measures the put throughput of a three-member cluster, using all endpoints concurrently. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import { status } from "../../test/support/cluster/calls.ts";
-import type { ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
+import type { Cluster } from "../../test/support/cluster/cluster.ts";
+import { TestClient } from "../../test/support/test-client.ts";
 import { type Context, orderForRound, type Subject } from "../context.ts";
 import { h2loadFor } from "../h2load.ts";
 import { verifyConsistency } from "./catchup.ts";
@@ -34,19 +34,19 @@ export async function clusterThroughput(context: Context): Promise<void> {
 async function run(
   context: Context,
   subject: Subject,
-  cluster: ProcessCluster,
+  cluster: Cluster,
   dir: string,
   { connections, streams }: (typeof shapes)[number],
 ): Promise<void> {
   const { urls } = cluster;
   const seconds = Math.max(1, Math.round(4 * context.scale));
-  const before = (await status(urls[0]!)).revision;
+  const before = (await new TestClient(urls[0]!).status()).revision;
   // With a single connection, measure each member in turn.
   const perSecond =
     connections < urls.length
       ? mean(await inOrder(urls.map((url) => () => load(url, connections))))
       : sum(await Promise.all(urls.map((url, i) => load(url, share(connections, urls.length, i)))));
-  const applied = (await status(urls[0]!)).revision - before;
+  const applied = (await new TestClient(urls[0]!).status()).revision - before;
   const runs = connections < urls.length ? urls.length : 1;
   // This is a lower bound: puts in flight at the deadline may have been applied without being counted.
   const expectedMin = perSecond * seconds * runs;

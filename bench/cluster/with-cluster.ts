@@ -1,6 +1,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { ProcessCluster, type Settings } from "../../test/support/cluster/process-cluster.ts";
+import { Cluster } from "../../test/support/cluster/cluster.ts";
+import type { Settings } from "../../test/support/cluster/member.ts";
 import type { Context, Subject } from "../context.ts";
 
 /**
@@ -11,13 +12,13 @@ export async function withCluster<T>(
   context: Context,
   subject: Subject,
   size: number,
-  body: (cluster: ProcessCluster, dataDir: string) => Promise<T>,
+  body: (cluster: Cluster, dataDir: string) => Promise<T>,
   settings: Settings = {},
 ): Promise<T> {
   const dataDir = join(context.dir, subject.name);
   rmSync(dataDir, { recursive: true, force: true });
   mkdirSync(dataDir, { recursive: true });
-  const cluster = await ProcessCluster.start({ binary: subject.binary, dir: dataDir, size, settings });
+  const cluster = await Cluster.start({ binary: subject.binary, dir: dataDir, size, settings });
   try {
     return await body(cluster, dataDir);
   } finally {

@@ -14,7 +14,7 @@ import { KV } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
 import { runUtl } from "../../src/utl/main.ts";
 import { repository } from "../support/paths.ts";
-import { Caller, type Login } from "./caller.ts";
+import { type Login, TestClient } from "../support/test-client.ts";
 import { agreedState, storedState } from "./state.ts";
 
 const anyPort = "http://127.0.0.1:0";
@@ -31,7 +31,7 @@ interface Recorded {
 async function withServer(
   settings: SettingsInput & { readonly dataDir: string },
   options: { readonly peers: boolean; readonly waits: boolean },
-  use: (caller: Caller) => Promise<void>,
+  use: (client: TestClient) => Promise<void>,
 ): Promise<void> {
   const config = configFromObject({ listenClientUrls: anyPort, advertiseClientUrls: anyPort, ...settings });
   const failed: Error[] = [];
@@ -39,12 +39,11 @@ async function withServer(
   void running.failed.then((error) => failed.push(error));
   if (options.waits) await running.started;
   else running.started.catch(() => {}); // it waits for a leader that is never elected
-  const caller = new Caller(`http://127.0.0.1:${running.clientPorts[0]}`);
+  const client = new TestClient(`http://127.0.0.1:${running.clientPorts[0]}`);
   try {
-    await use(caller);
+    await use(client);
     assert.deepEqual(failed, []);
   } finally {
-    caller.close();
     await running.stop();
   }
 }
@@ -78,11 +77,11 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       await utl("check", "--data-dir", dataDir);
       const { name, clientURLs } = expected.members.members[0]!;
       const settings = { name, dataDir, advertiseClientUrls: clientURLs };
-      await withServer(settings, { peers: false, waits: true }, async (caller) => {
-        for (const login of expected.logins!.toReversed()) await caller.login(login);
-        assert.deepEqual(await storedState(caller), pick(expected, stored));
-        assert.deepEqual(await agreedState(caller), pick(expected, agreed));
-        const wrong = caller.login({ ...expected.logins![0]!, password: "wrong" });
+      await withServer(settings, { peers: false, waits: true }, async (client) => {
+        for (const login of expected.logins!.toReversed()) await client.login(login);
+        assert.deepEqual(await storedState(client), pick(expected, stored));
+        assert.deepEqual(await agreedState(client), pick(expected, agreed));
+        const wrong = client.login({ ...expected.logins![0]!, password: "wrong" });
         await assert.rejects(wrong, /invalid user ID or password/);
       });
     });
@@ -100,15 +99,15 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
         await withServer(
           { ...member, listenPeerUrls: anyPort },
           { peers: true, waits: false },
-          async (caller) => {
-            assert.deepEqual(await storedState(caller), pick(expected, stored));
+          async (client) => {
+            assert.deepEqual(await storedState(client), pick(expected, stored));
           },
         );
       }
       const alone = { ...dirs[0]!, listenPeerUrls: anyPort, forceNewCluster: true };
-      await withServer(alone, { peers: true, waits: true }, async (caller) => {
-        assert.deepEqual(await agreedState(caller), pick(expected, agreed));
-        const { header } = await caller.call(KV.method.put, { key: Uint8Array.of(1) });
+      await withServer(alone, { peers: true, waits: true }, async (client) => {
+        assert.deepEqual(await agreedState(client), pick(expected, agreed));
+        const { header } = await client.call(KV.method.put, { key: Uint8Array.of(1) });
         assert.equal(Number(header!.revision), Number(expected["revision"]) + 1);
       });
     });
@@ -119,12 +118,12 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       const dataDir = join(scratch, "restored");
       await utl("snapshot", "restore", file, "--data-dir", dataDir);
       const expected = recorded("alone");
-      await withServer({ dataDir }, { peers: false, waits: true }, async (caller) => {
-        await caller.login(expected.logins![0]!);
+      await withServer({ dataDir }, { peers: false, waits: true }, async (client) => {
+        await client.login(expected.logins![0]!);
         // The snapshot predates the last recorded writes, so compare only the older state.
         const early = ["oldestKeys", "compacted", "oldestHash"];
-        assert.deepEqual(pick((await storedState(caller)) as Recorded, early), pick(expected, early));
-        assert.deepEqual(await agreedState(caller), pick(expected, agreed));
+        assert.deepEqual(pick((await storedState(client)) as Recorded, early), pick(expected, early));
+        assert.deepEqual(await agreedState(client), pick(expected, agreed));
       });
     });
   });

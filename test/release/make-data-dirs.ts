@@ -9,13 +9,13 @@ import { gzipSync } from "node:zlib";
 import { create } from "tar";
 import { Permission_Type } from "../../src/gen/authpb/auth_pb.ts";
 import { Auth, KV, Lease, Maintenance } from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { Cluster } from "../support/cluster/cluster.ts";
 import { mustExec } from "../support/exec.ts";
 import { repository } from "../support/paths.ts";
 import { type Released, releasedBinary } from "../support/released.ts";
 import { eventually } from "../support/report.ts";
 import { scratchDir } from "../support/scratch.ts";
-import { Caller, type Login } from "./caller.ts";
+import { type Login, TestClient } from "../support/test-client.ts";
 import { agreedState, storedState } from "./state.ts";
 
 const version = process.argv[2] as Released;
@@ -28,8 +28,8 @@ mkdirSync(fixtures, { recursive: true });
 const settings = { "snapshot-count": 40, "snapshot-catchup-entries": 5 };
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-const put = (caller: Caller, key: string, value: string | Uint8Array, lease = 0n) =>
-  caller.call(KV.method.put, {
+const put = (client: TestClient, key: string, value: string | Uint8Array, lease = 0n) =>
+  client.call(KV.method.put, {
     key: bytes(key),
     value: typeof value === "string" ? bytes(value) : value,
     lease,
@@ -45,52 +45,52 @@ const logins = [
  * Writes keys with several revisions, deletions, a transaction and practically permanent leases, and compacts
  * part of the history.
  */
-async function fill(caller: Caller, leases: readonly [bigint, bigint]): Promise<void> {
-  for (let i = 0; i < 60; i++) await put(caller, `app/${i % 20}`, `${i}`);
-  const { header } = await put(caller, "bytes", Uint8Array.of(0, 255, 10, 13));
-  await caller.call(KV.method.compact, { revision: header!.revision, physical: true });
-  await put(caller, "empty", "");
-  await caller.call(KV.method.deleteRange, { key: bytes("app/1"), rangeEnd: bytes("app/2") });
-  for (const ID of leases) await caller.call(Lease.method.leaseGrant, { ID, TTL: 3_000_000_000n });
-  await put(caller, "leased/a", "a", leases[0]);
-  await put(caller, "leased/b", "b", leases[0]);
+async function fill(client: TestClient, leases: readonly [bigint, bigint]): Promise<void> {
+  for (let i = 0; i < 60; i++) await put(client, `app/${i % 20}`, `${i}`);
+  const { header } = await put(client, "bytes", Uint8Array.of(0, 255, 10, 13));
+  await client.call(KV.method.compact, { revision: header!.revision, physical: true });
+  await put(client, "empty", "");
+  await client.call(KV.method.deleteRange, { key: bytes("app/1"), rangeEnd: bytes("app/2") });
+  for (const ID of leases) await client.call(Lease.method.leaseGrant, { ID, TTL: 3_000_000_000n });
+  await put(client, "leased/a", "a", leases[0]);
+  await put(client, "leased/b", "b", leases[0]);
   const [a, b] = ["txn/a", "txn/b"].map((key) => ({
     request: { case: "requestPut" as const, value: { key: bytes(key), value: bytes("both") } },
   }));
-  await caller.call(KV.method.txn, { success: [a!, b!] });
-  await put(caller, "app/3", "newest");
+  await client.call(KV.method.txn, { success: [a!, b!] });
+  await put(client, "app/3", "newest");
 }
 
-async function addUsers(caller: Caller): Promise<void> {
-  await caller.call(Auth.method.roleAdd, { name: "app" });
+async function addUsers(client: TestClient): Promise<void> {
+  await client.call(Auth.method.roleAdd, { name: "app" });
   const perm = { permType: Permission_Type.READWRITE, key: bytes("app/"), rangeEnd: bytes("app0") };
-  await caller.call(Auth.method.roleGrantPermission, { name: "app", perm });
+  await client.call(Auth.method.roleGrantPermission, { name: "app", perm });
   for (const { name, password, role } of logins) {
-    await caller.call(Auth.method.userAdd, { name, password });
-    await caller.call(Auth.method.userGrantRole, { user: name, role });
+    await client.call(Auth.method.userAdd, { name, password });
+    await client.call(Auth.method.userGrantRole, { user: name, role });
   }
-  await caller.call(Auth.method.authEnable, {});
+  await client.call(Auth.method.authEnable, {});
 }
 
 /**
  * Saves a cluster as a fixture. Restarts the members cleanly so that their databases are complete and small,
  * then kills them after two more writes so that some data exists only in the WAL.
  */
-async function saveFixture(name: string, cluster: ProcessCluster, login?: Login): Promise<void> {
+async function saveFixture(name: string, cluster: Cluster, login?: Login): Promise<void> {
   await Promise.all(cluster.members.map(({ server }) => server!.stop()));
   await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
   await cluster.ready();
-  const callers = cluster.urls.map((url) => new Caller(url));
-  if (login) for (const caller of callers) await caller.login(login);
-  await put(callers[0]!, "app/4", "newer");
-  const { header } = await put(callers[0]!, "app/4", "newest");
-  const hasAll = async (caller: Caller) =>
-    (await caller.call(Maintenance.method.status, {})).header!.revision === header!.revision;
-  const allHaveAll = async () => (await Promise.all(callers.map(hasAll))).every(Boolean);
+  const clients = cluster.urls.map((url) => new TestClient(url));
+  if (login) for (const client of clients) await client.login(login);
+  await put(clients[0]!, "app/4", "newer");
+  const { header } = await put(clients[0]!, "app/4", "newest");
+  const hasAll = async (client: TestClient) =>
+    (await client.call(Maintenance.method.status, {})).header!.revision === header!.revision;
+  const allHaveAll = async () => (await Promise.all(clients.map(hasAll))).every(Boolean);
   await eventually("all members have caught up", allHaveAll);
-  const [state, ...others] = await Promise.all(callers.map(storedState));
+  const [state, ...others] = await Promise.all(clients.map(storedState));
   for (const other of others) assert.deepEqual(other, state);
-  const all = { ...state, ...(await agreedState(callers[0]!)), ...(login ? { logins } : {}) };
+  const all = { ...state, ...(await agreedState(clients[0]!)), ...(login ? { logins } : {}) };
   // A member persists its commit index with its next write, or after five seconds.
   await new Promise((resolve) => setTimeout(resolve, 6_000));
   await cluster.close();
@@ -98,16 +98,14 @@ async function saveFixture(name: string, cluster: ProcessCluster, login?: Login)
   const options = { cwd: join(scratch, name), gzip: { level: 9 }, portable: true, mtime: new Date(0) };
   const data = cluster.members.map((member) => `${member.name}/data`);
   await create({ file: join(fixtures, `${name}.tar.gz`), ...options }, data);
-  for (const caller of callers) caller.close();
 }
 
 async function alone(): Promise<void> {
-  const cluster = await ProcessCluster.start({ binary, dir: join(scratch, "alone"), size: 1, settings });
+  const cluster = await Cluster.start({ binary, dir: join(scratch, "alone"), size: 1, settings });
   const [url] = cluster.urls as [string];
-  const caller = new Caller(url);
-  await fill(caller, [7n, 8n]);
-  await addUsers(caller);
-  caller.close();
+  const client = new TestClient(url);
+  await fill(client, [7n, 8n]);
+  await addUsers(client);
   const backup = join(scratch, "backup.db");
   const [{ name, password }] = logins;
   const args = ["ctl", "--endpoints", url, "--user", `${name}:${password}`, "snapshot", "save", backup];
@@ -117,11 +115,10 @@ async function alone(): Promise<void> {
 }
 
 async function three(): Promise<void> {
-  const cluster = await ProcessCluster.start({ binary, dir: join(scratch, "three"), size: 3, settings });
+  const cluster = await Cluster.start({ binary, dir: join(scratch, "three"), size: 3, settings });
   for (const [at, url] of cluster.urls.entries()) {
-    const caller = new Caller(url);
-    await fill(caller, [BigInt(at * 2 + 1), BigInt(at * 2 + 2)]);
-    caller.close();
+    const client = new TestClient(url);
+    await fill(client, [BigInt(at * 2 + 1), BigInt(at * 2 + 2)]);
   }
   await saveFixture("three", cluster);
 }

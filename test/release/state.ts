@@ -1,7 +1,7 @@
 /** Captures a member's state through the API, to compare what one version wrote with what another reads. */
 import { type DescMethodUnary, type JsonObject, type MessageInitShape, toJson } from "@bufbuild/protobuf";
 import { Auth, Cluster, KV, Lease, Maintenance } from "../../src/gen/etcdserverpb/rpc_pb.ts";
-import type { Caller } from "./caller.ts";
+import type { TestClient } from "../support/test-client.ts";
 
 const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), serializable: true };
 
@@ -9,45 +9,45 @@ const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), serializabl
  * Returns the state that is readable without a leader: keys and hashes at the latest and oldest retained
  * revisions, and the members.
  */
-export async function storedState(caller: Caller): Promise<JsonObject> {
-  const { compactRevision, header } = await caller.call(Maintenance.method.hashKV, {});
+export async function storedState(client: TestClient): Promise<JsonObject> {
+  const { compactRevision, header } = await client.call(Maintenance.method.hashKV, {});
   const oldest = compactRevision + 1n;
   return {
     revision: Number(header!.revision),
-    keys: await responseJson(caller, KV.method.range, allKeys),
-    oldestKeys: await responseJson(caller, KV.method.range, { ...allKeys, revision: oldest }),
+    keys: await responseJson(client, KV.method.range, allKeys),
+    oldestKeys: await responseJson(client, KV.method.range, { ...allKeys, revision: oldest }),
     compacted: await errorMessageOf(
-      caller.call(KV.method.range, { ...allKeys, revision: compactRevision - 1n }),
+      client.call(KV.method.range, { ...allKeys, revision: compactRevision - 1n }),
     ),
-    hash: await responseJson(caller, Maintenance.method.hashKV, {}),
-    oldestHash: await responseJson(caller, Maintenance.method.hashKV, { revision: oldest }),
-    members: await responseJson(caller, Cluster.method.memberList, {}),
+    hash: await responseJson(client, Maintenance.method.hashKV, {}),
+    oldestHash: await responseJson(client, Maintenance.method.hashKV, { revision: oldest }),
+    members: await responseJson(client, Cluster.method.memberList, {}),
   };
 }
 
 /** Returns leases, users, roles and alarms. */
-export async function agreedState(caller: Caller): Promise<JsonObject> {
-  const { leases } = await caller.call(Lease.method.leaseLeases, {});
-  const { users } = await caller.call(Auth.method.userList, {});
-  const { roles } = await caller.call(Auth.method.roleList, {});
+export async function agreedState(client: TestClient): Promise<JsonObject> {
+  const { leases } = await client.call(Lease.method.leaseLeases, {});
+  const { users } = await client.call(Auth.method.userList, {});
+  const { roles } = await client.call(Auth.method.roleList, {});
   return {
     leases: await each(leases, async ({ ID }) => {
-      const { TTL: _, ...lease } = await responseJson(caller, Lease.method.leaseTimeToLive, {
+      const { TTL: _, ...lease } = await responseJson(client, Lease.method.leaseTimeToLive, {
         ID,
         keys: true,
       });
       return [`${ID}`, lease];
     }),
-    authentication: await responseJson(caller, Auth.method.authStatus, {}),
+    authentication: await responseJson(client, Auth.method.authStatus, {}),
     users: await each(users, async (name) => [
       name,
-      await responseJson(caller, Auth.method.userGet, { name }),
+      await responseJson(client, Auth.method.userGet, { name }),
     ]),
     roles: await each(roles, async (role) => [
       role,
-      await responseJson(caller, Auth.method.roleGet, { role }),
+      await responseJson(client, Auth.method.roleGet, { role }),
     ]),
-    alarms: await responseJson(caller, Maintenance.method.alarm, {}),
+    alarms: await responseJson(client, Maintenance.method.alarm, {}),
   };
 }
 
@@ -63,11 +63,11 @@ async function each<T>(
  * every restart.
  */
 async function responseJson<Method extends DescMethodUnary>(
-  caller: Caller,
+  client: TestClient,
   method: Method,
   request: MessageInitShape<Method["input"]>,
 ): Promise<JsonObject> {
-  const { header: _, ...rest } = toJson(method.output, await caller.call(method, request)) as JsonObject;
+  const { header: _, ...rest } = toJson(method.output, await client.call(method, request)) as JsonObject;
   return rest;
 }
 

@@ -19,6 +19,8 @@ export interface ServerOptions {
   readonly clientPort?: number;
   readonly peerPort?: number;
   readonly flags?: readonly string[];
+  /** Replace the default flags, which describe a cluster of one. They must specify the same ports and `data`. */
+  readonly baseFlags?: readonly string[];
   /** Replaces the default flags. The file must specify the same ports and the `data` subdirectory. */
   readonly configFile?: string;
   readonly env?: NodeJS.ProcessEnv;
@@ -41,7 +43,7 @@ export class ServerProcess {
   exit: ServerExit | undefined;
   readonly #child: ChildProcess;
 
-  private constructor(options: Required<Pick<ServerOptions, "clientPort" | "peerPort">> & ServerOptions) {
+  constructor(options: Required<Pick<ServerOptions, "clientPort" | "peerPort">> & ServerOptions) {
     this.clientPort = options.clientPort;
     this.peerPort = options.peerPort;
     this.url = `http://127.0.0.1:${this.clientPort}`;
@@ -79,9 +81,14 @@ export class ServerProcess {
     return server;
   }
 
-  #arguments({ configFile, leadingArgs: args = [], flags = [] }: ServerOptions): string[] {
+  #arguments({
+    configFile,
+    baseFlags = this.#ownFlags(),
+    leadingArgs: args = [],
+    flags = [],
+  }: ServerOptions): string[] {
     if (configFile !== undefined) return [...args, `--config-file=${configFile}`, ...flags];
-    return [...args, ...this.#ownFlags(), ...flags];
+    return [...args, ...baseFlags, ...flags];
   }
 
   #ownFlags(): string[] {

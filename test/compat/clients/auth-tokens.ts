@@ -7,13 +7,13 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { httpPost } from "../../support/http.ts";
 import type { Report } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
-import { type Ctl, RunningCtl } from "./etcdctl/ctl.ts";
+import { Ctl, RunningCtl } from "./etcdctl/ctl.ts";
 import { goClient } from "./external-clients.ts";
-import { ThreeMembers } from "./three-members.ts";
 
 interface AuthTokenSuite {
   readonly binary: string;
@@ -39,7 +39,7 @@ export async function authTokenChecks({ binary, dir, report }: AuthTokenSuite): 
 }
 
 interface Secured {
-  readonly members: ThreeMembers;
+  readonly cluster: Cluster;
   /** Authenticates as root. */
   readonly ctl: Ctl;
 }
@@ -49,25 +49,50 @@ async function startMembers(binary: string, dir: string): Promise<Secured> {
   mkdirSync(dir, { recursive: true });
   const key = join(dir, "token.key");
   writeFileSync(key, randomBytes(32), { mode: 0o600 });
-  const members = await ThreeMembers.start(binary, dir, (serverBinary) => [
+  const flags = (member: ClusterMember) => [
     `--auth-token=jwt,sign-method=HS256,priv-key=${key}`,
     "--bcrypt-cost=4",
-    ...(basename(serverBinary) === "etcd" ? [] : ["--auth-token-persistent"]),
-  ]);
+    ...(basename(member.binary!) === "etcd" ? [] : ["--auth-token-persistent"]),
+  ];
+  const cluster = await Cluster.start({ binary, dir, size: 3, flags });
   return {
-    members,
-    ctl: await members.secure({ name: "alice", password: "hers", role: "writer", prefix: "login/" }),
+    cluster,
+    ctl: await secure(cluster, { name: "alice", password: "hers", role: "writer", prefix: "login/" }),
   };
 }
 
-async function checkTokenLifetime(binary: string, { members, ctl }: Secured): Promise<void> {
-  const endpoints = members.servers.map(({ url }) => url).join();
+/**
+ * Enables authentication with root (password `secret`) and a user with read-write access to a prefix.
+ * Returns an etcdctl that authenticates as root.
+ */
+export async function secure(
+  { urls }: Cluster,
+  { name, password, role, prefix }: Record<"name" | "password" | "role" | "prefix", string>,
+): Promise<Ctl> {
+  const etcdctl = await tool("etcdctl");
+  const open = new Ctl(etcdctl, urls.join());
+  for (const args of [
+    "user add root:secret",
+    "user grant-role root root",
+    `user add ${name}:${password}`,
+    `role add ${role}`,
+    `role grant-permission ${role} readwrite ${prefix} --prefix`,
+    `user grant-role ${name} ${role}`,
+    "auth enable",
+  ]) {
+    await open.ok(args.split(" "));
+  }
+  return new Ctl(etcdctl, urls.join(), ["--user=root:secret"]);
+}
+
+async function checkTokenLifetime(binary: string, { cluster, ctl }: Secured): Promise<void> {
+  const endpoints = cluster.members.map(({ url }) => url).join();
   const { binary: client } = await goClient();
   const login = new RunningCtl(client, ["login", endpoints, "alice", "hers"]);
   await login.waitForLines(1);
   for (const at of [0, 1, 2]) {
     await ctl.ok(["user", "add", `other${at}`, "--no-password"]);
-    await members.restart(at, binary);
+    await cluster.restart(at, binary);
     await ctl.ok(["role", "grant-permission", "writer", "readwrite", `more${at}`]);
   }
   login.type("\n");
@@ -75,16 +100,16 @@ async function checkTokenLifetime(binary: string, { members, ctl }: Secured): Pr
   await ctl.ok(["user", "passwd", "alice", "--interactive=false"], { input: "new\n" });
   login.type("\n");
   assert.deepEqual((await login.waitForLines(3))[2], "ENDED");
-  await members.stop();
+  await cluster.stop();
 }
 
-async function checkMixedCluster(binary: string, { members, ctl }: Secured): Promise<void> {
-  await members.restart(1, binary);
-  const etclite = await members.restart(0, binary);
-  const etcd = members.servers[2]!;
+async function checkMixedCluster(binary: string, { cluster, ctl }: Secured): Promise<void> {
+  await cluster.restart(1, binary);
+  const etclite = await cluster.restart(0, binary);
+  const etcd = cluster.members[2]!;
   const [etcliteToken, etcdToken] = [await tokenOf(etclite), await tokenOf(etcd)];
   for (const token of [etcliteToken, etcdToken]) {
-    for (const server of members.servers) assert.equal(await put(server, token), "ok");
+    for (const server of cluster.members) assert.equal(await put(server, token), "ok");
   }
   await ctl.ok(["role", "add", "other"]);
   // Any auth change invalidates the tokens that etcd issued, and etcd rejects every older token.
@@ -101,22 +126,22 @@ async function checkMixedCluster(binary: string, { members, ctl }: Secured): Pro
   assert.equal(await put(etclite, await tokenOf(etcd)), "ok");
   const hashes = await ctl.json<{ HashKV: { hash: number } }[]>(["endpoint", "hashkv"]);
   assert.equal(new Set(hashes.map(({ HashKV }) => HashKV.hash)).size, 1);
-  await members.stop();
+  await cluster.stop();
 }
 
-async function post(server: ServerProcess, path: string, body: object, token?: string): Promise<object> {
+async function post(server: ClusterMember, path: string, body: object, token?: string): Promise<object> {
   const headers = token === undefined ? [] : [`Authorization: ${token}`];
   const response = await httpPost(server.clientPort, path, JSON.stringify(body), undefined, headers);
   return JSON.parse(response.body) as object;
 }
 
-async function tokenOf(server: ServerProcess): Promise<string> {
+async function tokenOf(server: ClusterMember): Promise<string> {
   const response = await post(server, "/v3/auth/authenticate", { name: "alice", password: "hers" });
   return (response as { token: string }).token;
 }
 
 /** Returns "ok" or the error message. */
-async function put(server: ServerProcess, token: string): Promise<string> {
+async function put(server: ClusterMember, token: string): Promise<string> {
   const response = await post(server, "/v3/kv/put", { key: btoa("login/a"), value: btoa("1") }, token);
   return (response as { message?: string }).message ?? "ok";
 }

@@ -5,14 +5,14 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { postJson } from "../../support/http.ts";
 import { eventually } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
 import { type ToolName, tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import type { MigrationSuite } from "./migration.ts";
 import { put } from "./store-state.ts";
-import { ThreeMembers } from "./three-members.ts";
 import { exportInPlace } from "./upgrade-path.ts";
 
 /** More entries than a leader retains for lagging followers. */
@@ -41,17 +41,17 @@ export async function mixedClusterChecks({ binary, dir, report }: MigrationSuite
  * Every member must accept tokens issued by any member, because a client uses one token for all endpoints.
  */
 async function shareTokens(binary: string, old: ToolName, dir: string): Promise<void> {
-  const members = await ThreeMembers.start(await tool(old), dir, () => []);
-  const { servers } = members;
-  await members.restart(2, binary);
-  const ctl = new Ctl(await tool("etcdctl"), `127.0.0.1:${servers[2]!.clientPort}`);
+  const cluster = await Cluster.start({ binary: await tool(old), dir, size: 3, flags: [] });
+  const { members } = cluster;
+  await cluster.restart(2, binary);
+  const ctl = new Ctl(await tool("etcdctl"), `127.0.0.1:${members[2]!.clientPort}`);
   for (const args of ["user add root:pass", "user grant-role root root", "auth enable"]) {
     await ctl.ok(args.split(" "));
   }
-  for (const { clientPort: from } of servers) {
+  for (const { clientPort: from } of members) {
     const login = { name: "root", password: "pass" };
     const { token } = await postJson<{ token: string }>(from, "/v3/auth/authenticate", login);
-    for (const { clientPort: to } of servers) {
+    for (const { clientPort: to } of members) {
       const put = () => postJson(to, "/v3/kv/put", { key: "aw==" }, [`Authorization: ${token}`]);
       // etcd does not wait until it has applied the entry that created the token.
       await eventually(
@@ -63,7 +63,7 @@ async function shareTokens(binary: string, old: ToolName, dir: string): Promise<
       );
     }
   }
-  await members.stop();
+  await cluster.stop();
 }
 
 interface Exchange {
@@ -76,41 +76,42 @@ interface Exchange {
 
 async function exchange({ binary, dir, name, catchUpFlag }: Exchange): Promise<void> {
   const [old, etcdctl] = await Promise.all([tool(name), tool("etcdctl")]);
-  const members = await ThreeMembers.start(old, dir, (by) => [
+  const flags = (member: ClusterMember) => [
     "--snapshot-count=10",
-    by === old ? catchUpFlag : "--snapshot-catchup-entries=5",
-  ]);
-  const { servers } = members;
-  const ctl = (server: ServerProcess) => new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
-  const writeMany = async (server: ServerProcess) => {
+    member.binary === old ? catchUpFlag : "--snapshot-catchup-entries=5",
+  ];
+  const cluster = await Cluster.start({ binary: old, dir, size: 3, flags });
+  const { members } = cluster;
+  const ctl = (server: ClusterMember) => new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
+  const writeMany = async (server: ClusterMember) => {
     for (let i = 0; i < manyWrites; i++) await put(server, `${i}`, server.url);
   };
   const assertSame = async () => {
-    const all = await Promise.all(servers.map((server) => ctl(server).kvs(["--prefix", ""])));
+    const all = await Promise.all(members.map((server) => ctl(server).kvs(["--prefix", ""])));
     assert.deepEqual([all[0]!.length, all[1], all[2]], [manyWrites, all[0], all[0]]);
   };
 
   // etcd 3.5 does not persist this change in its database.
-  const moved = `http://localhost:${servers[1]!.peerPort}`;
-  const line = (await ctl(servers[0]!).lines(["member", "list"])).find((text) => text.includes(", b, "));
-  await ctl(servers[0]!).ok(["member", "update", line!.split(",")[0]!, `--peer-urls=${moved}`]);
+  const moved = `http://localhost:${members[1]!.peerPort}`;
+  const line = (await ctl(members[0]!).lines(["member", "list"])).find((text) => text.includes(", n2, "));
+  await ctl(members[0]!).ok(["member", "update", line!.split(",")[0]!, `--peer-urls=${moved}`]);
 
-  await members.restart(2, binary);
-  const etclite = await members.restart(2, binary, () => writeMany(servers[0]!));
+  await cluster.restart(2, binary);
+  const etclite = await cluster.restart(2, binary, () => writeMany(members[0]!));
   assert.match(etclite.log(), /received database snapshot/);
-  assert.match(await ctl(etclite).ok(["member", "list"]), new RegExp(`, b, ${moved}, ${servers[1]!.url}, `));
+  assert.match(await ctl(etclite).ok(["member", "list"]), new RegExp(`, n2, ${moved}, ${members[1]!.url}, `));
   await assertSame();
 
-  await members.restart(0, binary);
-  await members.restart(1, old, () => writeMany(servers[2]!));
-  assert.match(servers[0]!.log() + servers[2]!.log(), /sent merged snapshot/);
+  await cluster.restart(0, binary);
+  await cluster.restart(1, old, () => writeMany(members[2]!));
+  assert.match(members[0]!.log() + members[2]!.log(), /sent merged snapshot/);
   await assertSame();
-  await members.restart(1, old);
+  await cluster.restart(1, old);
 
   // A backend received as a snapshot is renamed to its usual name at the next start.
-  await members.restart(2, binary);
-  await members.restart(2, old, (data) => exportInPlace(binary, data));
-  await members.restart(2, old);
+  await cluster.restart(2, binary);
+  await cluster.restart(2, old, (data) => exportInPlace(binary, data));
+  await cluster.restart(2, old);
   await assertSame();
-  await members.stop();
+  await cluster.stop();
 }

@@ -6,13 +6,14 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Cluster } from "../../support/cluster/cluster.ts";
 import { killOnExit } from "../../support/exec.ts";
 import { httpGet, httpPost } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { scratchDir } from "../../support/scratch.ts";
+import { secure } from "./auth-tokens.ts";
 import { patroniInstallation } from "./external-clients.ts";
-import { ThreeMembers } from "./three-members.ts";
 
 interface PatroniSuite {
   readonly binary: string;
@@ -35,20 +36,20 @@ export async function patroniChecks({ binary, dir, report }: PatroniSuite): Prom
   await report.check(
     "PostgreSQL keeps its leader across member restarts, and fails over when the leader dies",
     async () => {
-      const members = await startMembers(binary, dir);
+      const cluster = await startMembers(binary, dir);
       const home = scratchDir("patroni");
       chmodSync(home, 0o755);
-      const hosts = members.servers.map(({ clientPort }) => `127.0.0.1:${clientPort}`);
+      const hosts = cluster.members.map(({ clientPort }) => `127.0.0.1:${clientPort}`);
       const start = (name: string) => Postgres.start({ installDir, home, name, hosts });
-      await checkFailover(members, binary, await start("one"), () => start("two"));
-      await members.stop();
+      await checkFailover(cluster, binary, await start("one"), () => start("two"));
+      await cluster.stop();
     },
     300_000,
   );
 }
 
 async function checkFailover(
-  members: ThreeMembers,
+  cluster: Cluster,
   binary: string,
   one: Postgres,
   startOther: () => Promise<Postgres>,
@@ -56,7 +57,7 @@ async function checkFailover(
   await one.waitForCluster({ one: "leader running 1" });
   const two = await startOther();
   await one.waitForCluster({ one: "leader running 1", two: "replica streaming 1" });
-  for (const at of [0, 1, 2]) await members.restart(at, binary);
+  for (const at of [0, 1, 2]) await cluster.restart(at, binary);
   await one.waitForCluster({ one: "leader running 1", two: "replica streaming 1" });
 
   const switchover = await httpPost(
@@ -74,11 +75,10 @@ async function checkFailover(
 }
 
 /** Starts three members with a user `patroni` who has access to the keys under `/service/`. */
-async function startMembers(binary: string, dir: string): Promise<ThreeMembers> {
-  mkdirSync(dir, { recursive: true });
-  const members = await ThreeMembers.start(binary, dir, () => ["--bcrypt-cost=4"]);
-  await members.secure({ name: "patroni", password: "its", role: "patroni", prefix: "/service/" });
-  return members;
+async function startMembers(binary: string, dir: string): Promise<Cluster> {
+  const cluster = await Cluster.start({ binary, dir, size: 3, flags: ["--bcrypt-cost=4"] });
+  await secure(cluster, { name: "patroni", password: "its", role: "patroni", prefix: "/service/" });
+  return cluster;
 }
 
 interface PostgresOptions {

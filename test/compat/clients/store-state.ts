@@ -40,11 +40,13 @@ export async function stateOf(ctl: Ctl) {
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
+type Server = Pick<ServerProcess, "clientPort">;
+
 /** Uses the JSON gateway, which is faster than one etcdctl process per put. */
-const call = (server: ServerProcess, path: string, body: unknown): Promise<Record<string, unknown>> =>
+const call = (server: Server, path: string, body: unknown): Promise<Record<string, unknown>> =>
   postJson(server.clientPort, path, body);
 
-export const put = (server: ServerProcess, key: string, value: string) =>
+export const put = (server: Server, key: string, value: string) =>
   call(server, "/v3/kv/put", { key: base64(key), value: base64(value) });
 
 /** Applies seeded random puts, deletes, transactions and leases, followed by a compaction. */

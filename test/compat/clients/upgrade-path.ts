@@ -4,13 +4,13 @@
  */
 import assert from "node:assert/strict";
 import { renameSync } from "node:fs";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { mustExec } from "../../support/exec.ts";
 import { postJson } from "../../support/http.ts";
 import { eventually } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
 import type { MigrationSuite } from "./migration.ts";
-import { ThreeMembers } from "./three-members.ts";
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 /** Interval between writes. The load only needs to be continuous, not heavy. */
@@ -29,9 +29,9 @@ export async function upgradePathChecks({ binary, dir, report }: MigrationSuite)
       const old = await Promise.all(
         (["etcd-3.4", "etcd-3.5", "etcd-3.6"] as const).map((name) => tool(name)),
       );
-      const flags = () => [`--snapshot-count=${snapshotCount}`];
-      const members = await ThreeMembers.start(old[0]!, dir, flags);
-      const upgrade = new RollingUpgrade(members);
+      const flags = [`--snapshot-count=${snapshotCount}`];
+      const cluster = await Cluster.start({ binary: old[0], dir, size: 3, flags });
+      const upgrade = new RollingUpgrade(cluster);
       for (const serverBinary of [...old.slice(1), binary]) await upgrade.moveTo(serverBinary);
       // etcd 3.7 needs the WAL and database in its own format.
       await upgrade.moveTo(await tool("etcd"), (data) => exportInPlace(binary, data));
@@ -49,20 +49,20 @@ export async function exportInPlace(binary: string, data: string): Promise<void>
 }
 
 class RollingUpgrade {
-  readonly #members: ThreeMembers;
+  readonly #cluster: Cluster;
   readonly #acknowledged: string[] = [];
   readonly #load: Promise<void>;
   #isStopped = false;
 
-  constructor(members: ThreeMembers) {
-    this.#members = members;
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
     this.#load = this.#write();
   }
 
   /** Restarts the members one at a time with another binary. */
   async moveTo(binary: string, between?: (data: string) => Promise<void>): Promise<void> {
-    for (const at of this.#members.servers.keys()) {
-      await this.#members.restart(at, binary, between);
+    for (const at of this.#cluster.members.keys()) {
+      await this.#cluster.restart(at, binary, between);
       await this.#checkAll();
     }
     // Wait for enough writes to trigger a snapshot on every member.
@@ -75,15 +75,15 @@ class RollingUpgrade {
     this.#isStopped = true;
     await this.#load;
     await this.#checkAll();
-    await this.#members.stop();
+    await this.#cluster.stop();
   }
 
   /** Writes each key once, rotating through the members. */
   async #write(): Promise<void> {
     for (let i = 0; !this.#isStopped; i++) {
       const key = `key ${i}`;
-      const { servers } = this.#members;
-      const { clientPort } = servers[i % servers.length]!;
+      const { members } = this.#cluster;
+      const { clientPort } = members[i % members.length]!;
       const put = postJson(clientPort, "/v3/kv/put", { key: base64(key), value: base64(`${i}`) });
       // The outcome of a failed put is unknown, so it is not checked.
       await put.then(
@@ -97,7 +97,7 @@ class RollingUpgrade {
   /** Asserts that every member has all writes acknowledged so far. */
   async #checkAll(): Promise<void> {
     const wanted = [...this.#acknowledged];
-    for (const server of this.#members.servers) {
+    for (const server of this.#cluster.members) {
       const found = await keysOf(server);
       assert.deepEqual(
         wanted.filter((key) => !found.has(key)),
@@ -107,7 +107,7 @@ class RollingUpgrade {
   }
 }
 
-async function keysOf({ clientPort }: ServerProcess): Promise<Set<string>> {
+async function keysOf({ clientPort }: ClusterMember): Promise<Set<string>> {
   const all = { key: base64("\0"), range_end: base64("\0"), keys_only: true };
   const { kvs = [] } = await postJson<{ kvs?: { key: string }[] }>(clientPort, "/v3/kv/range", all);
   return new Set(kvs.map(({ key }) => Buffer.from(key, "base64").toString()));

@@ -9,11 +9,12 @@ import { parseArgs } from "node:util";
 import type { MemberId, RaftIndex } from "../../../src/lib/ids.ts";
 import { createLogger, type Logger } from "../../../src/lib/logger.ts";
 import { formatId } from "../../../src/membership/member.ts";
+import { ClusterMember } from "../../support/cluster/member.ts";
 import { exec, mustExec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, Report, skip } from "../../support/report.ts";
 import { scratchDir } from "../../support/scratch.ts";
-import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
+import { cleanEnvironment } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
 import { BareMember, fakeTtlSeconds } from "./bare-member.ts";
 
@@ -34,54 +35,14 @@ if (options.help) {
 /** Snapshot often and retain few entries, so that a joining member soon needs a snapshot. */
 const snapshotFlags = ["--snapshot-count=100", "--snapshot-catchup-entries=20"];
 
-class EtcdMember {
-  readonly name: string;
-  readonly clientPort: number;
-  readonly peerPort: number;
-  readonly dir: string;
-  process!: ServerProcess;
-
-  constructor(name: string, ports: readonly [number, number], dir: string) {
-    this.name = name;
-    [this.clientPort, this.peerPort] = ports;
-    this.dir = dir;
-  }
-
-  get clientUrl(): string {
-    return `http://127.0.0.1:${this.clientPort}`;
-  }
-  get peerUrl(): string {
-    return `http://127.0.0.1:${this.peerPort}`;
-  }
-
-  async start(initialCluster: string, state: "new" | "existing"): Promise<void> {
-    const { clientPort, peerPort, dir } = this;
-    const flags = [
-      `--name=${this.name}`,
-      `--initial-cluster=${initialCluster}`,
-      `--initial-cluster-state=${state}`,
-      ...snapshotFlags,
-    ];
-    this.process = await ServerProcess.start({
-      binary: await tool("etcd"),
-      dir,
-      clientPort,
-      peerPort,
-      flags,
-    });
-  }
-
-  log(): string {
-    return readFileSync(join(this.dir, "log"), "utf8");
-  }
-}
+const startEtcd = (member: ClusterMember, initialCluster: string, state: "new" | "existing") =>
+  member.start([`--initial-cluster=${initialCluster}`, `--initial-cluster-state=${state}`, ...snapshotFlags]);
 
 const report = new Report();
 const dir = scratchDir("peers", options);
 const etcdctl = await tool("etcdctl");
-const ports = async (): Promise<[number, number]> => [await freePort(), await freePort()];
-const a = new EtcdMember("a", await ports(), join(dir, "a"));
-const b = new EtcdMember("b", await ports(), join(dir, "b"));
+const etcd = { dir, binary: await tool("etcd") };
+const [a, b] = [await ClusterMember.create("a", etcd), await ClusterMember.create("b", etcd)];
 const etcliteUrl = `http://127.0.0.1:${await freePort()}`;
 const warnings: string[] = [];
 let etclite!: BareMember;
@@ -99,19 +60,17 @@ function loggerOf(): Logger {
   });
 }
 
-async function ctl(member: EtcdMember, ...args: string[]): Promise<string> {
-  const result = await mustExec(
-    etcdctl,
-    [`--endpoints=${member.clientUrl}`, "--command-timeout=10s", ...args],
-    {
-      env: cleanEnvironment(),
-    },
-  );
+async function ctl(member: ClusterMember, ...args: string[]): Promise<string> {
+  const result = await mustExec(etcdctl, [`--endpoints=${member.url}`, "--command-timeout=10s", ...args], {
+    env: cleanEnvironment(),
+  });
   return result.stdout;
 }
 
 /** Returns the member's status as reported by etcdctl. */
-async function statusOf(member: EtcdMember): Promise<{ leader: bigint; appliedIndex: number; id: bigint }> {
+async function statusOf(
+  member: ClusterMember,
+): Promise<{ leader: bigint; appliedIndex: number; id: bigint }> {
   const text = await ctl(member, "endpoint", "status", "-w", "json");
   const number = (name: string): bigint => BigInt(new RegExp(`"${name}":(\\d+)`).exec(text)?.[1] ?? 0);
   return {
@@ -121,7 +80,7 @@ async function statusOf(member: EtcdMember): Promise<{ leader: bigint; appliedIn
   };
 }
 
-async function put(member: EtcdMember, key: string, value: string): Promise<void> {
+async function put(member: ClusterMember, key: string, value: string): Promise<void> {
   await ctl(member, "put", key, value);
 }
 
@@ -131,11 +90,11 @@ const etcliteValue = (key: string): string | undefined => {
 };
 
 /** Retries a put until it succeeds. Puts fail while there is no leader. */
-async function putWithRetry(member: EtcdMember, key: string, value: string): Promise<void> {
+async function putWithRetry(member: ClusterMember, key: string, value: string): Promise<void> {
   await eventually(
     `a put through ${member.name} succeeds`,
     async () => {
-      const args = [`--endpoints=${member.clientUrl}`, "--command-timeout=2s", "put", key, value];
+      const args = [`--endpoints=${member.url}`, "--command-timeout=2s", "put", key, value];
       return (await exec(etcdctl, args, { env: cleanEnvironment() })).status === 0;
     },
     { timeoutMs: 30_000 },
@@ -159,8 +118,8 @@ async function databaseAt(index: RaftIndex): Promise<Uint8Array> {
  * Like `ctl`, but retries until it succeeds. etcd rejects membership changes until all members have been
  * connected for a while.
  */
-async function ctlWithRetry(member: EtcdMember, ...args: string[]): Promise<void> {
-  const all = [`--endpoints=${member.clientUrl}`, "--command-timeout=5s", ...args];
+async function ctlWithRetry(member: ClusterMember, ...args: string[]): Promise<void> {
+  const all = [`--endpoints=${member.url}`, "--command-timeout=5s", ...args];
   let stderr = "";
   await eventually(
     `etcdctl ${args.join(" ")} succeeds`,
@@ -184,8 +143,8 @@ async function step(name: string, body: () => Promise<void>): Promise<void> {
 }
 
 const initial = `a=${a.peerUrl},b=${b.peerUrl}`;
-await Promise.all([a.start(initial, "new"), b.start(initial, "new")]);
-await Promise.all([a.process.ready(), b.process.ready()]);
+for (const member of [a, b]) startEtcd(member, initial, "new");
+await Promise.all([a.ready(), b.ready()]);
 
 await step("etclite receives a snapshot from etcd", async () => {
   for (let i = 0; i < 150; i++) await put(a, `early ${i}`, "x");
@@ -236,7 +195,7 @@ await step("etcd accepts a proposal from etclite", async () => {
 
 await step("large values are replicated to etclite", async () => {
   const value = "v".repeat(1_000_000);
-  await mustExec(etcdctl, [`--endpoints=${a.clientUrl}`, "put", "large"], {
+  await mustExec(etcdctl, [`--endpoints=${a.url}`, "put", "large"], {
     env: cleanEnvironment(),
     input: value,
   });
@@ -246,11 +205,11 @@ await step("large values are replicated to etclite", async () => {
 await step("etclite's acknowledgements complete the quorum while one etcd member is down", async () => {
   const { leader, id } = await statusOf(a);
   const [leaderMember, other] = leader === id ? [a, b] : [b, a];
-  await other.process.kill();
+  await other.kill();
   for (let i = 0; i < 10; i++) await put(leaderMember, `two ${i}`, "of three");
   await eventually("all entries are applied", () => etcliteValue("two 9") === "of three");
-  await other.start(initial, "existing");
-  await other.process.ready();
+  startEtcd(other, initial, "existing");
+  await other.ready();
 });
 
 await step("etclite's vote elects a new leader when the leader fails", async () => {
@@ -258,12 +217,12 @@ await step("etclite's vote elects a new leader when the leader fails", async () 
   // If etclite were already the leader, this step would not test its vote.
   assert.notEqual(leader, etclite.id);
   const [leaderMember, other] = leader === id ? [a, b] : [b, a];
-  await leaderMember.process.kill();
+  await leaderMember.kill();
   await putWithRetry(other, "after", "election");
   await eventually("the put is applied", () => etcliteValue("after") === "election");
   assert.notEqual(etclite.node.leader, leader);
-  await leaderMember.start(initial, "existing");
-  await leaderMember.process.ready();
+  startEtcd(leaderMember, initial, "existing");
+  await leaderMember.ready();
 });
 
 /** Makes etclite the leader. On a busy host it may have lost leadership since the last transfer. */
@@ -290,7 +249,7 @@ await step("etclite replicates large appends to etcd", async () => {
   const values = Array.from({ length: 40 }, (_, i) => `${i}:${"w".repeat(200_000)}`);
   const env = cleanEnvironment();
   const puts = values.map((value, i) =>
-    mustExec(etcdctl, [`--endpoints=${(i % 2 === 0 ? a : b).clientUrl}`, "put", `bulk ${i}`], {
+    mustExec(etcdctl, [`--endpoints=${(i % 2 === 0 ? a : b).url}`, "put", `bulk ${i}`], {
       env,
       input: value,
     }),
@@ -302,7 +261,7 @@ await step("etclite replicates large appends to etcd", async () => {
       return text.trimEnd().split("\n").sort().join() === values.toSorted().join();
     });
   }
-  const both = `--endpoints=${a.clientUrl},${b.clientUrl}`;
+  const both = `--endpoints=${a.url},${b.url}`;
   const hashes = (await mustExec(etcdctl, [both, "endpoint", "hashkv", "-w", "json"], { env })).stdout;
   const found = [...hashes.matchAll(/"hash":(\d+)/g)].map(([, hash]) => hash);
   assert.equal(found.length, 2);
@@ -323,9 +282,9 @@ await step("etcd followers forward lease requests to the etclite leader", async 
 
 await step("etcd accepts a snapshot from etclite", async () => {
   const { id } = await statusOf(b);
-  await b.process.kill();
+  await b.kill();
   await ctlWithRetry(a, "member", "remove", formatId(id));
-  rmSync(b.process.dataDir, { recursive: true });
+  rmSync(b.dataDir, { recursive: true });
   await ctlWithRetry(a, "member", "add", "b", `--peer-urls=${b.peerUrl}`);
   await eventually("etclite has applied the membership change", () =>
     [...etclite.members.values()].some((member) => member.name === "" && member.id !== id),
@@ -335,8 +294,8 @@ await step("etcd accepts a snapshot from etclite", async () => {
     async () => (await statusOf(a)).appliedIndex === etclite.node.appliedIndex,
   );
   etclite.compact();
-  await b.start(`a=${a.peerUrl},b=${b.peerUrl},etclite=${etcliteUrl}`, "existing");
-  await b.process.ready();
+  startEtcd(b, `a=${a.peerUrl},b=${b.peerUrl},etclite=${etcliteUrl}`, "existing");
+  await b.ready();
   assert.match(b.log(), /received and saved database snapshot/);
   assert.match(b.log(), /applied snapshot/);
   await put(a, "after the snapshot", "too");
@@ -357,6 +316,6 @@ await step("etclite transfers leadership back and is notified of its removal", a
 });
 
 await etclite?.stop();
-await Promise.all([a.process.kill(), b.process.kill()]);
+await Promise.all([a.kill(), b.kill()]);
 if (report.failures.length > 0) console.log(warnings.slice(-20).join(""));
 report.finish();

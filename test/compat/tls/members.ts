@@ -1,47 +1,24 @@
 /** Peer TLS in etclite clusters and in mixed clusters with etcd. */
 import assert from "node:assert/strict";
 import { TestCa } from "../../../src/transport/testing/test-ca.ts";
-import { freePort } from "../../support/ports.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { eventually, type Report } from "../../support/report.ts";
-import type { ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
 import { host, linesOf, type World } from "./world.ts";
 
-interface Plan {
-  readonly name: string;
-  readonly binary: string | undefined;
-  readonly port: number;
-}
-
 /** Starts a cluster with one member per letter of `kinds`: "o" for etclite, "e" for etcd. */
-async function startCluster(world: World, kinds: string, security: readonly string[]) {
-  const etcd = kinds.includes("e") ? await tool("etcd") : undefined;
-  const plans: Plan[] = [];
-  for (const [i, kind] of [...kinds].entries()) {
-    plans.push({ name: `m${i}`, binary: kind === "e" ? etcd : undefined, port: await freePort() });
-  }
-  const initial = plans.map(({ name, port }) => `${name}=https://127.0.0.1:${port}`).join(",");
-  const servers = await Promise.all(plans.map((plan) => startMember(world, plan, initial, security)));
-  await Promise.all(servers.map((server) => world.untilReady(server)));
-  return servers;
-}
-
-function startMember(world: World, plan: Plan, initial: string, security: readonly string[]) {
-  const peer = `https://127.0.0.1:${plan.port}`;
-  return world.launch(
-    () => [
-      ...security,
-      `--name=${plan.name}`,
-      `--listen-peer-urls=${peer}`,
-      `--initial-advertise-peer-urls=${peer}`,
-      `--initial-cluster=${initial}`,
-    ],
-    plan.binary === undefined ? {} : { binary: plan.binary },
+async function startCluster(world: World, dir: string, kinds: string, flags: readonly string[]) {
+  const etcd = await tool("etcd");
+  const binaryOverrides = new Map(
+    [...kinds].flatMap((kind, at) => (kind === "e" ? [[`n${at + 1}`, etcd]] : [])),
   );
+  const tls = { peers: true };
+  return Cluster.start({ binary: world.binary, dir, size: kinds.length, binaryOverrides, tls, flags });
 }
 
 /** Asserts that a put through any member is readable on all members. */
-async function replicates(world: World, servers: readonly ServerProcess[]): Promise<void> {
+async function replicates(world: World, servers: readonly ClusterMember[]): Promise<void> {
   for (const [i, server] of servers.entries()) {
     const put = await world.ctl(server.url, "put", `from-${i}`, String(i));
     assert.equal(put.stdout, "OK\n", put.stderr);
@@ -51,8 +28,6 @@ async function replicates(world: World, servers: readonly ServerProcess[]): Prom
     assert.equal(found.stdout, servers.map((_server, i) => `${i}\n`).join(""));
   }
 }
-
-const stopAll = (servers: readonly ServerProcess[]) => Promise.all(servers.map((server) => server.stop()));
 
 export async function memberChecks(world: World, report: Report): Promise<void> {
   world.putPair("member", await world.ca.issue({ commonName: "member", ...host }));
@@ -81,11 +56,11 @@ export async function memberChecks(world: World, report: Report): Promise<void> 
       ["--peer-auto-tls", "--tls-max-version=TLS1.2"],
     ],
   ];
-  for (const [name, kinds, security] of clusters) {
+  for (const [at, [name, kinds, security]] of clusters.entries()) {
     await report.check(name, async () => {
-      const servers = await startCluster(world, kinds, security);
-      await replicates(world, servers);
-      await stopAll(servers);
+      await using cluster = await startCluster(world, world.path(`cluster-${at}`), kinds, security);
+      await replicates(world, cluster.members);
+      await cluster.stop();
     });
   }
 

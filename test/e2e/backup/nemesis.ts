@@ -1,12 +1,13 @@
 /** Kills members, usually the one writing the backup, and makes the backup target unavailable. */
 import { setTimeout as delay } from "node:timers/promises";
-import type { ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import type { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import type { Random } from "../../support/random.ts";
 import type { FaultyTarget } from "./faulty-targets.ts";
 
 export class Nemesis {
   readonly counts = { "leaders killed": 0, "followers killed": 0, "target outages": 0 };
-  readonly #cluster: ProcessCluster;
+  readonly #cluster: Cluster;
   readonly #target: FaultyTarget;
   readonly #random: Random;
   readonly #log: (line: string) => void;
@@ -16,7 +17,7 @@ export class Nemesis {
   #outage: Promise<void> | undefined;
   #isStopped = false;
 
-  constructor(cluster: ProcessCluster, target: FaultyTarget, random: Random, log: (line: string) => void) {
+  constructor(cluster: Cluster, target: FaultyTarget, random: Random, log: (line: string) => void) {
     this.#cluster = cluster;
     this.#target = target;
     this.#random = random;

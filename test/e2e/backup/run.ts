@@ -7,8 +7,7 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { hashKv, status } from "../../support/cluster/calls.ts";
-import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
 import { mustExec } from "../../support/exec.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { eventually, Report, skip } from "../../support/report.ts";
@@ -91,7 +90,7 @@ async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void
     // Short, so that restores start from different snapshots.
     "backup-snapshot-interval": "20s",
   };
-  const cluster = await ProcessCluster.start({
+  const cluster = await Cluster.start({
     binary,
     dir: join(dir, `${kind}-members`),
     size: Number(options.members),
@@ -154,11 +153,7 @@ async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void
  * Kills all members at once. Returns the age in milliseconds of the oldest acknowledged write missing from
  * the backup.
  */
-async function killAllMembers(
-  cluster: ProcessCluster,
-  target: FaultyTarget,
-  random: Random,
-): Promise<number> {
+async function killAllMembers(cluster: Cluster, target: FaultyTarget, random: Random): Promise<number> {
   const writers = new Writers(cluster.urls, random);
   await delay(5 * delayMs);
   const endMs = Date.now();
@@ -173,7 +168,7 @@ async function killAllMembers(
 /**
  * Follows the documented cluster recovery procedure: runs the same restore for each member, then starts them.
  */
-async function restoreCluster(cluster: ProcessCluster, target: FaultyTarget): Promise<void> {
+async function restoreCluster(cluster: Cluster, target: FaultyTarget): Promise<void> {
   for (const { name, peerUrl, dataDir } of cluster.members) {
     rmSync(dataDir, { recursive: true });
     const memberArgs = ["--name", name, "--initial-advertise-peer-urls", peerUrl];
@@ -184,8 +179,12 @@ async function restoreCluster(cluster: ProcessCluster, target: FaultyTarget): Pr
   const latest = Math.max(...(await listBackups(binary, target.name)).windows.map(({ to }) => to.revision));
   await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
   await cluster.ready();
-  const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
+  const revisions = await Promise.all(
+    cluster.members.map(async ({ client }) => (await client.status()).revision),
+  );
   assert.ok(revisions.every((revision) => revision >= latest + 1_000_000_000));
-  const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, Math.min(...revisions))));
+  const hashes = await Promise.all(
+    cluster.members.map(({ client }) => client.hashKv(Math.min(...revisions))),
+  );
   assert.equal(new Set(hashes).size, 1, "the members' data differs");
 }

@@ -5,7 +5,8 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import packageJson from "../../../package.json" with { type: "json" };
-import { type ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { postJson } from "../../support/http.ts";
 import { eventually } from "../../support/report.ts";
 import { base64, type ConsoleSuite, openConsole, screenshots } from "./console-page.ts";
@@ -13,7 +14,7 @@ import { createRootUser } from "./protocols.ts";
 
 interface Scene {
   readonly suite: ConsoleSuite;
-  readonly cluster: ProcessCluster;
+  readonly cluster: Cluster;
   /** The member that serves the page. */
   readonly home: ClusterMember;
   readonly page: Page;
@@ -24,7 +25,7 @@ export async function checkMaintenance(suite: ConsoleSuite): Promise<void> {
   const backups = join(dir, "maintenance-backups");
   mkdirSync(backups);
   const settings = { "backup-to": backups, "election-timeout": 3_000 };
-  const cluster = await ProcessCluster.start({ binary, dir: join(dir, "maintenance"), size: 3, settings });
+  const cluster = await Cluster.start({ binary, dir: join(dir, "maintenance"), size: 3, settings });
   const leader = await cluster.waitForLeader();
   const home = cluster.members.find((member) => member !== leader)!;
   const checks = {
@@ -51,8 +52,8 @@ export async function checkMaintenance(suite: ConsoleSuite): Promise<void> {
   await cluster.close();
 }
 
-const post = <Result>({ address }: ClusterMember, path: string, body: object = {}) =>
-  postJson<Result>(address.clientPort, `/v3/${path}`, body);
+const post = <Result>({ clientPort }: ClusterMember, path: string, body: object = {}) =>
+  postJson<Result>(clientPort, `/v3/${path}`, body);
 
 async function put(member: ClusterMember, key: string, value: string): Promise<string> {
   const request = { key: base64(key), value: base64(value) };
@@ -200,7 +201,7 @@ async function membership(scene: Scene): Promise<void> {
   await screenshots(suite, page, "member-added");
   assert.equal(await roles(), "learner,voter,voter,voter");
   cluster.members.push(added);
-  await added.start(/--initial-cluster=(\S+)/.exec(command!)![1]!, "existing");
+  added.startFromFile(/--initial-cluster=(\S+)/.exec(command!)![1]!, "existing");
   await act(scene, "Promote: n4", "confirm-promote");
   await retryUntilAccepted();
   assert.equal(await roles(), "voter,voter,voter,voter");
@@ -211,7 +212,7 @@ async function membership(scene: Scene): Promise<void> {
 
 async function withoutRoot(scene: Scene): Promise<void> {
   const { suite, page, home } = scene;
-  await createRootUser(home.address.clientPort);
+  await createRootUser(home.clientPort);
   await post(home, "auth/user/add", { name: "alice", password: "wonder" });
   await post(home, "auth/enable");
   await page.reload();

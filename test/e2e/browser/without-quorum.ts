@@ -4,7 +4,8 @@ import { mkdirSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { httpGet, postJson } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
@@ -32,10 +33,10 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
   mkdirSync(backups);
   // Advertise a host name that the browser cannot resolve.
   const settings = { "advertise-client-urls": "http://member.invalid:2379", "backup-to": backups };
-  const cluster = await ProcessCluster.start({ binary, dir: join(dir, "quorum"), size: 3, settings });
+  const cluster = await Cluster.start({ binary, dir: join(dir, "quorum"), size: 3, settings });
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-  await writeSampleData(first.address.clientPort);
-  const tunnel = await openTunnel(first.address.clientPort);
+  await writeSampleData(first.clientPort);
+  const tunnel = await openTunnel(first.clientPort);
   const { url } = tunnel;
 
   await report.check("shows through a tunnel that all members are healthy", async () => {
@@ -103,7 +104,7 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     await Promise.all([first.kill(), second.kill(), third.kill()]);
     await cluster.startMember(first);
     const responds = () =>
-      httpGet(first.address.clientPort, "/version", 1_000).then(
+      httpGet(first.clientPort, "/version", 1_000).then(
         ({ status }) => status === 200,
         () => false,
       );
@@ -120,8 +121,8 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     async () => {
       if (!second.isUp) await cluster.startMember(second);
       await second.server!.ready();
-      await createRootUser(first.address.clientPort);
-      await postJson(first.address.clientPort, "/v3/auth/enable", {});
+      await createRootUser(first.clientPort);
+      await postJson(first.clientPort, "/v3/auth/enable", {});
       const { page, problems, close } = await openConsole(suite, url);
       const logIn = async (on: Page) => {
         await on.getByLabel("User", { exact: true }).fill("root");
@@ -146,8 +147,6 @@ export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
   tunnel.close();
   await cluster.close();
 }
-
-type ClusterMember = ProcessCluster["members"][number];
 
 /** Forwards TCP connections to a port, like `kubectl port-forward`. */
 async function openTunnel(to: number): Promise<{ readonly url: string; close(): void }> {

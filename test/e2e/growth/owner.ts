@@ -7,8 +7,8 @@ import type { Client } from "../../../src/client/client.ts";
 import { createdAt } from "../../../src/client/concurrency/waiter-keys.ts";
 import { deleteRange, put, range, txn } from "../../../src/client/methods/kv.ts";
 import type { KeyValue } from "../../../src/gen/plain.ts";
-import { bytesOf, textOf } from "../../robustness/faults/requests.ts";
 import type { Random } from "../../support/random.ts";
+import { bytesOf, textOf } from "../../support/test-client.ts";
 
 interface Row {
   readonly value: string;

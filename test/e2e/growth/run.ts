@@ -5,11 +5,11 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "../../../src/client/client.ts";
 import { compact, range } from "../../../src/client/methods/kv.ts";
-import { bytesOf } from "../../robustness/faults/requests.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { setUpSuite } from "../../support/suite.ts";
+import { bytesOf } from "../../support/test-client.ts";
 import { Owner } from "./owner.ts";
 
 const { options, binary, dir } = setUpSuite(

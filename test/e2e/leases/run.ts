@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { goClient } from "../../compat/clients/external-clients.ts";
-import { moveLeader, status } from "../../support/cluster/calls.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { PeerNetwork } from "../../support/cluster/peer-network.ts";
-import { type ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { freePort } from "../../support/ports.ts";
 import { Report } from "../../support/report.ts";
 import { setUpSuite } from "../../support/suite.ts";
@@ -48,7 +48,7 @@ const ttlSeconds = Number(options.ttl);
 const client = await goClient();
 
 /** Restarts every member, the leader last, so that the client's member and the leader both change. */
-async function rollingRestart(cluster: ProcessCluster): Promise<void> {
+async function rollingRestart(cluster: Cluster): Promise<void> {
   for (const member of cluster.members.toReversed()) {
     await member.server!.stop();
     await cluster.startMember(member, "existing");
@@ -70,7 +70,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
   const binaryOverrides = new Map<string, string>();
   if (etcdMember) binaryOverrides.set(etcdMember, options.etcd ?? (await tool("etcd")));
   const network = new PeerNetwork(25);
-  const cluster = await ProcessCluster.start({
+  const cluster = await Cluster.start({
     binary,
     dir: join(dir, name),
     size: 3,
@@ -81,7 +81,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
   try {
     const [first, follower] = cluster.members as [ClusterMember, ClusterMember];
     const leader = await cluster.waitForLeader();
-    if (leader !== first) await moveLeader(leader.url, (await status(first.url)).memberId);
+    if (leader !== first) await leader.client.moveLeader((await first.client.status()).memberId);
     const endpoint = proxy ? await startProxy(proxy, follower, children) : follower.url;
     const args = ["leases", endpoint, leases, ttlSeconds, streams].map(String);
     const child = spawn(client.binary, args, { stdio: ["pipe", "pipe", "inherit"] });

@@ -10,8 +10,8 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { ConnectionError, connect } from "../../../src/library/client.ts";
 import { testCertificates } from "../../../src/transport/testing/certificates.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
 import { PeerNetwork } from "../../support/cluster/peer-network.ts";
-import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { exec, mustExec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { freePort } from "../../support/ports.ts";
@@ -35,7 +35,7 @@ const caseTimeoutMs = 120_000;
 type Inject = (fault: Fault) => Promise<void>;
 type Run = (name: string, endpoints: readonly string[], inject: Inject) => Promise<void>;
 
-async function injectFault(cluster: ProcessCluster, network: PeerNetwork, fault: Fault): Promise<void> {
+async function injectFault(cluster: Cluster, network: PeerNetwork, fault: Fault): Promise<void> {
   const { members } = cluster;
   if (fault === "heal") {
     network.healAll();
@@ -59,7 +59,7 @@ async function injectFault(cluster: ProcessCluster, network: PeerNetwork, fault:
 async function checkCluster(target: string, server: string, run: Run): Promise<void> {
   const network = new PeerNetwork();
   const settings = { "bcrypt-cost": 4 };
-  const cluster = await ProcessCluster.start({
+  const cluster = await Cluster.start({
     binary: server,
     dir: join(dir, target),
     size: 3,

@@ -8,13 +8,13 @@ import type { DescMethod } from "@bufbuild/protobuf";
 import { Cluster, KV, Lease, Maintenance, Watch } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
 import { AuditLog } from "../../../src/server/audit/audit-log.ts";
+import { pathOf } from "../../support/test-client.ts";
 import {
   connectCaller,
   grpcCaller,
   grpcWebCaller,
   jsonCaller,
   type ProtocolClient,
-  pathOf,
 } from "../auth/protocols.ts";
 import { bytes, SecuredServer } from "../auth/secured-server.ts";
 

@@ -6,57 +6,40 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { create } from "@bufbuild/protobuf";
 import { errors } from "../../../src/errors/table.ts";
 import {
   type AlarmRequest_AlarmAction,
-  AlarmRequestSchema,
-  AlarmResponseSchema,
-  CompactionRequestSchema,
-  CompactionResponseSchema,
-  LeaseGrantRequestSchema,
-  LeaseGrantResponseSchema,
-  LeaseTimeToLiveRequestSchema,
-  LeaseTimeToLiveResponseSchema,
-  MemberListRequestSchema,
-  MemberListResponseSchema,
+  Cluster,
+  KV,
+  Lease,
+  Maintenance,
   PutRequestSchema,
-  PutResponseSchema,
   RangeRequestSchema,
   RequestOpSchema,
   TxnRequestSchema,
-  TxnResponseSchema,
-  WatchRequestSchema,
+  Watch,
   type WatchResponse,
-  WatchResponseSchema,
 } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 const fromKey = new Uint8Array(1);
 
-type Headers = Readonly<Record<string, string>>;
-
 describe("authorization advisories", () => {
   let server: SecuredServer;
-  let root: { token: string };
+  let root: string;
   /** May read only the key "readable" and write only the key "writable". */
-  let eve: { token: string };
+  let eve: string;
 
   const assertRejected = (response: Promise<unknown>, error: { readonly text: string }) =>
     assert.rejects(response, (reason: Error) => {
       assert.equal(reason.message, error.text);
       return true;
     });
-  const put = (key: string, as: { token: string }, lease = 0n) =>
-    server.call(
-      "/etcdserverpb.KV/Put",
-      PutRequestSchema,
-      PutResponseSchema,
-      { key: bytes(key), value: bytes("v"), lease },
-      as,
-    );
-  const txn = (request: Parameters<typeof create<typeof TxnRequestSchema>>[1], as: { token: string }) =>
-    server.call("/etcdserverpb.KV/Txn", TxnRequestSchema, TxnResponseSchema, request!, as);
+  const put = (key: string, as: string, lease = 0n) =>
+    server.call(KV.method.put, { key: bytes(key), value: bytes("v"), lease }, as);
+  const txn = (request: Parameters<typeof create<typeof TxnRequestSchema>>[1], as: string) =>
+    server.call(KV.method.txn, request!, as);
   const opOf = (request: Parameters<typeof create<typeof RequestOpSchema>>[1]) =>
     create(RequestOpSchema, request);
   const nested = (op: ReturnType<typeof opOf>) =>
@@ -82,53 +65,26 @@ describe("authorization advisories", () => {
     await server.grant("some", 1, "writable");
     await server.grantRole("eve", "some");
     await server.enable();
-    root = { token: await server.login("root") };
-    eve = { token: await server.login("eve") };
+    root = await server.login("root");
+    eve = await server.login("eve");
     for (const key of ["readable", "secret", "writable", "z"]) await put(key, root);
   });
   after(() => server?.stop());
 
   it("CVE-2026-33413: member, alarm, lease and compaction calls require authorization", async () => {
-    const list = (as: Headers) =>
-      server.call(
-        "/etcdserverpb.Cluster/MemberList",
-        MemberListRequestSchema,
-        MemberListResponseSchema,
-        {},
-        as,
-      );
-    await assertRejected(list({}), errors.userEmpty);
+    const list = (as?: string) => server.call(Cluster.method.memberList, {}, as);
+    await assertRejected(list(), errors.userEmpty);
     await list(eve);
-    const alarm = (action: AlarmRequest_AlarmAction, as: Headers) =>
-      server.call(
-        "/etcdserverpb.Maintenance/Alarm",
-        AlarmRequestSchema,
-        AlarmResponseSchema,
-        { action, alarm: 1, memberID: 1n },
-        as,
-      );
-    await assertRejected(alarm(1, {}), errors.userEmpty);
+    const alarm = (action: AlarmRequest_AlarmAction, as?: string) =>
+      server.call(Maintenance.method.alarm, { action, alarm: 1, memberID: 1n }, as);
+    await assertRejected(alarm(1), errors.userEmpty);
     await assertRejected(alarm(1, eve), errors.permissionDenied);
     await assertRejected(alarm(2, eve), errors.permissionDenied);
     assert.deepEqual(server.server.status.alarms(), []);
-    const grant = (as: Headers) =>
-      server.call(
-        "/etcdserverpb.Lease/LeaseGrant",
-        LeaseGrantRequestSchema,
-        LeaseGrantResponseSchema,
-        { TTL: 10n },
-        as,
-      );
-    await assertRejected(grant({}), errors.userEmpty);
-    const compact = (as: Headers) =>
-      server.call(
-        "/etcdserverpb.KV/Compact",
-        CompactionRequestSchema,
-        CompactionResponseSchema,
-        { revision: 1n },
-        as,
-      );
-    await assertRejected(compact({}), errors.userEmpty);
+    const grant = (as?: string) => server.call(Lease.method.leaseGrant, { TTL: 10n }, as);
+    await assertRejected(grant(), errors.userEmpty);
+    const compact = (as?: string) => server.call(KV.method.compact, { revision: 1n }, as);
+    await assertRejected(compact(), errors.userEmpty);
     await assertRejected(compact(eve), errors.permissionDenied);
     assert.equal(server.server.store.compactRevision, -1);
   });
@@ -159,20 +115,13 @@ describe("authorization advisories", () => {
   });
 
   it("CVE-2026-44283 (issue 21681): a put in a transaction cannot attach a key to another user's lease", async () => {
-    const path = "/etcdserverpb.Lease/LeaseGrant";
-    await server.call(path, LeaseGrantRequestSchema, LeaseGrantResponseSchema, { ID: 5n, TTL: 1000n }, root);
+    await server.call(Lease.method.leaseGrant, { ID: 5n, TTL: 1000n }, root);
     await put("secret", root, 5n);
     await assertRejected(put("writable", eve, 5n), errors.permissionDenied);
     const binding = putOp({ key: "writable", lease: 5n });
     await assertRejected(txn({ success: [binding] }, eve), errors.permissionDenied);
     await assertRejected(txn({ failure: [nested(binding)] }, eve), errors.permissionDenied);
-    const names = server.call(
-      "/etcdserverpb.Lease/LeaseTimeToLive",
-      LeaseTimeToLiveRequestSchema,
-      LeaseTimeToLiveResponseSchema,
-      { ID: 5n, keys: true },
-      eve,
-    );
+    const names = server.call(Lease.method.leaseTimeToLive, { ID: 5n, keys: true }, eve);
     await assertRejected(names, errors.permissionDenied);
   });
 
@@ -195,21 +144,15 @@ describe("authorization advisories", () => {
     allowed.call.cancel();
   });
 
-  function watch(value: { key: Uint8Array; rangeEnd: Uint8Array }, as: { token: string }) {
+  function watch(value: { key: Uint8Array; rangeEnd: Uint8Array }, as: string) {
     const responses: WatchResponse[] = [];
     let notify = () => {};
-    const call = server.client.call(
-      "/etcdserverpb.Watch/Watch",
-      (message) => {
-        responses.push(fromBinary(WatchResponseSchema, message));
-        notify();
-      },
-      as,
-    );
-    const request = create(WatchRequestSchema, {
-      requestUnion: { case: "createRequest", value: value as never },
-    });
-    call.send(toBinary(WatchRequestSchema, request));
+    const onResponse = (response: WatchResponse) => {
+      responses.push(response);
+      notify();
+    };
+    const request = { requestUnion: { case: "createRequest" as const, value } };
+    const call = server.client.stream(Watch.method.watch, [request], onResponse, { token: as });
     const first = async (count: number) => {
       while (responses.length < count) {
         await new Promise<void>((resolve) => {

@@ -4,8 +4,8 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { errors } from "../../../src/errors/table.ts";
 import type { Access } from "../../../src/rpc/access.ts";
 import { methods } from "../../../src/rpc/services.ts";
+import { pathOf } from "../../support/test-client.ts";
 import { type CallerKind, callers, type MatrixRow, matrix } from "./matrix.ts";
-import { pathOf } from "./protocols.ts";
 
 const denials: readonly string[] = [errors.userEmpty.text, errors.permissionDenied.text];
 

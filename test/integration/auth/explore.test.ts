@@ -4,23 +4,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { errors } from "../../../src/errors/table.ts";
-import { PutRequestSchema, PutResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import {
-  AuditLinesRequestSchema,
-  AuditLinesResponseSchema,
-  BackupStateRequestSchema,
-  BackupStateResponseSchema,
-  ClusterStateRequestSchema,
-  ClusterStateResponseSchema,
-  DefragmentMemberRequestSchema,
-  DefragmentMemberResponseSchema,
-  FindKeysRequestSchema,
-  FindKeysResponseSchema,
-  ListRecoveryPointsRequestSchema,
-  ListRecoveryPointsResponseSchema,
-  TransferLeadershipRequestSchema,
-  TransferLeadershipResponseSchema,
-} from "../../../src/gen/etclitepb/explore_pb.ts";
+import { KV } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Explore } from "../../../src/gen/etclitepb/explore_pb.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 describe("Explore service with authentication enabled", () => {
@@ -34,20 +19,16 @@ describe("Explore service with authentication enabled", () => {
     await server.grant("k", 0, "k/", "k0");
     await server.grantRole("alice", "k");
     for (const key of ["k/web-1", "k/db", "secret/web-2"]) {
-      await server.call("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, { key: bytes(key) });
+      await server.call(KV.method.put, { key: bytes(key) });
     }
     await server.enable();
     for (const name of ["alice", "root"]) tokens[name] = await server.login(name);
   });
   after(() => server?.stop());
 
-  const metadataOf = (name: string) => (name === "nobody" ? {} : { token: tokens[name]! });
-
   async function find(name: string, key: string, rangeEnd: string): Promise<string[]> {
     const request = { part: bytes("WEB"), key: bytes(key), rangeEnd: bytes(rangeEnd) };
-    const path = "/etclitepb.Explore/FindKeys";
-    const types = [FindKeysRequestSchema, FindKeysResponseSchema] as const;
-    const { keys } = await server.call(path, ...types, request, metadataOf(name));
+    const { keys } = await server.call(Explore.method.findKeys, request, tokens[name]);
     return keys.map((found) => new TextDecoder().decode(found));
   }
 
@@ -60,45 +41,18 @@ describe("Explore service with authentication enabled", () => {
   });
 
   it("returns audit records only to root", async () => {
-    const lines = (name: string) =>
-      server.call(
-        "/etclitepb.Explore/AuditLines",
-        AuditLinesRequestSchema,
-        AuditLinesResponseSchema,
-        { revisions: [2n] },
-        metadataOf(name),
-      );
+    const lines = (name: string) => server.call(Explore.method.auditLines, { revisions: [2n] }, tokens[name]);
     assert.deepEqual((await lines("root")).lines, []);
     await assert.rejects(lines("alice"), { message: errors.permissionDenied.text });
     await assert.rejects(lines("nobody"), { message: errors.userEmpty.text });
   });
 
   it("lets only root run maintenance and list recovery points", async () => {
-    const path = (method: string) => `/etclitepb.Explore/${method}`;
-    const list = (name: string) =>
-      server.call(
-        path("ListRecoveryPoints"),
-        ListRecoveryPointsRequestSchema,
-        ListRecoveryPointsResponseSchema,
-        {},
-        metadataOf(name),
-      );
+    const list = (name: string) => server.call(Explore.method.listRecoveryPoints, {}, tokens[name]);
     const defragment = (name: string) =>
-      server.call(
-        path("DefragmentMember"),
-        DefragmentMemberRequestSchema,
-        DefragmentMemberResponseSchema,
-        { memberID: 7n },
-        metadataOf(name),
-      );
+      server.call(Explore.method.defragmentMember, { memberID: 7n }, tokens[name]);
     const transfer = (name: string) =>
-      server.call(
-        path("TransferLeadership"),
-        TransferLeadershipRequestSchema,
-        TransferLeadershipResponseSchema,
-        { targetID: 7n },
-        metadataOf(name),
-      );
+      server.call(Explore.method.transferLeadership, { targetID: 7n }, tokens[name]);
     for (const send of [list, defragment, transfer]) {
       await assert.rejects(send("alice"), { message: errors.permissionDenied.text });
       await assert.rejects(send("nobody"), { message: errors.userEmpty.text });
@@ -109,27 +63,13 @@ describe("Explore service with authentication enabled", () => {
   });
 
   it("returns the backup state only to authenticated users", async () => {
-    const state = (name: string) =>
-      server.call(
-        "/etclitepb.Explore/BackupState",
-        BackupStateRequestSchema,
-        BackupStateResponseSchema,
-        {},
-        metadataOf(name),
-      );
+    const state = (name: string) => server.call(Explore.method.backupState, {}, tokens[name]);
     assert.equal((await state("alice")).isWriting, false);
     await assert.rejects(state("nobody"), { message: errors.userEmpty.text });
   });
 
   it("returns the cluster state only to authenticated users", async () => {
-    const state = (name: string) =>
-      server.call(
-        "/etclitepb.Explore/ClusterState",
-        ClusterStateRequestSchema,
-        ClusterStateResponseSchema,
-        {},
-        metadataOf(name),
-      );
+    const state = (name: string) => server.call(Explore.method.clusterState, {}, tokens[name]);
     const { members, leader, authEnabled } = await state("alice");
     assert.equal(members.length, 1);
     assert.equal(members[0]?.status?.leader, leader);

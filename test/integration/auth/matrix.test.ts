@@ -1,22 +1,10 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import {
-  AuthEnableRequestSchema,
-  LeaseGrantRequestSchema,
-  LeaseGrantResponseSchema,
-  PutRequestSchema,
-  PutResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Auth, KV, Lease } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
+import { pathOf } from "../../support/test-client.ts";
 import { type CallerKind, callers, matrix, servicesInMatrix } from "./matrix.ts";
-import {
-  connectCaller,
-  grpcCaller,
-  grpcWebCaller,
-  jsonCaller,
-  type ProtocolClient,
-  pathOf,
-} from "./protocols.ts";
+import { connectCaller, grpcCaller, grpcWebCaller, jsonCaller, type ProtocolClient } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 /** The key attached to each lease. */
@@ -37,9 +25,8 @@ describe("authorization matrix", () => {
   let tokens: Readonly<Record<CallerKind, string | undefined>>;
 
   async function put(key: string, lease = 0n): Promise<void> {
-    const metadata = { token: tokens.root! };
     const request = { key: bytes(key), lease };
-    await server.call("/etcdserverpb.KV/Put", PutRequestSchema, PutResponseSchema, request, metadata);
+    await server.call(KV.method.put, request, tokens.root);
   }
 
   before(async () => {
@@ -64,7 +51,7 @@ describe("authorization matrix", () => {
   /** Restores the fixture, which some rows modify. */
   async function restore(): Promise<void> {
     if (!server.server.auth.enabled) {
-      await server.auth("AuthEnable", AuthEnableRequestSchema, {});
+      await server.call(Auth.method.authEnable, {});
       await login();
     }
     for (const [id, key] of leases) {
@@ -74,9 +61,7 @@ describe("authorization matrix", () => {
   }
 
   async function grantLease(ID: bigint): Promise<void> {
-    const path = "/etcdserverpb.Lease/LeaseGrant";
-    const metadata = { token: tokens.root! };
-    await server.call(path, LeaseGrantRequestSchema, LeaseGrantResponseSchema, { ID, TTL: 1000n }, metadata);
+    await server.call(Lease.method.leaseGrant, { ID, TTL: 1000n }, tokens.root);
   }
 
   after(() => server?.stop());

@@ -29,8 +29,8 @@ import { fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
+import { pathOf } from "../../support/test-client.ts";
 import { startTestServer } from "../../support/test-server.ts";
-import { pathOf } from "./protocols.ts";
 import { bytesOf, type Fields, keys, leases, randomMessage, randomRange, textOf } from "./random-requests.ts";
 
 const firstSeed = Number(process.env["AUTH_SEED"] ?? 1);

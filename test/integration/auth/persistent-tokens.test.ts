@@ -1,22 +1,13 @@
 /** Tests how role and password changes affect tokens under `--auth-token-persistent`, on every protocol. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
-import {
-  AuthRoleRevokePermissionRequestSchema,
-  AuthUserChangePasswordRequestSchema,
-  KV,
-  Watch,
-  WatchCreateRequestSchema,
-  WatchRequestSchema,
-  type WatchResponse,
-  WatchResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Auth, KV, Watch, type WatchResponse } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { openTokens } from "../../../src/server/auth/open-tokens.ts";
 import { MemoryFiles } from "../../../src/server/auth/testing/memory-files.ts";
+import { encodeRequest } from "../../support/test-client.ts";
 import { connectCaller, grpcCaller, grpcWebCaller, jsonCaller, type ProtocolClient } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
@@ -72,12 +63,12 @@ describe("a persistent token", () => {
     await server.addRole("other", root);
     assert.deepEqual(await outcomesFor(alice), ["ok"]);
     const permission = { role: "r", key, rangeEnd: bytes("") };
-    await server.auth("RoleRevokePermission", AuthRoleRevokePermissionRequestSchema, permission, root);
+    await server.call(Auth.method.roleRevokePermission, permission, root);
     assert.deepEqual(await outcomesFor(alice), [denied]);
     await server.grant("r", Permission_Type.READWRITE, "a", "", root);
     assert.deepEqual(await outcomesFor(alice), ["ok"]);
     const password = { name: "alice", password: "another" };
-    await server.auth("UserChangePassword", AuthUserChangePasswordRequestSchema, password, root);
+    await server.call(Auth.method.userChangePassword, password, root);
     assert.deepEqual(await outcomesFor(alice), [invalidToken]);
   });
 
@@ -85,22 +76,16 @@ describe("a persistent token", () => {
     const token = await server.login("root");
     const responses: WatchResponse[] = [];
     let responded = Promise.withResolvers<void>();
-    const stream = server.client.call(
-      "/etcdserverpb.Watch/Watch",
-      (response) => {
-        responses.push(fromBinary(WatchResponseSchema, response));
-        responded.resolve();
-      },
-      { token },
-    );
-    stream.ended.catch(() => {});
+    const onResponse = (response: WatchResponse) => {
+      responses.push(response);
+      responded.resolve();
+    };
+    const stream = server.client.stream(Watch.method.watch, [], onResponse, { token });
     const watch = async () => {
       responded = Promise.withResolvers();
-      const createRequest = create(WatchCreateRequestSchema, { key });
-      const request = create(WatchRequestSchema, {
-        requestUnion: { case: "createRequest", value: createRequest },
-      });
-      stream.send(toBinary(WatchRequestSchema, request));
+      stream.send(
+        encodeRequest(Watch.method.watch, { requestUnion: { case: "createRequest", value: { key } } }),
+      );
       await responded.promise;
       return responses.at(-1)!.cancelReason;
     };
@@ -110,12 +95,7 @@ describe("a persistent token", () => {
       assert.equal(await grpcCaller(server).call(KV.method.put, { key, value: key }, token), invalidToken);
       assert.equal(await watch(), "");
       const password = { name: "root", password: "another" };
-      await server.auth(
-        "UserChangePassword",
-        AuthUserChangePasswordRequestSchema,
-        password,
-        await server.login("root"),
-      );
+      await server.call(Auth.method.userChangePassword, password, await server.login("root"));
       assert.match(await watch(), /invalid auth token/);
     } finally {
       clockOffsetMs = 0;

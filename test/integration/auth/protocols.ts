@@ -6,16 +6,14 @@ import {
   type DescMethod,
   type DescMethodServerStreaming,
   type DescMethodUnary,
-  fromBinary,
-  toBinary,
   toJson,
 } from "@bufbuild/protobuf";
 import { ConnectError, type Transport } from "@connectrpc/connect";
 import { createConnectTransport, createGrpcWebTransport } from "@connectrpc/connect-web";
-import { WatchResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { gatewayPaths } from "../../../src/http/json/paths.ts";
 import { GrpcError } from "../../support/grpc-client.ts";
-import type { SecuredServer } from "./secured-server.ts";
+import { pathOf } from "../../support/test-client.ts";
+import { metadataOf, type SecuredServer } from "./secured-server.ts";
 
 /** The outcome of a call: "ok" or the error message. */
 export type Outcome = string;
@@ -27,25 +25,15 @@ export interface ProtocolClient {
 
 const callTimeoutMs = 60_000;
 
-export const pathOf = (method: DescMethod): string => `/${method.parent.typeName}/${method.name}`;
-
-function messageOf({ input }: DescMethod, request: object): Uint8Array {
-  return toBinary(input, create(input, request as never));
-}
-
 /** Calls over gRPC. For a streaming response, the first message determines the outcome. */
 export function grpcCaller(server: SecuredServer): ProtocolClient {
   return {
     name: "gRPC",
     async call(method, request, token) {
-      const metadata: Record<string, string> = token === undefined ? {} : { token };
-      const message = messageOf(method, request);
       try {
-        if (method.methodKind === "unary") {
-          await server.client.unary(pathOf(method), message, callTimeoutMs, metadata);
-          return "ok";
-        }
-        return await streamOutcome(server, method, message, metadata);
+        if (method.methodKind !== "unary") return await streamOutcome(server, method, request, token);
+        await server.call(method, request as never, token);
+        return "ok";
       } catch (error) {
         if (error instanceof GrpcError) return error.message;
         throw error;
@@ -57,19 +45,16 @@ export function grpcCaller(server: SecuredServer): ProtocolClient {
 async function streamOutcome(
   server: SecuredServer,
   method: DescMethod,
-  message: Uint8Array,
-  metadata: Record<string, string>,
+  request: object,
+  token: string | undefined,
 ): Promise<Outcome> {
-  const first = Promise.withResolvers<Uint8Array>();
-  const call = server.client.call(pathOf(method), first.resolve, metadata);
+  const first = Promise.withResolvers<object>();
+  const call = server.client.stream(method, [request as never], first.resolve, metadataOf(token));
   call.ended.catch(first.reject);
-  call.send(message);
   call.end();
-  const response = await first.promise;
+  const { cancelReason }: { cancelReason?: string } = await first.promise;
   call.cancel();
-  if (method.output.typeName !== WatchResponseSchema.typeName) return "ok";
-  const { cancelReason } = fromBinary(WatchResponseSchema, response);
-  return cancelReason === "" ? "ok" : withoutCode(cancelReason);
+  return cancelReason ? withoutCode(cancelReason) : "ok";
 }
 
 /** Strips the "rpc error: code = … desc = " prefix that Go adds to gRPC errors. */

@@ -1,20 +1,19 @@
 /** Long-running calls end when their user is deleted or loses the permission, and survive every other change. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
-import { create, type DescMethod, fromBinary, toBinary } from "@bufbuild/protobuf";
+import type { DescMethod, Message } from "@bufbuild/protobuf";
 import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
-import { KV, Lease, Maintenance, Watch, WatchResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { KV, Lease, Maintenance, Watch, type WatchResponse } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Election } from "../../../src/gen/v3electionpb/v3election_pb.ts";
 import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { unavailable } from "../../support/grpc-client.ts";
-import { pathOf } from "./protocols.ts";
-import { bytes, SecuredServer } from "./secured-server.ts";
+import { encodeRequest, pathOf } from "../../support/test-client.ts";
+import { bytes, metadataOf, SecuredServer } from "./secured-server.ts";
 
 const slow = { timeout: 120_000 };
 const denied = { message: /permission denied/ };
-const encoded = ({ input }: DescMethod, request: object) => toBinary(input, create(input, request as never));
 const watchOf = (key: string) => ({ requestUnion: { case: "createRequest", value: { key: bytes(key) } } });
 
 describe("a stream", () => {
@@ -24,7 +23,7 @@ describe("a stream", () => {
   after(() => server?.stop());
 
   const unary = (method: DescMethod, request: object, token = root) =>
-    server.client.unary(pathOf(method), encoded(method, request), 60_000, { token });
+    server.call(method, request as never, token);
 
   async function admin(...args: string[]): Promise<string> {
     const { status, out, err } = await ctl([...args, "--user=root:root's", "--endpoints", server.url]);
@@ -33,13 +32,13 @@ describe("a stream", () => {
   }
 
   function open(method: DescMethod, requests: readonly object[], token?: string) {
-    const messages: Uint8Array[] = [];
-    const call = server.client.call(
-      pathOf(method),
+    const messages: Message[] = [];
+    const call = server.client.stream(
+      method,
+      requests as never[],
       (message) => messages.push(message),
-      token ? { token } : {},
+      metadataOf(token),
     );
-    for (const request of requests) call.send(encoded(method, request));
     if (method !== Lease.method.leaseKeepAlive) call.end();
     return { call, messages };
   }
@@ -137,7 +136,7 @@ describe("a stream", () => {
         metadata: new Map([["token", token]]),
         peer,
       });
-      await call.send(encoded(method, request));
+      await call.send(encodeRequest(method, request as never));
       call.halfClose();
       assert.ok(await call.next());
       calls.push(call);
@@ -161,7 +160,7 @@ describe("a stream", () => {
     await admin("put", "shared", "visible");
     await waitFor("responses", () => messages.length === 4);
     call.cancel();
-    const [canceled, event] = messages.slice(2).map((message) => fromBinary(WatchResponseSchema, message));
+    const [canceled, event] = messages.slice(2) as WatchResponse[];
     assert.deepEqual([canceled!.watchId, canceled!.canceled], [0n, true]);
     assert.match(canceled!.cancelReason, denied.message);
     assert.deepEqual(event!.events[0]!.kv!.value, bytes("visible"));

@@ -1,16 +1,7 @@
 /** An in-process member behind real sockets, with users and roles. */
-import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import type { DescMethod } from "@bufbuild/protobuf";
 import type { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
-import {
-  Auth,
-  AuthEnableRequestSchema,
-  AuthenticateRequestSchema,
-  AuthenticateResponseSchema,
-  AuthRoleAddRequestSchema,
-  AuthRoleGrantPermissionRequestSchema,
-  AuthUserAddRequestSchema,
-  AuthUserGrantRoleRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Auth } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { createHttpHandler } from "../../../src/http/app.ts";
 import { maxReceiveBytes, testHttpOptions } from "../../../src/http/testing/test-app.ts";
 import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
@@ -23,18 +14,22 @@ import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
+import { type RequestOf, TestClient } from "../../support/test-client.ts";
 import { startTestServer } from "../../support/test-server.ts";
 
 const callTimeoutMs = 60_000;
 
 export const bytes = (text: string) => new TextEncoder().encode(text);
 
+export const metadataOf = (token: string | undefined): Record<string, string> =>
+  token === undefined ? {} : { token };
+
 export class SecuredServer {
   readonly server: EtcdServer;
   readonly routes: GrpcRoutes;
   readonly url: string;
   readonly tokens: FakeTokens;
-  readonly client: GrpcClient;
+  readonly client: TestClient;
   readonly #ports: RpcServer;
 
   private constructor(
@@ -49,7 +44,7 @@ export class SecuredServer {
     this.#ports = ports;
     this.url = url;
     this.tokens = tokens;
-    this.client = new GrpcClient(url);
+    this.client = new TestClient(new GrpcClient(url));
   }
 
   static async start(more: Partial<AuthenticationOptions> = {}, audit?: AuditLog): Promise<SecuredServer> {
@@ -73,74 +68,37 @@ export class SecuredServer {
     return new SecuredServer(server, routes, ports, `http://127.0.0.1:${port}`, tokens);
   }
 
-  async call<Input extends DescMessage, Output extends DescMessage>(
-    path: string,
-    input: Input,
-    output: Output,
-    request: MessageInitShape<Input>,
-    metadata: Readonly<Record<string, string>> = {},
-  ) {
-    const message = toBinary(input, create(input, request));
-    const response = await this.client.unary(path, message, callTimeoutMs, metadata);
-    return fromBinary(output, response);
+  /** Calls a unary method with a token, if one is given. */
+  call<Method extends DescMethod>(method: Method, request: RequestOf<Method>, token?: string) {
+    return this.client.call(method, request, { timeoutMs: callTimeoutMs, metadata: metadataOf(token) });
   }
 
-  /** Calls a method of the Auth service. */
-  async auth<Input extends DescMessage>(
-    method: string,
-    input: Input,
-    request: MessageInitShape<Input>,
-    token?: string,
-  ): Promise<Uint8Array> {
-    const message = toBinary(input, create(input, request));
-    const metadata = token === undefined ? {} : { token };
-    return this.client.unary(
-      `/${Auth.typeName}/${method}`,
-      message,
-      callTimeoutMs,
-      metadata as Record<string, string>,
-    );
+  addUser(name: string, token?: string) {
+    return this.call(Auth.method.userAdd, { name, password: `${name}'s` }, token);
   }
 
-  addUser(name: string, token?: string): Promise<Uint8Array> {
-    return this.auth("UserAdd", AuthUserAddRequestSchema, { name, password: `${name}'s` }, token);
+  addRole(name: string, token?: string) {
+    return this.call(Auth.method.roleAdd, { name }, token);
   }
 
-  addRole(name: string, token?: string): Promise<Uint8Array> {
-    return this.auth("RoleAdd", AuthRoleAddRequestSchema, { name }, token);
+  grantRole(user: string, role: string, token?: string) {
+    return this.call(Auth.method.userGrantRole, { user, role }, token);
   }
 
-  grantRole(user: string, role: string, token?: string): Promise<Uint8Array> {
-    return this.auth("UserGrantRole", AuthUserGrantRoleRequestSchema, { user, role }, token);
-  }
-
-  grant(
-    role: string,
-    permType: Permission_Type,
-    key: string,
-    rangeEnd = "",
-    token?: string,
-  ): Promise<Uint8Array> {
+  grant(role: string, permType: Permission_Type, key: string, rangeEnd = "", token?: string) {
     const perm = { permType, key: bytes(key), rangeEnd: bytes(rangeEnd) };
-    return this.auth(
-      "RoleGrantPermission",
-      AuthRoleGrantPermissionRequestSchema,
-      { name: role, perm },
-      token,
-    );
+    return this.call(Auth.method.roleGrantPermission, { name: role, perm }, token);
   }
 
   /** Creates the root user and enables authentication. */
   async enable(): Promise<void> {
     await this.addUser("root");
     await this.grantRole("root", "root");
-    await this.auth("AuthEnable", AuthEnableRequestSchema, {});
+    await this.call(Auth.method.authEnable, {});
   }
 
   async login(name: string): Promise<string> {
-    const request = { name, password: `${name}'s` };
-    const response = await this.auth("Authenticate", AuthenticateRequestSchema, request);
-    return fromBinary(AuthenticateResponseSchema, response).token;
+    return (await this.call(Auth.method.authenticate, { name, password: `${name}'s` })).token;
   }
 
   async stop(): Promise<void> {

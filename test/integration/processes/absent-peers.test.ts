@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { freePort } from "../../support/ports.ts";
-import { flagsOf, MemberProcess, until } from "./member-process.ts";
+import { Cluster, flagsOf } from "../../support/cluster/cluster.ts";
+import { until } from "../../support/report.ts";
 
 describe("a member whose peers never start", () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-lonely-"));
@@ -14,12 +14,8 @@ describe("a member whose peers never start", () => {
   it("logs its settings, never reports ready, and exits on SIGTERM", {
     timeout: 120_000,
   }, async () => {
-    const members: MemberProcess[] = [];
-    for (const name of ["here", "elsewhere"]) {
-      const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      members.push(new MemberProcess({ name, dir, ...ports }));
-    }
-    const [member] = members as [MemberProcess, MemberProcess];
+    const { members } = await Cluster.create({ dir, size: 2 });
+    const member = members[0]!;
     member.start(flagsOf(members, ["--snapshot-catchup-entries=1000"]));
     await until("it is listening", () => member.log().includes('"now serving peer/client/metrics"'));
     const responses = ["/livez", "/health"].map(async (path) => (await fetch(member.url + path)).status);

@@ -16,9 +16,9 @@ import { runUtl } from "../../../src/utl/main.ts";
 import { SegmentCursor } from "../../../src/wal/entry-cursor.ts";
 import { EntriesGoneError } from "../../../src/wal/entry-runs.ts";
 import { verifyWal } from "../../../src/wal/verify.ts";
-
+import { ClusterMember } from "../../support/cluster/member.ts";
 import { freePort } from "../../support/ports.ts";
-import { MemberProcess, until } from "./member-process.ts";
+import { until } from "../../support/report.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-corrupt-member-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -40,7 +40,7 @@ class Member {
   #server: RunningMember | undefined;
 
   constructor(name: string) {
-    this.dataDir = join(root, name);
+    this.dataDir = join(root, name, "data");
     this.database = join(this.dataDir, "member", "store", "store.db");
   }
 
@@ -279,8 +279,7 @@ describe("a single member", () => {
     await (await member.start()).call("kv/put", { ...key("bad"), ignore_value: true });
     await crashAndCorrupt(intact);
 
-    const ports = { clientPort: await freePort(), peerPort: await freePort() };
-    const halted = new MemberProcess({ name: "halt", dir: root, ...ports });
+    const halted = await ClusterMember.create("halt", { dir: root });
     const get = (path: string) => fetch(`${halted.url}${path}`).then((response) => response.text());
     halted.start([]);
     try {
@@ -291,14 +290,14 @@ describe("a single member", () => {
       );
       assert.equal(await get("/livez"), "ok\n");
       assert.match(await get("/readyz"), /data_corruption failed/);
-      await assert.rejects(halted.call("kv/range", key("a")), /halted by corruption/);
+      await assert.rejects(halted.post("kv/range", key("a")), /halted by corruption/);
       assert.equal(JSON.parse(await get("/etcdserverpb.KV/Range")).code, "unavailable");
       assert.match(halted.log(), /"member halted by corruption".*checksum.*store\.db/);
       assert.match(await member.repair(), /lost key: "bad".*\nlost write: entry \d+: put key:"bad"/);
       halted.signal("SIGTERM");
-      assert.equal(await halted.ended, 0);
+      assert.equal(await halted.exited, 0);
     } finally {
-      await halted.stop("SIGKILL");
+      await halted.kill();
     }
   });
 
@@ -306,19 +305,18 @@ describe("a single member", () => {
     const member = await prepared("unreadable");
     const intact = readFileSync(member.database);
     member.zeroPageAt(0);
-    const ports = { clientPort: await freePort(), peerPort: await freePort() };
-    const halted = new MemberProcess({ name: "unreadable", dir: root, ...ports });
+    const halted = await ClusterMember.create("unreadable", { dir: root });
     halted.start([]);
     try {
       await until("the member halts", () => /member halted by corruption/.test(halted.log()));
       writeFileSync(member.database, intact);
       await until(
         "it serves",
-        async () => (await halted.call("kv/range", key("a")))["count"] === "1",
+        async () => (await halted.post("kv/range", key("a")))["count"] === "1",
         60_000,
       );
     } finally {
-      await halted.stop("SIGKILL");
+      await halted.kill();
     }
   });
 

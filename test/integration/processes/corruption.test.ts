@@ -9,17 +9,19 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { valueCheck } from "../../../src/backend/sqlite/checks.ts";
 import { sqliteDriver } from "../../../src/runtime/sqlite-driver.ts";
-import { flagsOf, leaderOf, type MemberProcess, startCluster, until } from "./member-process.ts";
+import { Cluster, flagsOf, leaderOf } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
+import { until } from "../../support/report.ts";
 
 interface AlarmResponse {
   readonly alarms?: readonly { readonly memberID: string; readonly alarm: string }[];
 }
 
-const alarmsOf = async (member: MemberProcess) =>
-  (await member.call<AlarmResponse>("maintenance/alarm", { action: "GET" })).alarms ?? [];
+const alarmsOf = async (member: ClusterMember) =>
+  (await member.post<AlarmResponse>("maintenance/alarm", { action: "GET" })).alarms ?? [];
 
 /** Changes a key's value directly in the database. The member must be stopped. */
-async function alter(member: MemberProcess, key: string): Promise<void> {
+async function alter(member: ClusterMember, key: string): Promise<void> {
   const file = join(member.dataDir, "member", "store", "store.db");
   const db = (await sqliteDriver()).open(file, { readOnly: false });
   try {
@@ -47,21 +49,21 @@ const slow = { timeout: 120_000 };
 
 describe("a member with altered data", () => {
   let dir = "";
-  let members: MemberProcess[] = [];
-  let altered: MemberProcess;
+  let members: ClusterMember[] = [];
+  let altered: ClusterMember;
   let alteredId = "";
   after(async () => {
-    await Promise.all(members.map((member) => member.stop("SIGKILL")));
+    await Promise.all(members.map((member) => member.kill()));
     rmSync(dir, { recursive: true, force: true });
   });
 
   it("starts in a three-member cluster", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-corruption-"));
-    members = await startCluster({ dir, size: 3, flags: compactHashes });
-    for (let i = 0; i < 10; i++) await members[0]!.put(`key${i}`, "value");
+    ({ members } = await Cluster.start({ dir, size: 3, flags: compactHashes }));
+    for (let i = 0; i < 10; i++) await members[0]!.postPut(`key${i}`, "value");
     const leader = await leaderOf(members);
     altered = members.find((member) => member !== leader)!;
-    const status = await altered.call<{ header: { member_id: string } }>("maintenance/status");
+    const status = await altered.post<{ header: { member_id: string } }>("maintenance/status");
     alteredId = status.header.member_id;
     await altered.stop();
     await alter(altered, "key3");
@@ -69,7 +71,7 @@ describe("a member with altered data", () => {
 
   it("does not start with InitialCorruptCheck", slow, async () => {
     altered.start(flagsOf(members, [...quick, "--feature-gates=InitialCorruptCheck=true"]));
-    assert.equal(await altered.ended, 1);
+    assert.equal(await altered.exited, 1);
     const id = BigInt(alteredId).toString(16);
     assert.match(altered.log(), /"found different hash values from remote peer"/);
     assert.match(altered.log(), new RegExp(`"error":"${id} found data inconsistency with peers"`));
@@ -80,10 +82,10 @@ describe("a member with altered data", () => {
     await altered.ready();
     assert.deepEqual(await alarmsOf(altered), []);
     const compact = async () => {
-      const { header } = await members[0]!.call<{ header: { revision: string } }>("kv/put", {
+      const { header } = await members[0]!.post<{ header: { revision: string } }>("kv/put", {
         key: btoa("a"),
       });
-      await members[0]!.call("kv/compaction", { revision: header.revision, physical: true });
+      await members[0]!.post("kv/compaction", { revision: header.revision, physical: true });
     };
     await compact();
     await until("CORRUPT is raised for that member", async () => {
@@ -92,7 +94,7 @@ describe("a member with altered data", () => {
       // Two hashes give no majority. This happens on a loaded host when the third member has not compacted
       // yet.
       if (found) {
-        await members[0]!.call("maintenance/alarm", { action: "DEACTIVATE", alarm: "CORRUPT" });
+        await members[0]!.post("maintenance/alarm", { action: "DEACTIVATE", alarm: "CORRUPT" });
         await compact();
       }
       return false;
@@ -103,21 +105,21 @@ describe("a member with altered data", () => {
 
   it("blocks writes but not reads until the alarm is disarmed", slow, async () => {
     for (const member of members) {
-      await assert.rejects(member.put("key1", "again"), /^Error: etcdserver: corrupt cluster$/);
+      await assert.rejects(member.postPut("key1", "again"), /^Error: etcdserver: corrupt cluster$/);
     }
     const rejected = /^Error: etcdserver: corrupt cluster$/;
-    const [member] = members as [MemberProcess];
-    await assert.rejects(member.call("kv/deleterange", { key: btoa("key1") }), rejected);
-    await assert.rejects(member.call("kv/compaction", { revision: "3" }), rejected);
-    await assert.rejects(member.call("lease/grant", { TTL: "100" }), rejected);
-    await assert.rejects(member.call("lease/revoke", { ID: "1" }), rejected);
-    const { kvs } = await member.call<{ kvs: { value: string }[] }>("kv/range", { key: btoa("key1") });
+    const [member] = members as [ClusterMember];
+    await assert.rejects(member.post("kv/deleterange", { key: btoa("key1") }), rejected);
+    await assert.rejects(member.post("kv/compaction", { revision: "3" }), rejected);
+    await assert.rejects(member.post("lease/grant", { TTL: "100" }), rejected);
+    await assert.rejects(member.post("lease/revoke", { ID: "1" }), rejected);
+    const { kvs } = await member.post<{ kvs: { value: string }[] }>("kv/range", { key: btoa("key1") });
     assert.equal(kvs[0]?.value, btoa("value"));
     // The next check raises the alarm again, which on a slow host can happen before the write.
     const disarm = { action: "DEACTIVATE", memberID: alteredId, alarm: "CORRUPT" };
     await until("a write is accepted after the alarm is disarmed", async () => {
-      await member.call("maintenance/alarm", disarm);
-      return member.put("key1", "again").then(
+      await member.post("maintenance/alarm", disarm);
+      return member.postPut("key1", "again").then(
         () => true,
         (error: Error) => {
           assert.match(error.message, /^etcdserver: corrupt cluster$/);
@@ -131,16 +133,16 @@ describe("a member with altered data", () => {
     await Promise.all(members.map((member) => member.stop()));
     for (const member of members)
       member.start(flagsOf(members, member === altered ? [...quick, "--corrupt-check-time=300ms"] : quick));
-    const [healthy] = members.filter((member) => member !== altered) as [MemberProcess];
+    const [healthy] = members.filter((member) => member !== altered) as [ClusterMember];
     await until("all alarms are cleared and the altered member is the leader", async () => {
-      await healthy.call("maintenance/alarm", { action: "DEACTIVATE", memberID: "0", alarm: "CORRUPT" });
-      await healthy.call("maintenance/alarm", {
+      await healthy.post("maintenance/alarm", { action: "DEACTIVATE", memberID: "0", alarm: "CORRUPT" });
+      await healthy.post("maintenance/alarm", {
         action: "DEACTIVATE",
         memberID: alteredId,
         alarm: "CORRUPT",
       });
       const leader = await leaderOf(members);
-      if (leader !== altered) await leader.call("maintenance/transfer-leadership", { targetID: alteredId });
+      if (leader !== altered) await leader.post("maintenance/transfer-leadership", { targetID: alteredId });
       return leader === altered;
     });
     await until("CORRUPT is raised for it", async () =>

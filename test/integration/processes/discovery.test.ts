@@ -1,20 +1,19 @@
-/** Tests bootstrapping through a discovery service, which is another server. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { freePort } from "../../support/ports.ts";
-import { MemberProcess, startCluster } from "./member-process.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import { ClusterMember } from "../../support/cluster/member.ts";
 
 const slow = { timeout: 120_000 };
 
 describe("three members and a discovery service", () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-discovery-"));
-  const members: MemberProcess[] = [];
-  let service: MemberProcess;
+  const members: ClusterMember[] = [];
+  let service: ClusterMember;
   after(async () => {
-    await Promise.all([service, ...members].map((member) => member?.stop("SIGKILL")));
+    await Promise.all([service, ...members].map((member) => member?.kill()));
     rmSync(dir, { recursive: true, force: true });
   });
 
@@ -23,24 +22,23 @@ describe("three members and a discovery service", () => {
     `--discovery-endpoints=${service.url}`,
     "--discovery-dial-timeout=30s",
   ];
-  const another = async (name: string) =>
-    new MemberProcess({ name, dir, clientPort: await freePort(), peerPort: await freePort() });
+  const another = (name: string) => ClusterMember.create(name, { dir });
 
   it("form a cluster", slow, async () => {
-    [service] = (await startCluster({ dir: join(dir, "service"), size: 1 })) as [MemberProcess];
-    await service.put("/_etcd/registry/token/_config/size", "3");
+    service = (await Cluster.start({ dir, size: 1, flags: [] })).members[0]!;
+    await service.postPut("/_etcd/registry/token/_config/size", "3");
     for (const name of ["one", "two", "three"]) members.push(await another(name));
     for (const member of members) member.start(flags());
     await Promise.all(members.map((member) => member.ready()));
-    await members[0]!.put("a", "1");
-    const list = await members[1]!.call<{ members: { name: string }[] }>("cluster/member/list");
+    await members[0]!.postPut("a", "1");
+    const list = await members[1]!.post<{ members: { name: string }[] }>("cluster/member/list");
     assert.deepEqual(list.members.map(({ name }) => name).sort(), ["one", "three", "two"]);
   });
 
   it("reject a fourth member", slow, async () => {
     const fourth = await another("four");
     fourth.start(flags());
-    assert.equal(await fourth.ended, 1);
+    assert.equal(await fourth.exited, 1);
     assert.match(fourth.log(), /discovery: cluster is full/);
     assert.match(fourth.log(), /do not reuse discovery token/);
   });

@@ -7,7 +7,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { type MemberProcess, startCluster, until } from "./member-process.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
+import { until } from "../../support/report.ts";
 
 interface Status {
   readonly header: { readonly revision: string; readonly member_id: string };
@@ -23,111 +25,98 @@ const quota = 512 * 1024;
 /** Processes start slowly on a loaded host. */
 const slow = { timeout: 120_000 };
 
+const dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
+
 describe("a member at its quota", () => {
-  let dir = "";
-  let member: MemberProcess;
-  after(async () => {
-    await member?.stop("SIGKILL");
-    rmSync(dir, { recursive: true, force: true });
-  });
+  let member: ClusterMember;
+  after(() => member?.kill());
 
   it("starts empty", slow, async () => {
-    dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
-    [member] = (await startCluster({ dir, size: 1, flags: [`--quota-backend-bytes=${quota}`] })) as [
-      MemberProcess,
-    ];
+    const flags = [`--quota-backend-bytes=${quota}`];
+    member = (await Cluster.start({ dir: join(dir, "full"), size: 1, flags })).members[0]!;
   });
 
-  const status = () => member.call<Status>("maintenance/status");
+  const status = () => member.post<Status>("maintenance/status");
 
   it("does not grow past its quota and raises NOSPACE", slow, async () => {
     const value = "v".repeat(8_000);
     let count = 0;
     await assert.rejects(async () => {
-      for (; count < 200; count++) await member.put(`key${count}`, value);
+      for (; count < 200; count++) await member.postPut(`key${count}`, value);
     }, full);
     assert.ok(count > 40, `${count} keys fit`);
     const { dbSize, dbSizeQuota, errors, header } = await status();
     assert.ok(Number(dbSize) <= quota + 64 * 1024, `${dbSize} bytes`);
     assert.equal(Number(dbSizeQuota), quota);
     assert.deepEqual(errors, [`memberID:${header.member_id} alarm:NOSPACE`]);
-    await assert.rejects(member.call("lease/grant", { TTL: "100" }), full);
+    await assert.rejects(member.post("lease/grant", { TTL: "100" }), full);
     const put = { request_put: { key: btoa("a"), value: btoa("b") } };
-    await assert.rejects(member.call("kv/txn", { success: [put] }), full);
+    await assert.rejects(member.post("kv/txn", { success: [put] }), full);
   });
 
   it("accepts writes once keys are deleted and compacted and the alarm is disarmed", slow, async () => {
-    await member.call("kv/deleterange", { key: btoa("key"), range_end: btoa("kez") });
+    await member.post("kv/deleterange", { key: btoa("key"), range_end: btoa("kez") });
     const { header } = await status();
-    await member.call("kv/compaction", { revision: header.revision, physical: true });
+    await member.post("kv/compaction", { revision: header.revision, physical: true });
     const { dbSizeInUse } = await status();
     assert.ok(Number(dbSizeInUse) < quota / 2, `${dbSizeInUse} bytes in use`);
-    await assert.rejects(member.put("a", "b"), full, "the alarm stays active until it is disarmed");
+    await assert.rejects(member.postPut("a", "b"), full, "the alarm stays active until it is disarmed");
     const disarm = { action: "DEACTIVATE", memberID: header.member_id, alarm: "NOSPACE" };
-    const { alarms } = await member.call<{ alarms: unknown[] }>("maintenance/alarm", disarm);
+    const { alarms } = await member.post<{ alarms: unknown[] }>("maintenance/alarm", disarm);
     assert.deepEqual(alarms, [{ memberID: header.member_id, alarm: "NOSPACE" }]);
-    for (let i = 0; i < 20; i++) await member.put(`again${i}`, "v".repeat(8_000));
+    for (let i = 0; i < 20; i++) await member.postPut(`again${i}`, "v".repeat(8_000));
     assert.equal((await status()).errors, undefined);
   });
 });
 
 it("a member with --auto-compaction-near-quota accepts unlimited writes to one key", slow, async () => {
-  const dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
   const flags = [`--quota-backend-bytes=${quota}`, "--auto-compaction-near-quota"];
-  const [member] = (await startCluster({ dir, size: 1, flags })) as [MemberProcess];
-  try {
-    // Write twice the quota faster than compaction can keep up, so that the alarm is raised and then clears
-    // itself.
-    for (let i = 0; i < 2 * 64; i++) {
-      await until("the next write is accepted", async () => {
-        await member.put("key", `${i} ${"v".repeat(8_000)}`);
-        return true;
-      });
-    }
-    const { alarms } = await member.call<{ alarms?: unknown[] }>("maintenance/alarm", { action: "GET" });
-    assert.deepEqual(alarms ?? [], []);
-    assert.match(member.log(), /compacting because the database is near its quota/);
-  } finally {
-    await member.stop("SIGKILL");
-    rmSync(dir, { recursive: true, force: true });
+  await using cluster = await Cluster.start({ dir: join(dir, "near"), size: 1, flags });
+  const member = cluster.members[0]!;
+  // Write twice the quota faster than compaction can keep up, so that the alarm is raised and then clears
+  // itself.
+  for (let i = 0; i < 2 * 64; i++) {
+    await until("the next write is accepted", async () => {
+      await member.postPut("key", `${i} ${"v".repeat(8_000)}`);
+      return true;
+    });
   }
+  const { alarms } = await member.post<{ alarms?: unknown[] }>("maintenance/alarm", { action: "GET" });
+  assert.deepEqual(alarms ?? [], []);
+  assert.match(member.log(), /compacting because the database is near its quota/);
 });
 
 it("frees scattered deletions with etcd's procedure: compact, defragment and disarm", slow, async () => {
-  const dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
   // The sleeps keep the compaction running when the defragmentation is requested.
   const pace = ["--compaction-batch-limit=200", "--compaction-sleep-interval=20ms"];
   const flags = [`--quota-backend-bytes=${quota}`, ...pace];
-  const [member] = (await startCluster({ dir, size: 1, flags })) as [MemberProcess];
+  await using cluster = await Cluster.start({ dir: join(dir, "scattered"), size: 1, flags });
+  const member = cluster.members[0]!;
   const forKeys = (from: number, step: number, operation: (key: string) => object) => {
     const success = Array.from({ length: 100 / step }, (_, i) => operation(btoa(`key${from + i * step}`)));
-    return member.call("kv/txn", { success });
+    return member.post("kv/txn", { success });
   };
-  try {
-    let count = 0;
-    await assert.rejects(async () => {
-      for (; ; count += 100) await forKeys(count, 1, (key) => ({ request_put: { key, value: btoa("v") } }));
-    }, full);
-    const defragmentedSize = async () => {
-      await member.call("maintenance/defragment");
-      return Number((await member.call<Status>("maintenance/status")).dbSize);
-    };
-    const before = await defragmentedSize();
-    for (let from = 0; from < count; from += 100) {
-      await forKeys(from, 2, (key) => ({ request_delete_range: { key } }));
-    }
-    const { header } = await member.call<Status>("maintenance/status");
-    await member.call("kv/compaction", { revision: header.revision });
-    const size = await defragmentedSize();
-    assert.ok(size < 0.7 * before, `${size} of ${before} bytes are left`);
-    await member.call("maintenance/alarm", {
-      action: "DEACTIVATE",
-      memberID: header.member_id,
-      alarm: "NOSPACE",
-    });
-    await member.put("a", "b");
-  } finally {
-    await member.stop("SIGKILL");
-    rmSync(dir, { recursive: true, force: true });
+  let count = 0;
+  await assert.rejects(async () => {
+    for (; ; count += 100) await forKeys(count, 1, (key) => ({ request_put: { key, value: btoa("v") } }));
+  }, full);
+  const defragmentedSize = async () => {
+    await member.post("maintenance/defragment");
+    return Number((await member.post<Status>("maintenance/status")).dbSize);
+  };
+  const before = await defragmentedSize();
+  for (let from = 0; from < count; from += 100) {
+    await forKeys(from, 2, (key) => ({ request_delete_range: { key } }));
   }
+  const { header } = await member.post<Status>("maintenance/status");
+  await member.post("kv/compaction", { revision: header.revision });
+  const size = await defragmentedSize();
+  assert.ok(size < 0.7 * before, `${size} of ${before} bytes are left`);
+  await member.post("maintenance/alarm", {
+    action: "DEACTIVATE",
+    memberID: header.member_id,
+    alarm: "NOSPACE",
+  });
+  await member.postPut("a", "b");
 });

@@ -14,26 +14,14 @@ import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
-import {
-  AuthEnableRequestSchema,
-  AuthenticateRequestSchema,
-  AuthenticateResponseSchema,
-  AuthRoleAddRequestSchema,
-  AuthRoleGrantPermissionRequestSchema,
-  AuthUserAddRequestSchema,
-  AuthUserGrantRoleRequestSchema,
-  AuthUserListRequestSchema,
-  LeaseGrantRequestSchema,
-  PutRequestSchema,
-  StatusRequestSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Auth, Lease, Maintenance } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { type Issued, TestCa } from "../../../src/transport/testing/test-ca.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { sourceCommand } from "../../support/source-server.ts";
+import { TestClient } from "../../support/test-client.ts";
 
 const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -47,7 +35,7 @@ describe("a server with TLS and authentication", () => {
   let server: ServerProcess;
   let httpPort = 0;
   const identities: Record<string, Issued> = {};
-  const clients: GrpcClient[] = [];
+  const clients: TestClient[] = [];
   const silent: Socket[] = [];
 
   const write = (name: string, contents: string | Uint8Array): string => {
@@ -104,24 +92,14 @@ describe("a server with TLS and authentication", () => {
   });
 
   /** Opens a connection with the client certificate of `name`. */
-  function as(name: string, port = server.clientPort): GrpcClient {
-    const client = new GrpcClient(`https://127.0.0.1:${port}`, tlsOf(name));
+  function as(name: string, port = server.clientPort): TestClient {
+    const client = new TestClient(new GrpcClient(`https://127.0.0.1:${port}`, tlsOf(name)));
     clients.push(client);
     return client;
   }
 
-  function call<Input extends DescMessage>(
-    client: GrpcClient,
-    path: string,
-    input: Input,
-    value: MessageInitShape<Input>,
-    metadata: Readonly<Record<string, string>> = {},
-  ): Promise<Uint8Array> {
-    return client.unary(`/etcdserverpb.${path}`, toBinary(input, create(input, value)), 30_000, metadata);
-  }
-
-  const put = (client: GrpcClient, key: string, metadata?: Record<string, string>) =>
-    call(client, "KV/Put", PutRequestSchema, { key: bytes(key), value: bytes("v") }, metadata);
+  const put = (client: TestClient, key: string, metadata?: Record<string, string>) =>
+    client.put(key, "v", { metadata });
 
   const errorWithMessage = (text: string) => (error: unknown) => {
     assert.equal((error as Error).message, text);
@@ -159,22 +137,22 @@ describe("a server with TLS and authentication", () => {
 
   it("uses the certificate's common name as the user name", slow, async () => {
     const root = as("root");
-    await call(root, "Auth/UserAdd", AuthUserAddRequestSchema, { name: "root", password: "r" });
-    await call(root, "Auth/RoleAdd", AuthRoleAddRequestSchema, { name: "root" });
-    await call(root, "Auth/UserGrantRole", AuthUserGrantRoleRequestSchema, { user: "root", role: "root" });
-    await call(root, "Auth/UserAdd", AuthUserAddRequestSchema, {
+    await root.call(Auth.method.userAdd, { name: "root", password: "r" });
+    await root.call(Auth.method.roleAdd, { name: "root" });
+    await root.call(Auth.method.userGrantRole, { user: "root", role: "root" });
+    await root.call(Auth.method.userAdd, {
       name: "alice",
       options: { noPassword: true },
     });
-    await call(root, "Auth/UserAdd", AuthUserAddRequestSchema, { name: "bob", password: "b" });
-    await call(root, "Auth/RoleAdd", AuthRoleAddRequestSchema, { name: "some" });
+    await root.call(Auth.method.userAdd, { name: "bob", password: "b" });
+    await root.call(Auth.method.roleAdd, { name: "some" });
     const perm = { permType: Permission_Type.READWRITE, key: bytes("a"), rangeEnd: bytes("b") };
-    await call(root, "Auth/RoleGrantPermission", AuthRoleGrantPermissionRequestSchema, {
+    await root.call(Auth.method.roleGrantPermission, {
       name: "some",
       perm,
     });
-    await call(root, "Auth/UserGrantRole", AuthUserGrantRoleRequestSchema, { user: "alice", role: "some" });
-    await call(root, "Auth/AuthEnable", AuthEnableRequestSchema, {});
+    await root.call(Auth.method.userGrantRole, { user: "alice", role: "some" });
+    await root.call(Auth.method.authEnable, {});
     await put(root, "z");
     const alice = as("alice");
     await put(alice, "a1");
@@ -187,9 +165,9 @@ describe("a server with TLS and authentication", () => {
     async () => {
       const anonymous = as("nobody");
       await assert.rejects(put(anonymous, "a1"), errorWithMessage("etcdserver: permission denied"));
-      await call(anonymous, "Maintenance/Status", StatusRequestSchema, {});
-      await call(anonymous, "Lease/LeaseGrant", LeaseGrantRequestSchema, { TTL: 60n });
-      const users = call(anonymous, "Auth/UserList", AuthUserListRequestSchema, {});
+      await anonymous.call(Maintenance.method.status, {});
+      await anonymous.call(Lease.method.leaseGrant, { TTL: 60n });
+      const users = anonymous.call(Auth.method.userList, {});
       await assert.rejects(users, errorWithMessage("etcdserver: user name is empty"));
     },
   );
@@ -197,8 +175,8 @@ describe("a server with TLS and authentication", () => {
   it("gives a JWT precedence over the certificate", slow, async () => {
     const alice = as("alice");
     const login = (name: string, password: string) =>
-      call(alice, "Auth/Authenticate", AuthenticateRequestSchema, { name, password });
-    const { token } = fromBinary(AuthenticateResponseSchema, await login("root", "r"));
+      alice.call(Auth.method.authenticate, { name, password });
+    const { token } = await login("root", "r");
     const [header, claims] = token.split(".").map((part) => Buffer.from(part, "base64url").toString());
     assert.deepEqual(JSON.parse(header!).alg, "ES256");
     assert.equal(JSON.parse(claims!).username, "root");
@@ -210,7 +188,7 @@ describe("a server with TLS and authentication", () => {
       put(alice, "z", { token: forged }),
       errorWithMessage("etcdserver: invalid auth token"),
     );
-    const bob = fromBinary(AuthenticateResponseSchema, await login("bob", "b")).token;
+    const bob = (await login("bob", "b")).token;
     await assert.rejects(put(alice, "a1", { token: bob }), errorWithMessage("etcdserver: permission denied"));
     const wrong = "etcdserver: authentication failed, invalid user ID or password";
     await assert.rejects(login("root", "x"), errorWithMessage(wrong));

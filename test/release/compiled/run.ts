@@ -2,22 +2,15 @@
 import assert from "node:assert/strict";
 import { readFileSync, realpathSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import {
-  PutRequestSchema,
-  PutResponseSchema,
-  RangeRequestSchema,
-  RangeResponseSchema,
-} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { engineOptions } from "../../../src/runtime/engine-options.ts";
 import { exec } from "../../support/exec.ts";
-import { GrpcClient } from "../../support/grpc-client.ts";
 import { httpGet, postJson } from "../../support/http.ts";
 import { repository } from "../../support/paths.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Stopwatch } from "../../support/stopwatch.ts";
 import { setUpSuite } from "../../support/suite.ts";
+import { TestClient } from "../../support/test-client.ts";
 
 const { binary, dir } = setUpSuite("compiled");
 const report = new Report({ prefix: "compiled" });
@@ -50,17 +43,10 @@ await report.check("/version", async () => {
   assert.deepEqual(versions, { etcdserver: "3.7.5", etcdcluster: "3.7.0", storage: "3.7.0" });
 });
 await report.check("put and get through gRPC", async () => {
-  const client = new GrpcClient(server.url);
-  try {
-    const put = toBinary(PutRequestSchema, create(PutRequestSchema, { key, value }));
-    const done = fromBinary(PutResponseSchema, await client.unary("/etcdserverpb.KV/Put", put));
-    const range = toBinary(RangeRequestSchema, create(RangeRequestSchema, { key }));
-    const found = fromBinary(RangeResponseSchema, await client.unary("/etcdserverpb.KV/Range", range));
-    assert.deepEqual(Buffer.from(found.kvs[0]?.value ?? []), Buffer.from(value));
-    assert.equal(found.kvs[0]?.modRevision, done.header?.revision);
-  } finally {
-    client.close();
-  }
+  const client = new TestClient(server.url);
+  const revision = await client.put("compiled/a", "from gRPC");
+  const row = await client.getRow("compiled/a");
+  assert.deepEqual([row?.value, row?.modRevision], ["from gRPC", revision]);
 });
 await report.check("put and get through JSON", async () => {
   const name = base64(new TextEncoder().encode("compiled/b"));

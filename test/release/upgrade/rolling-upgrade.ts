@@ -1,13 +1,11 @@
-/** A nemesis that performs a rolling upgrade and downgrade while clients use the cluster. */
 import { isDeepStrictEqual } from "node:util";
 import { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
 import { Auth, Lease } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "../../robustness/faults/faults.ts";
 import { ViolationError } from "../../robustness/faults/revisions.ts";
-import { status } from "../../support/cluster/calls.ts";
-import type { ClusterMember } from "../../support/cluster/process-cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { eventually } from "../../support/report.ts";
-import { Caller } from "../caller.ts";
+import type { TestClient } from "../../support/test-client.ts";
 import { agreedState } from "../state.ts";
 
 /** Number of entries between snapshots. */
@@ -73,10 +71,10 @@ export class RollingUpgrade implements Nemesis {
       // The leader retains the member's missing entries until it considers the member inactive, which takes
       // at most two election timeouts.
       await pause(2_500);
-      const target = (await revisionOf(other.url)) + entries;
+      const target = (await revisionOf(other)) + entries;
       await eventually(
         `the other members reach revision ${target}`,
-        async () => (await revisionOf(other.url)) > target,
+        async () => (await revisionOf(other)) > target,
       );
       member.binary = binary;
       await cluster.startMember(member);
@@ -92,10 +90,10 @@ export class RollingUpgrade implements Nemesis {
 
   /** Waits until the member reaches the highest revision that any member has now. */
   async #waitForCatchUp(member: ClusterMember): Promise<void> {
-    const target = Math.max(...(await Promise.all(this.#context.cluster.urls.map(revisionOf))));
+    const target = Math.max(...(await Promise.all(this.#context.cluster.members.map(revisionOf))));
     await eventually(
       `${member.name} reaches revision ${target}`,
-      async () => (await revisionOf(member.url)) >= target,
+      async () => (await revisionOf(member)) >= target,
     );
   }
 
@@ -104,34 +102,30 @@ export class RollingUpgrade implements Nemesis {
    * all members end up in the same state.
    */
   async #checkOtherRequests(): Promise<void> {
-    const callers = this.#context.cluster.urls.map((url) => new Caller(url));
-    try {
-      for (const caller of callers) await leaseAndUser(caller);
-      const [first, ...others] = await Promise.all(callers.map(agreedState));
-      const other = others.find((state) => !isDeepStrictEqual(state, first));
-      if (other)
-        throw new ViolationError(`members differ:\n${JSON.stringify(first)}\n${JSON.stringify(other)}`);
-    } finally {
-      for (const caller of callers) caller.close();
-    }
+    const clients = this.#context.cluster.members.map(({ client }) => client);
+    for (const client of clients) await leaseAndUser(client);
+    const [first, ...others] = await Promise.all(clients.map(agreedState));
+    const other = others.find((state) => !isDeepStrictEqual(state, first));
+    if (other)
+      throw new ViolationError(`members differ:\n${JSON.stringify(first)}\n${JSON.stringify(other)}`);
   }
 }
 
 let userCount = 0;
 
-async function leaseAndUser(caller: Caller): Promise<void> {
+async function leaseAndUser(client: TestClient): Promise<void> {
   const name = `u${++userCount}`;
-  const { ID } = await caller.call(Lease.method.leaseGrant, { TTL: 600n });
-  if (userCount % 2 === 0) await caller.call(Lease.method.leaseRevoke, { ID });
-  await caller.call(Auth.method.roleAdd, { name });
+  const { ID } = await client.call(Lease.method.leaseGrant, { TTL: 600n });
+  if (userCount % 2 === 0) await client.call(Lease.method.leaseRevoke, { ID });
+  await client.call(Auth.method.roleAdd, { name });
   const perm = { permType: Permission_Type.READ, key: new TextEncoder().encode(name) };
-  await caller.call(Auth.method.roleGrantPermission, { name, perm });
-  await caller.call(Auth.method.userAdd, { name, password: name });
-  await caller.call(Auth.method.userGrantRole, { user: name, role: name });
-  if (userCount % 2 === 0) await caller.call(Auth.method.userDelete, { name });
+  await client.call(Auth.method.roleGrantPermission, { name, perm });
+  await client.call(Auth.method.userAdd, { name, password: name });
+  await client.call(Auth.method.userGrantRole, { user: name, role: name });
+  if (userCount % 2 === 0) await client.call(Auth.method.userDelete, { name });
 }
 
-const revisionOf = async (url: string): Promise<number> => (await status(url)).revision;
+const revisionOf = async ({ client }: ClusterMember): Promise<number> => (await client.status()).revision;
 
 const snapshotsOf = ({ server }: ClusterMember): number => server!.log().split('"applied snapshot"').length;
 

@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readFileSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { flagsOf, leaderOf, MemberProcess, until } from "../../integration/processes/member-process.ts";
+import { flagsOf, leaderOf } from "../../support/cluster/cluster.ts";
+import { ClusterMember } from "../../support/cluster/member.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { mustExec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
-import type { Report } from "../../support/report.ts";
+import { type Report, until } from "../../support/report.ts";
 
 const MiB = 1024 * 1024;
 /** The formula: the free space that a member with a database of `bytes` needs. The keys have about 10 bytes. */
@@ -15,7 +16,7 @@ const spaceFor = (bytes: number, copies: 1 | 2, keys: number) =>
   1.25 * bytes + Math.max(4 * (10 + 32) * keys, (copies - 1) * bytes) + 8 * MiB;
 
 interface Host {
-  readonly member: MemberProcess;
+  readonly member: ClusterMember;
   readonly disk: SmallDisk;
 }
 
@@ -110,8 +111,7 @@ async function onDevices(
   const hosts: Host[] = [];
   try {
     for (const [i, size] of deviceMiB.entries()) {
-      const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name: `m${i}`, dir, binary, ...ports });
+      const member = await ClusterMember.create(`m${i}`, { dir, binary });
       hosts.push({ member, disk: await SmallDisk.mount(member.dataDir, size * MiB, "ext4") });
     }
     await run(hosts);
@@ -119,7 +119,7 @@ async function onDevices(
     for (const { member } of hosts) assert.equal(logged(member, /disk is full/), 0, member.name);
   } finally {
     for (const { member, disk } of hosts) {
-      await member.stop("SIGKILL");
+      await member.kill();
       await disk.discard();
     }
   }
@@ -136,13 +136,13 @@ async function start(hosts: readonly Host[], flags: readonly string[] = []): Pro
   await Promise.all(hosts.map(({ member }) => member.ready()));
 }
 
-const logged = (member: MemberProcess, pattern: RegExp): number =>
+const logged = (member: ClusterMember, pattern: RegExp): number =>
   member
     .log()
     .split("\n")
     .filter((line) => pattern.test(line)).length;
 
-const get = async (member: MemberProcess, path: string) => (await fetch(`${member.url}/${path}`)).text();
+const get = async (member: ClusterMember, path: string) => (await fetch(`${member.url}/${path}`)).text();
 
 function freeBytes({ member }: Host): number {
   const { bavail, bsize } = statfsSync(member.dataDir);
@@ -150,7 +150,7 @@ function freeBytes({ member }: Host): number {
 }
 
 async function databaseBytes({ member }: Host): Promise<number> {
-  return Number((await member.call("maintenance/status"))["dbSize"]);
+  return Number((await member.post("maintenance/status"))["dbSize"]);
 }
 
 /** Writes the keys in scattered order from four clients, and compacts whenever the history has half of their size. */
@@ -167,14 +167,14 @@ async function overwrite(
   const client = async () => {
     while (puts < compactAt && puts * valueBytes < writtenBytes) {
       const success = Array.from({ length: perTxn }, put);
-      const { header } = await member.call<{ header: { revision: string } }>("kv/txn", { compare, success });
+      const { header } = await member.post<{ header: { revision: string } }>("kv/txn", { compare, success });
       revision = Math.max(revision, Number(header.revision));
       leastFree = Math.min(leastFree, freeBytes(host));
     }
   };
   for (; puts * valueBytes < writtenBytes; compactAt = puts + keys / 2) {
     await Promise.all([client(), client(), client(), client()]);
-    if (!changesNothing) await member.call("kv/compaction", { revision, physical: true });
+    if (!changesNothing) await member.post("kv/compaction", { revision, physical: true });
   }
   console.log(`  database ${await databaseBytes(host)} bytes; at least ${leastFree} bytes stayed free`);
 }
@@ -182,7 +182,7 @@ async function overwrite(
 /** Resolves when `host` has the same data as `peer`. */
 async function caughtUp(host: Host, peer: Host): Promise<void> {
   await host.member.ready();
-  const hash = async ({ member }: Host) => (await member.call("maintenance/hashkv"))["hash"];
+  const hash = async ({ member }: Host) => (await member.post("maintenance/hashkv"))["hash"];
   await until("the hashes agree", async () => (await hash(host)) === (await hash(peer)));
 }
 
@@ -200,12 +200,12 @@ async function outage(hosts: readonly Host[], load: Load): Promise<void> {
 async function forwardBurst(hosts: readonly Host[]): Promise<void> {
   await start(hosts);
   const members = hosts.map(({ member }) => member);
-  const { header } = await members[0]!.call<{ header: { member_id: string } }>("maintenance/status");
-  await (await leaderOf(members)).call("maintenance/transfer-leadership", { targetID: header.member_id });
+  const { header } = await members[0]!.post<{ header: { member_id: string } }>("maintenance/status");
+  await (await leaderOf(members)).post("maintenance/transfer-leadership", { targetID: header.member_id });
   const compare = [{ key: btoa("absent"), target: "VERSION", version: 1 }];
   const success = [{ request_put: { key: btoa("key"), value: randomBytes(300_000).toString("base64") } }];
   const client = async (_: unknown, at: number) => {
-    for (let i = 0; i < 3; i++) await members[1 + (at % 2)]!.call("kv/txn", { compare, success });
+    for (let i = 0; i < 3; i++) await members[1 + (at % 2)]!.post("kv/txn", { compare, success });
   };
   await Promise.all(Array.from({ length: 64 }, client));
 }
@@ -222,15 +222,15 @@ async function misreadPage(hosts: readonly Host[]): Promise<void> {
     });
   await start(hosts);
   // The compacted version leaves unused bytes in the page, so defragmentation rewrites it.
-  for (const value of ["first value", "second value"]) await member.put("key", value);
-  await member.call("kv/compaction", { revision: 3, physical: true });
+  for (const value of ["first value", "second value"]) await member.postPut("key", value);
+  await member.post("kv/compaction", { revision: 3, physical: true });
   await member.stop();
   setOnDevice("second value", "second vAlue");
   await dropCache();
   assert.match(readFileSync(database, "latin1"), /second vAlue/);
   setOnDevice("second vAlue", "second value");
   await start(hosts);
-  await until("it is defragmented", () => member.call("maintenance/defragment").then(() => true));
+  await until("it is defragmented", () => member.post("maintenance/defragment").then(() => true));
   await member.stop();
   await dropCache();
   assert.doesNotMatch(readFileSync(database, "latin1"), /second vAlue|first value/);
@@ -258,7 +258,7 @@ async function installSnapshot(hosts: readonly Host[], valueBytes: number): Prom
   await caughtUp(last, first);
   await last.member.stop();
   await overwrite(first, { ...largeValues, writtenBytes: 20 * MiB, changesNothing: true });
-  await first.member.put("missed", "1");
+  await first.member.postPut("missed", "1");
   // A restart drops the entries that the leader keeps in memory for a member that was active recently.
   for (const { member } of hosts.slice(0, -1)) await member.stop();
   for (const { member } of hosts.slice(0, -1)) member.start(flagsFor(hosts, flags));
@@ -275,7 +275,7 @@ async function installSnapshot(hosts: readonly Host[], valueBytes: number): Prom
   assert.match(await get(last.member, "metrics"), /^etclite_snapshot_missing_disk_bytes [1-9]/m);
   assert.equal(logged(last.member, /cannot catch up with the leader/), 1);
   assert.equal(logged(last.member, /receiving database snapshot/), 0);
-  const old = await last.member.call<{ kvs: unknown[] }>("kv/range", {
+  const old = await last.member.post<{ kvs: unknown[] }>("kv/range", {
     key: btoa("key/0"),
     serializable: true,
   });

@@ -7,10 +7,10 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { watch } from "../../../src/client/methods/watch.ts";
-import { flagsOf, leaderOf, MemberProcess, until } from "../../integration/processes/member-process.ts";
+import { flagsOf, leaderOf } from "../../support/cluster/cluster.ts";
+import { ClusterMember } from "../../support/cluster/member.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
-import { freePort } from "../../support/ports.ts";
-import type { Report } from "../../support/report.ts";
+import { type Report, until } from "../../support/report.ts";
 
 const MiB = 1024 * 1024;
 const noSpace = /database space exceeded/;
@@ -30,7 +30,7 @@ interface TrialOptions {
 }
 
 interface MemberOnDisk {
-  readonly member: MemberProcess;
+  readonly member: ClusterMember;
   readonly disk: SmallDisk;
 }
 
@@ -73,14 +73,13 @@ async function onDisks(
   const membersOnDisks: MemberOnDisk[] = [];
   try {
     for (const name of names) {
-      const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name, dir: join(dir, "full"), binary, ...ports });
+      const member = await ClusterMember.create(name, { dir: join(dir, "full"), binary });
       membersOnDisks.push({ member, disk: await SmallDisk.mount(member.dataDir, sizeMiB * MiB) });
     }
     await run(membersOnDisks);
   } finally {
     for (const { member, disk } of membersOnDisks) {
-      await member.stop("SIGKILL");
+      await member.kill();
       await disk.unmount();
     }
   }
@@ -90,43 +89,43 @@ async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
   const { member } = mounted[0]!;
   const flags = flagsOf([member]);
   const value = async (key: string): Promise<string | undefined> => {
-    const { kvs } = await member.call<{ kvs?: { value: string }[] }>("kv/range", { key: btoa(key) });
+    const { kvs } = await member.post<{ kvs?: { value: string }[] }>("kv/range", { key: btoa(key) });
     return kvs && atob(kvs[0]!.value);
   };
   member.start(flags);
   await member.ready();
   await until("the reserve file exists", () => existsSync(join(member.dataDir, "member", "reserve")));
-  await member.put("small", "1");
+  await member.postPut("small", "1");
   let written = 0;
   await assert.rejects(async () => {
-    for (; written < 500; written++) await member.put(`big/${written}`, big);
+    for (; written < 500; written++) await member.postPut(`big/${written}`, big);
   }, noSpace);
   assert.ok(written > 20, `${written} values`);
   assert.equal(await value("small"), "1");
   // Every acknowledged write must also survive a kill.
-  await member.stop("SIGKILL");
+  await member.kill();
   member.start(flags);
   await until("reads succeed", async () => (await value("small")) === "1");
-  const { count } = await member.call<{ count: string }>("kv/range", {
+  const { count } = await member.post<{ count: string }>("kv/range", {
     key: btoa("big/"),
     range_end: btoa("big0"),
     count_only: true,
   });
   assert.ok(Number(count) >= written, `${count} of ${written}`);
-  await member.call("kv/deleterange", { key: btoa("big/"), range_end: btoa("big0") });
-  const { header } = await member.call<{ header: { revision: string } }>("kv/range", {
+  await member.post("kv/deleterange", { key: btoa("big/"), range_end: btoa("big0") });
+  const { header } = await member.post<{ header: { revision: string } }>("kv/range", {
     key: btoa("small"),
   });
-  await member.call("kv/compaction", { revision: header.revision });
+  await member.post("kv/compaction", { revision: header.revision });
   await until("writes are accepted again", async () => {
-    await member.put("small", "2");
+    await member.postPut("small", "2");
     return true;
   });
   assert.equal(await value("small"), "2");
   assert.equal(await member.stop(), 0);
 }
 
-async function startWithReserve(member: MemberProcess): Promise<void> {
+async function startWithReserve(member: ClusterMember): Promise<void> {
   member.start(flagsOf([member]));
   await member.ready();
   await until("the reserve file exists", () => existsSync(join(member.dataDir, "member", "reserve")));
@@ -134,7 +133,7 @@ async function startWithReserve(member: MemberProcess): Promise<void> {
 
 /** Writes new keys in scattered order from eight clients. The keys start with `k` and a digit. */
 async function burst(
-  member: MemberProcess,
+  member: ClusterMember,
   { keyBytes, valueBytes, lease }: Shape,
   keys: number,
 ): Promise<void> {
@@ -146,25 +145,25 @@ async function burst(
   };
   const length = Math.min(128, Math.ceil(100_000 / valueBytes));
   const client = async () => {
-    while (count < keys) await member.call("kv/txn", { success: Array.from({ length }, put) });
+    while (count < keys) await member.post("kv/txn", { success: Array.from({ length }, put) });
   };
   for (const result of await Promise.allSettled(Array.from({ length: 8 }, client)))
     if (result.status === "rejected") throw result.reason;
 }
 
-async function deleteAndReclaim(member: MemberProcess, from: string, to: string): Promise<void> {
+async function deleteAndReclaim(member: ClusterMember, from: string, to: string): Promise<void> {
   const range = { key: btoa(from), range_end: btoa(to) };
-  const { header } = await member.call<{ header: { revision: string } }>("kv/deleterange", range);
-  await member.call("kv/compaction", { revision: header.revision, physical: true });
-  await member.call("maintenance/defragment");
+  const { header } = await member.post<{ header: { revision: string } }>("kv/deleterange", range);
+  await member.post("kv/compaction", { revision: header.revision, physical: true });
+  await member.post("maintenance/defragment");
 }
 
-const untilWritable = (member: MemberProcess) =>
-  until("writes are accepted again", () => member.put("small", "1").then(() => true));
+const untilWritable = (member: ClusterMember) =>
+  until("writes are accepted again", () => member.postPut("small", "1").then(() => true));
 
 async function burstAndEmpty({ member }: MemberOnDisk, shape: Shape): Promise<void> {
   await startWithReserve(member);
-  await member.call("lease/grant", { ID: 7, TTL: 3600 });
+  await member.post("lease/grant", { ID: 7, TTL: 3600 });
   await assert.rejects(burst(member, shape, 1e6), noSpace);
   await deleteAndReclaim(member, "k", "l");
   await untilWritable(member);
@@ -173,10 +172,10 @@ async function burstAndEmpty({ member }: MemberOnDisk, shape: Shape): Promise<vo
 async function deleteInPortions({ member, disk }: MemberOnDisk): Promise<void> {
   await startWithReserve(member);
   await burst(member, { ...shapes[0]!, valueBytes: 300 }, 25_000);
-  await member.call("maintenance/defragment");
+  await member.post("maintenance/defragment");
   await disk.fill(0);
   await assert.rejects(async () => {
-    for (let i = 0; i < 10; i++) await member.put("big", big.slice(0, 100_000));
+    for (let i = 0; i < 10; i++) await member.postPut("big", big.slice(0, 100_000));
   }, noSpace);
   await assert.rejects(deleteAndReclaim(member, "k", "l"), /too full to delete 25\d+ keys at once/);
   for (let digit = 0; digit < 10; digit++) await deleteAndReclaim(member, `k${digit}`, `k${digit}:`);
@@ -194,17 +193,17 @@ async function fillLeaderDisk(mounted: readonly MemberOnDisk[]): Promise<void> {
   await disk.fill(0);
   let written = 0;
   await until("another member is the leader", async () => {
-    await others[0]!.put(`key${written++}`, big.slice(0, 100_000));
+    await others[0]!.postPut(`key${written++}`, big.slice(0, 100_000));
     return (await leaderOf(members)) !== full;
   });
-  await assert.rejects(full.put("k", "v"), noSpace);
+  await assert.rejects(full.postPut("k", "v"), noSpace);
   for (const member of others) {
-    await member.put("k", member.name);
+    await member.postPut("k", member.name);
     assert.match(await (await fetch(`${member.url}/health`)).text(), /true/);
   }
   await disk.free();
   await until("the former leader accepts writes again", async () => {
-    await full.put("k", "v");
+    await full.postPut("k", "v");
     return true;
   });
   assert.equal(await full.stop(), 0);
@@ -220,11 +219,11 @@ async function fillFollowerDisk(mounted: readonly MemberOnDisk[]): Promise<void>
   const openWatch = () => client.duplex(watch, { requireLeader: true, timeoutMs: 60_000 });
   const watching = await openWatch();
   await disk.fill(0);
-  await leader.put("first", "1");
+  await leader.postPut("first", "1");
   const read = (key: string, serializable: boolean) =>
-    follower.call<{ kvs?: unknown[] }>("kv/range", { key: btoa(key), serializable });
+    follower.post<{ kvs?: unknown[] }>("kv/range", { key: btoa(key), serializable });
   await until("the follower has no disk space for new entries", async () => {
-    await leader.put("big", big);
+    await leader.postPut("big", big);
     return await read("first", false).then(
       () => false,
       (error: Error) => /unhealthy cluster/.test(error.message),
@@ -234,7 +233,7 @@ async function fillFollowerDisk(mounted: readonly MemberOnDisk[]): Promise<void>
     await assert.rejects(stream.next(), /unhealthy cluster/);
   client.close();
   assert.equal((await read("first", true)).kvs?.length, 1);
-  await leader.put("last", "1");
+  await leader.postPut("last", "1");
   await disk.free();
   await until("the follower has caught up", async () => (await read("last", false)).kvs?.length === 1);
 }

@@ -3,7 +3,7 @@
  * survive.
  */
 import { join } from "node:path";
-import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
 import { eventually } from "../../support/report.ts";
 import { Api } from "./api.ts";
 import { DiskStall, filesOf } from "./disk-stall.ts";
@@ -16,13 +16,13 @@ const writers = 12;
 
 export async function leaderStalls(options: Pick<KillOptions, "binary" | "dir">, ms: number): Promise<void> {
   const dir = join(options.dir, "three");
-  const cluster = await ProcessCluster.start({ binary: options.binary, dir, size: 3 });
+  const cluster = await Cluster.start({ binary: options.binary, dir, size: 3 });
   try {
     const leader = await cluster.waitForLeader();
     const others = cluster.members.filter((member) => member !== leader);
     const apis = others.map(({ url }) => new Api(url));
     const one = apis[0] as Api;
-    await one.grant(leaseId, ttlSeconds);
+    await one.grant(ttlSeconds, leaseId);
     await one.change([{ key: "leased", value: "yes", lease: leaseId }]);
     const { pid, dataDir } = leader.server!;
     const stopping = { now: false };
@@ -58,8 +58,7 @@ export async function leaderStalls(options: Pick<KillOptions, "binary" | "dir">,
 /** Renews the lease once per second and fails if it is ever reported as expired. */
 async function renewals(api: Api, stopping: { now: boolean }): Promise<void> {
   while (!stopping.now) {
-    if ((await api.keepAlive(leaseId)) <= 0)
-      throw new WrongDataError("lease expired despite continuous renewal");
+    if ((await api.renew(leaseId)) <= 0) throw new WrongDataError("lease expired despite continuous renewal");
     await sleep(1_000);
   }
 }
@@ -77,10 +76,10 @@ async function has(url: string, written: ReadonlyMap<string, string>): Promise<v
         ),
       { timeoutMs: 20_000, intervalMs: 200 },
     );
-    if ((await api.get("leased")) === undefined)
+    if ((await api.getRow("leased")) === undefined)
       throw new WrongDataError("key of a renewed lease is missing");
     for (const [key, value] of written) {
-      const row = await api.get(key);
+      const row = await api.getRow(key);
       if (row?.value !== value)
         throw new WrongDataError(`${key} is ${row?.value} at ${url}, but ${value} was acknowledged`);
     }

@@ -1,13 +1,9 @@
-/**
- * Tests a file system that the kernel remounts read-only after an error, as with a failing drive. The error
- * is injected through ext4's trigger file in /sys. Mounting the disk image requires root on Linux.
- */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, truncateSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { flagsOf, MemberProcess } from "../../integration/processes/member-process.ts";
+import { flagsOf } from "../../support/cluster/cluster.ts";
+import { ClusterMember } from "../../support/cluster/member.ts";
 import { exec, mustExec } from "../../support/exec.ts";
-import { freePort } from "../../support/ports.ts";
 import { type Report, skip } from "../../support/report.ts";
 
 const diskBytes = 128 * 1024 * 1024;
@@ -24,8 +20,7 @@ export async function readOnlyTrials(report: Report, { binary, dir }: TrialOptio
   await report.check(
     "the server exits with the cause when its disk becomes read-only, and loses no acknowledged write",
     async () => {
-      const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name: "m", dir: join(dir, "read-only"), binary, ...ports });
+      const member = await ClusterMember.create("m", { dir: join(dir, "read-only"), binary });
       const image = `${member.dataDir}.image`;
       writeFileSync(image, "");
       truncateSync(image, diskBytes);
@@ -35,7 +30,7 @@ export async function readOnlyTrials(report: Report, { binary, dir }: TrialOptio
         if (!existsSync(trigger)) skip(`cannot inject an ext4 error: ${trigger} does not exist`);
         await injectErrorAndRepair(member, image, trigger);
       } finally {
-        await member.stop("SIGKILL");
+        await member.kill();
         await mustExec("umount", [member.dataDir]);
       }
     },
@@ -51,24 +46,24 @@ async function mount(image: string, dir: string): Promise<string> {
   return join("/sys/fs/ext4", basename(stdout.trim()), "trigger_fs_error");
 }
 
-async function injectErrorAndRepair(member: MemberProcess, image: string, trigger: string): Promise<void> {
+async function injectErrorAndRepair(member: ClusterMember, image: string, trigger: string): Promise<void> {
   member.start(flagsOf([member]));
   await member.ready();
   const acknowledged: string[] = [];
   const write = async (writer: number): Promise<void> => {
     for (let at = 0; ; at++) {
       const key = `${writer}/${at}`;
-      await member.put(key, key);
+      await member.postPut(key, key);
       acknowledged.push(key);
       if (acknowledged.length === writesMin) writeFileSync(trigger, "1");
     }
   };
   await Promise.allSettled(Array.from({ length: writers }, (_, writer) => write(writer)));
-  assert.equal(await member.ended, 1);
+  assert.equal(await member.exited, 1);
   assert.match(lastLine(member), /"fatal error; stopping the server".*read-only file system/);
 
   member.start(flagsOf([member]));
-  assert.equal(await member.ended, 1);
+  assert.equal(await member.exited, 1);
   assert.match(lastLine(member), /"failed to start etcd".*read-only file system/);
 
   await mustExec("umount", [member.dataDir]);
@@ -78,7 +73,7 @@ async function injectErrorAndRepair(member: MemberProcess, image: string, trigge
   await mount(image, member.dataDir);
   member.start(flagsOf([member]));
   await member.ready();
-  const { kvs } = await member.call<{ kvs: { key: string; value: string }[] }>("kv/range", {
+  const { kvs } = await member.post<{ kvs: { key: string; value: string }[] }>("kv/range", {
     key: btoa("\0"),
     range_end: btoa("\0"),
   });
@@ -88,4 +83,4 @@ async function injectErrorAndRepair(member: MemberProcess, image: string, trigge
   console.log(`${acknowledged.length} writes acknowledged, ${found.size} keys found`);
 }
 
-const lastLine = (member: MemberProcess): string => member.log().trimEnd().split("\n").at(-1)!;
+const lastLine = (member: ClusterMember): string => member.log().trimEnd().split("\n").at(-1)!;

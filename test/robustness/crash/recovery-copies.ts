@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type ClusterMember, ProcessCluster, type Settings } from "../../support/cluster/process-cluster.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember, Settings } from "../../support/cluster/member.ts";
 import { eventually } from "../../support/report.ts";
 
 export type WalState = "intact" | "short" | "corrupt" | "missing";
@@ -41,9 +42,9 @@ export interface CopiesOptions {
 }
 
 export class Copies {
-  readonly cluster: ProcessCluster;
+  readonly cluster: Cluster;
 
-  private constructor(cluster: ProcessCluster) {
+  private constructor(cluster: Cluster) {
     this.cluster = cluster;
   }
 
@@ -51,7 +52,7 @@ export class Copies {
     const trims = { "snapshot-count": 5, "snapshot-catchup-entries": 1, "max-wals": 1 };
     const timing = { "heartbeat-interval": 50, "election-timeout": 500, "strict-reconfig-check": false };
     const settings = { ...timing, ...(isTrimmed && trims), ...options.settings };
-    const copies = new Copies(await ProcessCluster.start({ ...options, settings }));
+    const copies = new Copies(await Cluster.start({ ...options, settings }));
     const { members } = copies.cluster;
     let written = 0;
     for (const count of [keyCounts.behind, keyCounts.short, keyCounts.all]) {

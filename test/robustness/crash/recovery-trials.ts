@@ -3,8 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
-import { memberAdd, memberList, memberRemove, status } from "../../support/cluster/calls.ts";
-import type { ClusterMember } from "../../support/cluster/process-cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import {
   applyFaults,
@@ -112,7 +111,7 @@ export async function recoveryTrials(report: Report, options: Options): Promise<
 }
 
 function utl({ binary }: ClusterMember, ...args: string[]) {
-  const { status, stdout, stderr } = spawnSync(binary, ["utl", ...args], { encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync(binary!, ["utl", ...args], { encoding: "utf8" });
   return { isOk: status === 0, text: stdout + stderr };
 }
 
@@ -226,8 +225,8 @@ async function singleEntryPoints(check: Check): Promise<void> {
     const { cluster } = copies;
     const learner = await cluster.newMember();
     await tryStart(copies, member);
-    await memberAdd(member.url, learner.peerUrl, true);
-    await learner.start(`${cluster.initialCluster},${learner.name}=${learner.peerUrl}`, "existing");
+    await member.client.memberAdd(learner.peerUrl, true);
+    learner.startFromFile(`${cluster.initialCluster},${learner.name}=${learner.peerUrl}`, "existing");
     const hasKey = (key: string) => () =>
       post(learner, "kv/range", { key: btoa(key), serializable: true }).then(
         ({ kvs }) => kvs !== undefined,
@@ -297,7 +296,7 @@ async function assertHealed({ cluster }: Copies, keys: number): Promise<void> {
   for (const member of cluster.members) {
     const isHealed = async () =>
       (await countKeys(member)) === keys &&
-      !(await status(member.url)).isLearner &&
+      !(await member.client.status()).isLearner &&
       (await metric(member, "etclite_raft_recovering")) === 0 &&
       (await put(member, "later")) !== undefined;
     await eventually(`${member.name} has ${keys} keys`, () => isHealed().catch(() => false), {
@@ -321,7 +320,8 @@ async function clusterCells(
       async (copies, member) => {
         const { cluster } = copies;
         const [, peer] = cluster.members;
-        const idOf = async () => (await memberList(peer!.url)).find(({ name }) => name === member.name)!.id;
+        const idOf = async () =>
+          (await peer!.client.memberList()).find(({ name }) => name === member.name)!.id;
         applyFaults(member, wal, database);
         await copies.startAll(cluster.members.slice(1));
         await cluster.ready();
@@ -330,8 +330,8 @@ async function clusterCells(
           assert.equal(await tryStart(copies, member), undefined);
           await member.kill();
           await cluster.ready();
-          await memberRemove(peer!.url, id);
-          await memberAdd(peer!.url, member.peerUrl, false);
+          await peer!.client.memberRemove(id);
+          await peer!.client.memberAdd(member.peerUrl, false);
           rmSync(member.dataDir, { recursive: true });
         }
         await cluster.startMember(member, "existing");

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Random } from "../../support/random.ts";
-import type { Api, Change, Event } from "./api.ts";
+import type { Event } from "../../support/test-client.ts";
+import type { Api, Change } from "./api.ts";
 import { LeaseTracker } from "./lease-tracker.ts";
 import { Model, WrongDataError } from "./model.ts";
 import { type Findings, verify } from "./verify.ts";

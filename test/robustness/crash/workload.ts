@@ -4,7 +4,8 @@
  */
 import { deadlineExceeded, GrpcError, unavailable } from "../../support/grpc-client.ts";
 import type { Random } from "../../support/random.ts";
-import type { Api, Change, Event } from "./api.ts";
+import type { Event } from "../../support/test-client.ts";
+import type { Api, Change } from "./api.ts";
 import type { LeaseTracker } from "./lease-tracker.ts";
 import { type Model, show, WrongDataError } from "./model.ts";
 
@@ -202,10 +203,10 @@ class Worker {
   }
 
   async #read(key: string): Promise<void> {
-    const row = await this.#api.get(key);
+    const row = await this.#api.getRow(key);
     if (row?.value !== this.#values.get(key)) {
       // Read again to show whether the read or the stored data is wrong.
-      const again = show(await this.#api.get(key).catch(String));
+      const again = show(await this.#api.getRow(key).catch(String));
       const changed = `changed last at ${this.#changedAt.get(key) ?? "a revision of an earlier load"}`;
       const want = `want ${show(this.#values.get(key))} at ${key}`;
       throw new WrongDataError(
@@ -249,7 +250,7 @@ async function leaseOwner(load: Load, index: number): Promise<void> {
     const ttl = random.chance(0.6) ? 2 + random.below(4) : 10 + random.below(20);
     leases.granting(id, ttl);
     const sentAt = performance.now();
-    await api.grant(id, ttl);
+    await api.grant(ttl, id);
     leases.acknowledged(id, sentAt);
     mine.push(id);
     for (let i = random.below(4); i > 0; i--) {
@@ -284,7 +285,7 @@ async function attach(
 async function renew(api: Api, leases: LeaseTracker, id: bigint): Promise<void> {
   const sentAt = performance.now();
   leases.mayBeRenewed(id);
-  const ttl = await api.keepAlive(id);
+  const ttl = await api.renew(id);
   if (ttl > 0) leases.acknowledged(id, sentAt);
   else leases.gone(id);
 }

@@ -1,17 +1,13 @@
-/**
- * One fault run: runs clients and watchers against a cluster while injecting faults, then heals the cluster
- * and checks invariants.
- */
 import { join } from "node:path";
-import { compact, hashKv, status } from "../../support/cluster/calls.ts";
+import { inspect } from "node:util";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { Settings } from "../../support/cluster/member.ts";
 import { PeerNetwork } from "../../support/cluster/peer-network.ts";
-import { ProcessCluster, type Settings } from "../../support/cluster/process-cluster.ts";
 import type { SharedDatabase } from "../../support/cluster/shared-database.ts";
 import { Random } from "../../support/random.ts";
 import { eventually } from "../../support/report.ts";
 import { BulkClient, type Counts, RegisterClient } from "./clients.ts";
 import { longestGaps, type Nemesis, type NemesisContext } from "./faults.ts";
-import { readAll } from "./read-all.ts";
 import { type OnHistory, RegisterKeys } from "./register-keys.ts";
 import { Revisions, ViolationError } from "./revisions.ts";
 import { Watcher } from "./watcher.ts";
@@ -82,7 +78,7 @@ export class FaultRun {
     const { binary, dir, snapshotCount = defaultSnapshotCount } = this.#options;
     const { settings, database, hasNetwork = true } = this.#options;
     const network = new PeerNetwork();
-    const cluster = await ProcessCluster.start({
+    const cluster = await Cluster.start({
       binary,
       dir: join(dir, "members"),
       size: 3,
@@ -101,7 +97,7 @@ export class FaultRun {
     }
   }
 
-  async #with(cluster: ProcessCluster, network: PeerNetwork): Promise<FaultRunReport> {
+  async #with(cluster: Cluster, network: PeerNetwork): Promise<FaultRunReport> {
     const { log, nemesis, database } = this.#options;
     const fromMs = performance.now();
     const clients = this.#clients(cluster);
@@ -144,7 +140,7 @@ export class FaultRun {
     return Promise.race([promise, this.#failed]);
   }
 
-  #clients(cluster: ProcessCluster): (RegisterClient | BulkClient)[] {
+  #clients(cluster: Cluster): (RegisterClient | BulkClient)[] {
     return Array.from({ length: registerClients + bulkClients }, (_, number) => {
       const options = {
         number,
@@ -160,7 +156,7 @@ export class FaultRun {
   }
 
   /** Creates one watcher per member, plus one that moves between members. */
-  #watchers(cluster: ProcessCluster): Watcher[] {
+  #watchers(cluster: Cluster): Watcher[] {
     const random = this.#random.fork();
     const common = { revisions: this.#revisions, onViolation: this.#fail };
     const atMembers = cluster.members.map(
@@ -176,16 +172,16 @@ export class FaultRun {
     return [...atMembers, rover];
   }
 
-  #compactPeriodically(cluster: ProcessCluster, watchers: readonly Watcher[]): () => void {
+  #compactPeriodically(cluster: Cluster, watchers: readonly Watcher[]): () => void {
     let last = 0;
     const timer = setInterval(() => {
       const revision = Math.min(...watchers.map(({ next }) => next)) - keptRevisions;
       if (revision <= last) return;
       last = revision;
-      const url = this.#random.pick(cluster.urls);
-      compact(url, revision).catch((error: unknown) =>
-        this.#options.log(`compaction of ${revision}: ${error}`),
-      );
+      const { client } = this.#random.pick(cluster.members);
+      client
+        .compact(revision, 10_000)
+        .catch((error: unknown) => this.#options.log(`compaction of ${revision}: ${error}`));
     }, compactEveryMs);
     return () => clearInterval(timer);
   }
@@ -194,8 +190,10 @@ export class FaultRun {
    * Checks that no write was lost, all watchers have caught up and all members have the same data. Returns
    * the HashKV result.
    */
-  async #checkFinalState(cluster: ProcessCluster, watchers: readonly Watcher[]): Promise<string> {
-    const revisions = await Promise.all(cluster.urls.map(async (url) => (await readAll(url, 0)).revision));
+  async #checkFinalState(cluster: Cluster, watchers: readonly Watcher[]): Promise<string> {
+    const revisions = await Promise.all(
+      cluster.members.map(async ({ client }) => (await client.readAll(0)).revision),
+    );
     const revision = Math.max(...revisions);
     for (const watcher of watchers) {
       await eventually(
@@ -205,29 +203,33 @@ export class FaultRun {
       );
     }
     this.#revisions.checkNothingLost();
-    for (const { name, url } of cluster.members) {
-      await eventually(`${name} is at ${revision}`, async () => (await status(url)).revision >= revision, {
-        timeoutMs: recoveryTimeoutMs,
-      });
+    for (const { name, client } of cluster.members) {
+      await eventually(
+        `${name} is at ${revision}`,
+        async () => (await client.status()).revision >= revision,
+        {
+          timeoutMs: recoveryTimeoutMs,
+        },
+      );
     }
     await this.#sameKeys(cluster, revision);
-    const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, revision)));
+    const hashes = await Promise.all(cluster.members.map(({ client }) => client.hashKv(revision)));
     if (new Set(hashes).size > 1)
       throw new ViolationError(`HashKV of ${revision} differs: ${hashes.join(", ")}`);
     return hashes[0]!;
   }
 
-  async #sameKeys(cluster: ProcessCluster, revision: number): Promise<void> {
+  async #sameKeys(cluster: Cluster, revision: number): Promise<void> {
     const wanted = this.#revisions.now;
-    for (const { name, url } of cluster.members) {
-      const { rows } = await readAll(url, revision);
+    for (const { name, client } of cluster.members) {
+      const { rows } = await client.readAll(revision);
       const wrong = rows.find(({ key, value, modRevision, version }) => {
         const want = wanted.get(key);
         return want?.value !== value || want.modRevision !== modRevision || want.version !== version;
       });
       if (wrong !== undefined || rows.length !== wanted.size) {
         throw new ViolationError(
-          `keys on ${name} differ from the watched history: ${rows.length} of ${wanted.size}, ${JSON.stringify(wrong)}`,
+          `keys on ${name} differ from the watched history: ${rows.length} of ${wanted.size}, ${inspect(wrong)}`,
         );
       }
     }

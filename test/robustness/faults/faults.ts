@@ -1,7 +1,8 @@
 /** Seeded fault injection: kills, pauses, network partitions, full disks and database faults, several at a time. */
 import { rmSync } from "node:fs";
+import type { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import type { CutKind, PeerNetwork } from "../../support/cluster/peer-network.ts";
-import type { ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import type { SharedDatabase } from "../../support/cluster/shared-database.ts";
 import type { SmallDisk } from "../../support/cluster/small-disk.ts";
 import type { Random } from "../../support/random.ts";
@@ -10,7 +11,7 @@ import { DatabaseFaults } from "./database-faults.ts";
 
 /** The cluster and network into which faults are injected. */
 export interface NemesisContext {
-  readonly cluster: ProcessCluster;
+  readonly cluster: Cluster;
   readonly network: PeerNetwork;
   /** Set if the members use a shared log. */
   readonly database?: SharedDatabase | undefined;

@@ -2,11 +2,7 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { RegisterOp, RegisterResult } from "../../support/linearizability/history.ts";
-
-const utf8 = new TextEncoder();
-const fromUtf8 = new TextDecoder();
-export const bytesOf = (text: string): Uint8Array => utf8.encode(text);
-export const textOf = (bytes: Uint8Array): string => fromUtf8.decode(bytes);
+import { bytesOf, textOf } from "../../support/test-client.ts";
 
 /** A change to one key. An undefined `value` means a delete. */
 export interface Change {

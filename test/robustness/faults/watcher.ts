@@ -2,11 +2,10 @@
  * Watches all keys across any number of streams and members, and checks that every revision arrives once, in
  * order and complete.
  */
-import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { WatchRequestSchema, WatchResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { Event_EventType } from "../../../src/gen/mvccpb/kv_pb.ts";
+import type { WatchResponse } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
-import { type Change, textOf } from "./requests.ts";
+import { eventOf, TestClient } from "../../support/test-client.ts";
+import type { Change } from "./requests.ts";
 import { type Revisions, ViolationError } from "./revisions.ts";
 
 export interface WatcherOptions {
@@ -27,7 +26,7 @@ export class Watcher {
   next = 2;
   streams = 0;
   #stopped = false;
-  #client: GrpcClient | undefined;
+  #client: TestClient | undefined;
 
   constructor(options: WatcherOptions) {
     this.#options = options;
@@ -52,22 +51,19 @@ export class Watcher {
   }
 
   async #stream(): Promise<void> {
-    const client = new GrpcClient(this.#options.nextUrl());
+    const client = new TestClient(new GrpcClient(this.#options.nextUrl()));
     this.#client = client;
     const timer = setTimeout(() => client.close(), this.#options.streamMs());
     let violation: unknown;
     try {
-      const call = client.call("/etcdserverpb.Watch/Watch", (message) => {
+      const call = client.watchAll(this.next, (response) => {
         try {
-          this.#received(message);
+          this.#received(response);
         } catch (error) {
           violation = error;
           client.close();
         }
       });
-      const value = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), startRevision: BigInt(this.next) };
-      const request = { requestUnion: { case: "createRequest" as const, value } };
-      call.send(toBinary(WatchRequestSchema, create(WatchRequestSchema, request)));
       this.streams++;
       await call.ended;
     } catch (error) {
@@ -78,8 +74,7 @@ export class Watcher {
     }
   }
 
-  #received(message: Uint8Array): void {
-    const response = fromBinary(WatchResponseSchema, message);
+  #received(response: WatchResponse): void {
     if (this.#stopped) return;
     if (response.canceled && response.compactRevision > 0n) {
       throw new ViolationError(
@@ -88,14 +83,13 @@ export class Watcher {
     }
     let changes: Change[] = [];
     let revision = 0;
-    for (const { type, kv } of response.events) {
-      if (Number(kv!.modRevision) !== revision && changes.length > 0) {
+    for (const event of response.events.map(eventOf)) {
+      if (event.revision !== revision && changes.length > 0) {
         this.#take(revision, changes);
         changes = [];
       }
-      revision = Number(kv!.modRevision);
-      const value = type === Event_EventType.PUT ? textOf(kv!.value) : undefined;
-      changes.push({ key: textOf(kv!.key), value });
+      revision = event.revision;
+      changes.push({ key: event.key, value: event.value });
     }
     if (changes.length > 0) this.#take(revision, changes);
   }

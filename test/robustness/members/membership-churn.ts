@@ -1,10 +1,5 @@
-/**
- * A nemesis that wipes, corrupts, adds, removes and readdresses members (`--initial-cluster-state auto`)
- * while clients use the cluster.
- */
 import { rmSync } from "node:fs";
-import { hashKv, status } from "../../support/cluster/calls.ts";
-import type { ClusterMember } from "../../support/cluster/process-cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { mustExec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
@@ -85,7 +80,7 @@ export class MembershipChurn implements Nemesis {
     await this.#waitForVoters();
     // Reads all data, so that latent corruption is detected now and not after a second member has been
     // corrupted.
-    await hashKv(member.url, 0).catch(() => {});
+    await member.client.hashKv(0).catch(() => {});
     const isIntact = () =>
       fetch(`${member.url}/readyz/data_corruption`).then(
         ({ ok }) => ok,
@@ -108,7 +103,7 @@ export class MembershipChurn implements Nemesis {
     await eventually(
       `${member.name} has left`,
       () =>
-        mustExec(member.binary, leave).then(
+        mustExec(member.binary!, leave).then(
           () => true,
           () => false,
         ),
@@ -126,10 +121,7 @@ export class MembershipChurn implements Nemesis {
     const { cluster, log } = this.#context;
     log("all members change their peer addresses");
     await Promise.all(cluster.members.map((member) => member.kill()));
-    for (const member of cluster.members) {
-      const peerPort = await freePort();
-      member.address = { ...member.address, peerPort, advertisedPort: peerPort };
-    }
+    for (const member of cluster.members) member.peerPort = await freePort();
     await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
     await this.#waitForVoters();
   }
@@ -137,9 +129,9 @@ export class MembershipChurn implements Nemesis {
   async #waitForVoters(): Promise<void> {
     const { cluster } = this.#context;
     await cluster.ready(recoveryTimeoutMs);
-    for (const { name, url } of cluster.members) {
+    for (const { name, client } of cluster.members) {
       const isVoter = () =>
-        status(url).then(
+        client.status().then(
           ({ isLearner }) => !isLearner,
           () => false,
         );

@@ -1,28 +1,25 @@
 /** Grows the WAL without changing the store, so that the workload soon triggers a segment rollover. */
 import { statSync } from "node:fs";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { callOnce } from "../../support/cluster/calls.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
-import { bytes } from "../crash/api.ts";
+import { bytesOf, TestClient } from "../../support/test-client.ts";
 import { lastSegment } from "../crash/corruption-trials.ts";
 
 /** Size of a WAL segment. */
 const segmentBytes = 16 * 1024 * 1024;
 const requestBytes = 1024 * 1024;
 
-const types = { input: rpc.TxnRequestSchema, output: rpc.TxnResponseSchema };
-
 /** Sends a transaction whose comparison fails. It is written to the WAL in full but changes no keys. */
 async function fill({ url }: ServerProcess): Promise<void> {
   const condition = {
-    key: bytes("none"),
+    key: bytesOf("none"),
     target: rpc.Compare_CompareTarget.VERSION,
     result: rpc.Compare_CompareResult.GREATER,
     targetUnion: { case: "version" as const, value: 0n },
   };
-  const put = { key: bytes("none"), value: new Uint8Array(requestBytes).fill(120) };
+  const put = { key: bytesOf("none"), value: new Uint8Array(requestBytes).fill(120) };
   const success = [{ request: { case: "requestPut" as const, value: put } }];
-  await callOnce(url, "KV/Txn", types, { compare: [condition], success });
+  await new TestClient(url).call(rpc.KV.method.txn, { compare: [condition], success });
 }
 
 /** Fills the current WAL segment until it is within two requests of rolling over. */

@@ -116,7 +116,7 @@ class FirstStart {
     const changeCount = await this.#disk.cutPower(server, { changes: 0, ms: 0 });
     await checkDir(this.#options.binary, this.#disk.left);
     await (await this.#start()).ready();
-    const found = await this.#withApi((api) => api.get("new"));
+    const found = await this.#withApi((api) => api.getRow("new"));
     if (found?.value !== value)
       throw new WrongDataError(`unexpected value of the first write: ${found?.value}`);
     return changeCount;

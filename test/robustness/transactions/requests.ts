@@ -2,7 +2,7 @@
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { KeyValue } from "../../../src/gen/mvccpb/kv_pb.ts";
-import { bytesOf, textOf } from "../faults/requests.ts";
+import { bytesOf, textOf } from "../../support/test-client.ts";
 import type { MicroOp } from "./history.ts";
 
 /** The state of a key at the time of a read. */

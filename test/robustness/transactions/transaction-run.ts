@@ -1,9 +1,9 @@
 /**
  * One run: clients use a cluster under faults, then the faults stop and all lists are read from every member.
  */
-import { compact, hashKv, status } from "../../support/cluster/calls.ts";
+import { Cluster } from "../../support/cluster/cluster.ts";
+import type { ClusterMember } from "../../support/cluster/member.ts";
 import { PeerNetwork } from "../../support/cluster/peer-network.ts";
-import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { Random } from "../../support/random.ts";
 import { eventually } from "../../support/report.ts";
 import { Faults } from "../faults/faults.ts";
@@ -45,7 +45,7 @@ export async function transactionRun(options: TransactionRunOptions): Promise<Tr
   const { binary, etcd, dir, members, disksFill } = options;
   const network = new PeerNetwork();
   const random = new Random(options.seed);
-  const cluster = await ProcessCluster.start({
+  const cluster = await Cluster.start({
     binary,
     dir,
     size: members,
@@ -62,7 +62,7 @@ export async function transactionRun(options: TransactionRunOptions): Promise<Tr
 }
 
 async function withClients(
-  cluster: ProcessCluster,
+  cluster: Cluster,
   network: PeerNetwork,
   random: Random,
   { minutes, members, disksFill, history, log }: TransactionRunOptions,
@@ -72,7 +72,7 @@ async function withClients(
     new TransactionClient({ urls, random: random.fork(), history, keys });
   const all = Array.from({ length: clients }, () => clientAt(() => cluster.urls));
   const running = Promise.all(all.map((client) => client.run()));
-  const compacting = setInterval(() => void compactSome(random.pick(cluster.urls), log), compactEveryMs);
+  const compacting = setInterval(() => void compactSome(random.pick(cluster.members), log), compactEveryMs);
   const required = [/^kill/, /^pause/];
   if (members > 1) required.push(/^(?:isolate|cut pair|one way)/);
   if (disksFill) required.push(/^full disk/);
@@ -100,23 +100,25 @@ async function withClients(
   return { keys: keys.count, faults: faults.counts };
 }
 
-async function compactSome(url: string, log: (line: string) => void): Promise<void> {
+async function compactSome({ url, client }: ClusterMember, log: (line: string) => void): Promise<void> {
   try {
-    const revision = (await status(url, 1_000)).revision - keptRevisions;
-    if (revision > 0) await compact(url, revision);
+    const revision = (await client.status(1_000)).revision - keptRevisions;
+    if (revision > 0) await client.compact(revision, 10_000);
   } catch (error) {
     log(`compaction through ${url} failed: ${error}`);
   }
 }
 
-async function assertSameHashes(cluster: ProcessCluster): Promise<void> {
-  const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
+async function assertSameHashes(cluster: Cluster): Promise<void> {
+  const revisions = await Promise.all(
+    cluster.members.map(async ({ client }) => (await client.status()).revision),
+  );
   const revision = Math.max(...revisions);
-  for (const { name, url } of cluster.members) {
-    const hasCaughtUp = async () => (await status(url)).revision >= revision;
+  for (const { name, client } of cluster.members) {
+    const hasCaughtUp = async () => (await client.status()).revision >= revision;
     await eventually(`${name} reaches revision ${revision}`, hasCaughtUp, { timeoutMs: recoveryTimeoutMs });
   }
-  const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, revision)));
+  const hashes = await Promise.all(cluster.members.map(({ client }) => client.hashKv(revision)));
   if (new Set(hashes).size > 1)
     throw new Error(`HashKV differs at revision ${revision}: ${hashes.join(", ")}`);
 }

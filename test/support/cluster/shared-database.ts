@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs";
 import { type PostgresOptions, PostgresServer, postgresUrl } from "../postgres.ts";
 import { PostgresLink } from "../postgres-link.ts";
-import type { Settings } from "./process-cluster.ts";
+import type { Settings } from "./member.ts";
 
 export interface SharedDatabaseOptions extends PostgresOptions {
   /** Whether commits wait for the standby. Defaults to true. */

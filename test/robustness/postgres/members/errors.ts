@@ -4,12 +4,12 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { createEtcdDir } from "../../../../src/datadir/testing/etcd-dir.ts";
-import type { ClusterMember, Settings } from "../../../support/cluster/process-cluster.ts";
+import type { ClusterMember, Settings } from "../../../support/cluster/member.ts";
 import { GrpcError } from "../../../support/grpc-client.ts";
 import { freePort } from "../../../support/ports.ts";
 import { owner, postgresUrl } from "../../../support/postgres.ts";
 import { withTimeout } from "../../../support/report.ts";
-import { get, isHealthy, outcomeOf, put } from "./client.ts";
+import { isHealthy, outcomeOf } from "./client.ts";
 import { type Check, partOf, type Scene } from "./scene.ts";
 
 /** The hash of each file below `dir`, or undefined if it does not exist. */
@@ -41,7 +41,7 @@ async function assertRejected(
   const state = async () => ({ files: filesIn(started.dataDir), tables: await contentsOf(scene) });
   const before = await state();
   const own = await scene.database.settingsFor(started.name);
-  await started.start(`${started.name}=${started.peerUrl}`, clusterState, { ...own, ...settings });
+  started.startFromFile(`${started.name}=${started.peerUrl}`, clusterState, { ...own, ...settings });
   const server = started.server!;
   started.server = undefined;
   const { status } = await withTimeout(server.exited, 60_000, "the exit").finally(() => server.kill());
@@ -54,7 +54,7 @@ async function assertRejected(
 /** Returns the scene's member, stopped after it has written a key. */
 async function stoppedMember(scene: Scene): Promise<ClusterMember> {
   const [member] = await scene.roles();
-  await put(member, "key", "1");
+  await member.client.put("key", "1");
   await member.server!.stop();
   return member;
 }
@@ -161,10 +161,10 @@ const droppedTables: Check = {
   size: 1,
   async run(scene) {
     const [member] = await scene.roles();
-    await put(member, "key", "1");
+    await member.client.put("key", "1");
     await scene.database.primary.sql("DROP SCHEMA etclite CASCADE");
     const before = await contentsOf(scene);
-    const calls = [outcomeOf(put(member, "key", "2")), outcomeOf(get(member, "key"))];
+    const calls = [outcomeOf(member.client.put("key", "2")), outcomeOf(member.client.get("key"))];
     for (const outcome of await Promise.all(calls)) assert.ok(outcome instanceof GrpcError, `got ${outcome}`);
     assert.equal(await isHealthy(member), false);
     assert.match(member.server!.log(), /the log's tables do not exist; restore the database/);
@@ -189,18 +189,18 @@ const replacedLog: Check = {
   size: 1,
   async run(scene) {
     const [member] = await scene.roles();
-    await put(member, "key", "1");
+    await member.client.put("key", "1");
     member.pause();
     await scene.database.primary.sql("ALTER SCHEMA etclite RENAME TO aside");
     const other = await scene.start();
-    await put(other, "other", "1");
-    const write = outcomeOf(put(member, "key", "2"));
+    await other.client.put("other", "1");
+    const write = outcomeOf(member.client.put("key", "2"));
     member.resume();
     assert.ok((await write) instanceof GrpcError);
     await member.server!.logged(/has the log of cluster \w+, but this member's data belongs to cluster/);
     assert.equal(await isHealthy(member), false);
-    assert.equal(await get(member, "key", { serializable: true }), "1");
-    assert.equal(await get(other, "key"), undefined);
+    assert.equal(await member.client.get("key", { serializable: true }), "1");
+    assert.equal(await other.client.get("key"), undefined);
     await other.server!.stop();
     await scene.database.primary.sql("DROP SCHEMA etclite CASCADE; ALTER SCHEMA aside RENAME TO etclite");
     assert.deepEqual(await scene.agreedKeys(), { key: "1" });

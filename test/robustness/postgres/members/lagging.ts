@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { status } from "../../../support/cluster/calls.ts";
-import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
+import type { ClusterMember } from "../../../support/cluster/member.ts";
 import { eventually } from "../../../support/report.ts";
-import { put, retried, Watch } from "./client.ts";
+import { retried, Watch } from "./client.ts";
 import { type Check, jumpedRevision, partOf, quarantinesOf, type Scene } from "./scene.ts";
 
 const lostKeys = Array.from({ length: 200 }, (_, n) => `lost${n}`);
@@ -18,21 +17,21 @@ interface Seen {
 
 /** Writes `kept`, stops replication, and writes `lostKeys`. */
 async function writeUnreplicated(scene: Scene, member: ClusterMember): Promise<Seen> {
-  await put(member, "kept", "1");
+  await member.client.put("kept", "1");
   await scene.database.stopReplication();
-  for (const key of lostKeys) await put(member, key, "1");
-  return status(member.url);
+  for (const key of lostKeys) await member.client.put(key, "1");
+  return member.client.status();
 }
 
 /** Asserts that the cluster has moved past what a client has `seen` at `member`, and that only `keys` remain. */
 async function assertRecovered(scene: Scene, member: ClusterMember, seen: Seen, keys: object): Promise<void> {
   await eventually(
     "the revision jumps",
-    async () => (await retried(() => status(member.url))).revision > jumpedRevision,
+    async () => (await retried(() => member.client.status())).revision > jumpedRevision,
   );
   assert.deepEqual(await scene.agreedKeys({ hasLostWrites: true }), keys);
   for (const other of scene.cluster.members) {
-    const { revision, raftTerm } = await status(other.url);
+    const { revision, raftTerm } = await other.client.status();
     assert.ok(revision > seen.revision + jumpedRevision, `the revision is ${revision}`);
     assert.ok(raftTerm > seen.raftTerm, `the term went from ${seen.raftTerm} to ${raftTerm}`);
     const resumed = await Watch.open(other, { startRevision: seen.revision + 1 });
@@ -53,18 +52,18 @@ async function diverge(scene: Scene) {
   const [member] = await scene.roles();
   const { raftTerm: replicatedTerm } = await writeUnreplicated(scene, member);
   // Each start claims the log, which raises the term by up to 2^24.
-  while ((await status(member.url)).raftTerm < replicatedTerm + 2 ** 26) {
+  while ((await member.client.status()).raftTerm < replicatedTerm + 2 ** 26) {
     await member.server!.stop();
     await scene.start(member);
   }
-  const seen = await status(member.url);
+  const seen = await member.client.status();
   member.pause();
   await scene.database.failOverToLagging();
   // Otherwise the new member would see the promotion, and raise the revision itself.
   await scene.database.primary.sql("UPDATE etclite.cluster SET origin = NULL");
   const other = await scene.start();
-  await put(other, "new", "1");
-  assert.ok((await status(other.url)).raftTerm < seen.raftTerm);
+  await other.client.put("new", "1");
+  assert.ok((await other.client.status()).raftTerm < seen.raftTerm);
   return { member, seen, watch: await Watch.open(other) };
 }
 
@@ -76,7 +75,7 @@ const repaired: Check = {
     const watch = await Watch.open(follower);
     await writeUnreplicated(scene, leader);
     await scene.database.failOverToLagging();
-    await retried(() => put(follower, "new", "1"));
+    await retried(() => follower.client.put("new", "1"));
     const keys = ["kept", ...lostKeys, "new"];
     assert.deepEqual(
       (await watch.until("new=1")).slice(0, keys.length),
@@ -125,7 +124,7 @@ const claimedAndCrashed: Check = {
     // The recovery is not repeated.
     const later = await Watch.open(scene.cluster.members[1]!);
     await member.server!.stop();
-    await put(await scene.start(member), "later", "1");
+    await (await scene.start(member)).client.put("later", "1");
     await later.until("later=1");
   },
 };
@@ -147,7 +146,7 @@ const crashedEarly: Check = {
     rmSync(join(member.dataDir, "member", "store"), { recursive: true });
     await scene.start(member);
     assert.deepEqual(await scene.agreedKeys({ hasLostWrites: true }), { kept: "1", new: "1" });
-    assert.ok((await status(member.url)).raftTerm > seen.raftTerm);
+    assert.ok((await member.client.status()).raftTerm > seen.raftTerm);
     await eventually(
       "the other member's watch fails with ErrCompacted",
       () => watch.compactRevision !== undefined,
@@ -164,7 +163,7 @@ const unrepaired: Check = {
     await member.server!.stop();
     await scene.database.failOverToLagging();
     await scene.start(member);
-    assert.ok((await status(member.url)).revision > jumpedRevision, "the member was healthy too early");
+    assert.ok((await member.client.status()).revision > jumpedRevision, "the member was healthy too early");
     await assertRecovered(scene, member, seen, { kept: "1" });
   },
 };

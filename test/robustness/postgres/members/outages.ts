@@ -1,11 +1,11 @@
 /** Outages and failovers of a database with a synchronous standby, which lose nothing, and each way to connect to it. */
 import assert from "node:assert/strict";
-import type { Settings } from "../../../support/cluster/process-cluster.ts";
+import type { Settings } from "../../../support/cluster/member.ts";
 import { GrpcError } from "../../../support/grpc-client.ts";
 import { httpPost } from "../../../support/http.ts";
 import { postgresUrl, startPgBouncer } from "../../../support/postgres.ts";
 import { eventually } from "../../../support/report.ts";
-import { get, grant, isHealthy, outcomeOf, put, renew, retried, sleep, Watch } from "./client.ts";
+import { isHealthy, outcomeOf, retried, sleep, Watch } from "./client.ts";
 import { type Check, partOf, type Scene } from "./scene.ts";
 
 const awaitsStandby = "wait_event = 'SyncRep'";
@@ -16,14 +16,14 @@ async function leasesSurvive(scene: Scene, begin: () => unknown, end: () => unkn
   const watch = await Watch.open(members[0]!);
   let isRenewing = true;
   const renewing = members.map(async (member) => {
-    const lease = await grant(member, 3);
-    await put(member, member.name, "held", { lease });
+    const lease = await member.client.grant(3);
+    await member.client.put(member.name, "held", { lease });
     // The result of a renewal is 0 if the lease has expired, which the watch shows too.
-    for (; isRenewing; await sleep(500)) await outcomeOf(renew(member, lease, 1_000));
+    for (; isRenewing; await sleep(500)) await outcomeOf(member.client.renew(lease, 1_000));
   });
   try {
     for (const { name } of members) await watch.until(`${name}=held`);
-    await put(members[0]!, "abandoned", "1", { lease: await grant(members[0]!, 3) });
+    await members[0]!.client.put("abandoned", "1", { lease: await members[0]!.client.grant(3) });
     await begin();
     await sleep(13_000);
     for (const member of members) assert.equal(await isHealthy(member), false);
@@ -44,9 +44,9 @@ const unreplicated: Check = {
     const { database, cluster } = scene;
     const [leader] = await scene.roles();
     const watches = await Promise.all(cluster.members.map((member) => Watch.open(member)));
-    await put(leader, "before", "1");
+    await leader.client.put("before", "1");
     await database.standby.kill();
-    const write = outcomeOf(put(leader, "unreplicated", "1"));
+    const write = outcomeOf(leader.client.put("unreplicated", "1"));
     const cancelWaits = `SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE ${awaitsStandby}`;
     for (const endMs = performance.now() + 4_000; performance.now() < endMs; await sleep(100))
       await scene.select(cancelWaits);
@@ -56,11 +56,11 @@ const unreplicated: Check = {
     );
     await database.primary.kill();
     await database.primary.restart();
-    const reads = cluster.members.map((member) => outcomeOf(get(member, "unreplicated")));
+    const reads = cluster.members.map((member) => outcomeOf(member.client.get("unreplicated")));
     for (const outcome of await Promise.all([write, ...reads]))
       assert.ok(outcome instanceof GrpcError, `got ${outcome}`);
     await database.failOverToLagging();
-    await retried(() => put(leader, "after", "1"));
+    await retried(() => leader.client.put("after", "1"));
     for (const watch of watches)
       assert.deepEqual(new Set(await watch.until("after=1")), new Set(["before=1", "after=1"]));
     assert.deepEqual(await scene.agreedKeys(), { before: "1", after: "1" });
@@ -73,15 +73,15 @@ const oldPrimary: Check = {
   async run(scene) {
     const { database } = scene;
     const [member] = await scene.roles();
-    await put(member, "key", "old");
+    await member.client.put("key", "old");
     // The pause keeps the member from noticing the failover before it reads.
     member.pause();
     await database.promote();
     // Otherwise the new member, which no other member reaches, would assume a restore.
     await database.primary.sql("UPDATE etclite.cluster SET origin = NULL");
-    await put(await scene.start(undefined, { "shared-log": database.primary.url() }), "key", "new");
+    await (await scene.start(undefined, { "shared-log": database.primary.url() })).client.put("key", "new");
     member.resume();
-    assert.equal(await retried(() => get(member, "key")), "new");
+    assert.equal(await retried(() => member.client.get("key")), "new");
     assert.deepEqual(await scene.agreedKeys(), { key: "new" });
   },
 };
@@ -92,7 +92,7 @@ const standbyAway: Check = {
   async run(scene) {
     const [leader] = await scene.roles();
     await scene.database.standby.kill();
-    const write = outcomeOf(put(leader, "key", "1"));
+    const write = outcomeOf(leader.client.put("key", "1"));
     const seen = new Set<number>();
     const hasSeenEnough = async () => {
       const pids = await scene.backends(awaitsStandby);
@@ -103,7 +103,7 @@ const standbyAway: Check = {
     await eventually("the members have tried eight connections", hasSeenEnough, { intervalMs: 250 });
     assert.ok((await write) instanceof GrpcError);
     await scene.database.standby.restart();
-    await retried(() => put(leader, "key", "2"));
+    await retried(() => leader.client.put("key", "2"));
     assert.deepEqual(await scene.agreedKeys(), { key: "2" });
   },
 };
@@ -118,11 +118,11 @@ const lockedLog: Check = {
     const released = sleep(5_000).then(() => holder.query("COMMIT"));
     const writes: Promise<unknown>[] = [];
     for (; writes.length < 50; await sleep(100))
-      writes.push(outcomeOf(put(members[writes.length % 2]!, "k", "v")));
+      writes.push(outcomeOf(members[writes.length % 2]!.client.put("k", "v")));
     await released;
     // The cluster starts at revision 1.
     assert.deepEqual(new Set(await Promise.all(writes)), new Set(writes.map((_, at) => at + 2)));
-    await put(members[0]!, "last", "1");
+    await members[0]!.client.put("last", "1");
     for (const watch of watches) assert.equal((await watch.until("last=1")).length, 51);
   },
 };
@@ -133,19 +133,21 @@ const readOnly: Check = {
   async run(scene) {
     const [leader, follower] = await scene.roles();
     const watch = await Watch.open(follower, { requiresLeader: true });
-    await put(leader, "key", "1");
+    await leader.client.put("key", "1");
     await watch.until("key=1");
     const admin = await scene.hold("ALTER SYSTEM SET default_transaction_read_only = on");
     await admin.query("SELECT pg_reload_conf()");
     await scene.database.primary.sql("SELECT pg_sleep(0.5)");
-    const calls = [put(leader, "key", "2"), get(follower, "key")].map((call) => outcomeOf<unknown>(call));
+    const calls = [leader.client.put("key", "2"), follower.client.get("key")].map((call) =>
+      outcomeOf<unknown>(call),
+    );
     for (const outcome of await Promise.all(calls)) assert.ok(outcome instanceof GrpcError);
-    assert.equal(await get(follower, "key", { serializable: true }), "1");
-    const status = await httpPost(follower.address.clientPort, "/v3/maintenance/status", "{}");
+    assert.equal(await follower.client.get("key", { serializable: true }), "1");
+    const status = await httpPost(follower.clientPort, "/v3/maintenance/status", "{}");
     assert.match(status.body, /the database is read-only/);
     await admin.query("ALTER SYSTEM RESET default_transaction_read_only");
     await admin.query("SELECT pg_reload_conf()");
-    await put(leader, "key", "3");
+    await leader.client.put("key", "3");
     assert.deepEqual(await watch.until("key=3"), ["key=1", "key=3"]);
   },
 };
@@ -154,11 +156,11 @@ const readOnly: Check = {
 async function followFailovers(scene: Scene): Promise<void> {
   const [leader, follower] = await scene.roles();
   const watch = await Watch.open(follower);
-  await put(leader, "key0", "1");
+  await leader.client.put("key0", "1");
   for (const key of ["key1", "key2"]) {
     await scene.database.failOver();
     const startMs = performance.now();
-    await retried(() => put(follower, key, "1"));
+    await retried(() => follower.client.put(key, "1"));
     console.log(`writes resumed ${Math.round(performance.now() - startMs)} ms after the promotion`);
     await scene.database.rebuildStandby();
   }
@@ -181,12 +183,12 @@ const pgBouncer: Check = {
     const [leader, follower] = await scene.roles();
     const watch = await Watch.open(follower);
     const keys = Array.from({ length: 60 }, (_, n) => `key${n}`);
-    await Promise.all(keys.map((key, n) => put(n % 2 === 0 ? leader : follower, key, "1")));
+    await Promise.all(keys.map((key, n) => (n % 2 === 0 ? leader : follower).client.put(key, "1")));
     await leader.kill();
-    await retried(() => put(follower, "second leader", "1"));
+    await retried(() => follower.client.put("second leader", "1"));
     await primary.kill();
     await primary.restart();
-    await retried(() => put(follower, "restarted", "1"));
+    await retried(() => follower.client.put("restarted", "1"));
     keys.push("second leader", "restarted");
     assert.deepEqual(new Set(await watch.until("restarted=1")), new Set(keys.map((key) => `${key}=1`)));
     assert.deepEqual(Object.keys(await scene.agreedKeys()).sort(), keys.sort());

@@ -1,11 +1,10 @@
 /** Members that are cut from each other or from the database. */
 import assert from "node:assert/strict";
-import { status } from "../../../support/cluster/calls.ts";
-import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
+import type { ClusterMember } from "../../../support/cluster/member.ts";
 import { GrpcError } from "../../../support/grpc-client.ts";
 import { freePort } from "../../../support/ports.ts";
 import { eventually } from "../../../support/report.ts";
-import { get, isHealthy, outcomeOf, put, retried, sleep, Watch } from "./client.ts";
+import { isHealthy, outcomeOf, retried, sleep, Watch } from "./client.ts";
 import { type Check, partOf, type Scene } from "./scene.ts";
 
 const cutFromEachOther: Check = {
@@ -15,19 +14,19 @@ const cutFromEachOther: Check = {
   async run(scene) {
     const [leader, follower] = await scene.roles();
     const watch = await Watch.open(follower);
-    const { raftTerm } = await status(leader.url);
+    const { raftTerm } = await leader.client.status();
     scene.network.cut(leader.name, follower.name, "hold");
     scene.network.cut(follower.name, leader.name, "hold");
     // Writes would also keep the follower from claiming, so the cluster is idle for three of its longest timeouts.
     await sleep(6_000);
     assert.equal(await isHealthy(follower), false);
     for (const value of ["1", "2", "3"]) {
-      await put(leader, "key", value);
-      assert.equal(await get(follower, "key"), value);
+      await leader.client.put("key", value);
+      assert.equal(await follower.client.get("key"), value);
     }
-    await put(leader, "key", "4");
+    await leader.client.put("key", "4");
     assert.deepEqual(await watch.until("key=4"), ["key=1", "key=2", "key=3", "key=4"]);
-    assert.equal((await status(follower.url)).raftTerm, raftTerm);
+    assert.equal((await follower.client.status()).raftTerm, raftTerm);
     scene.network.healAll();
     assert.deepEqual(await scene.agreedKeys(), { key: "4" });
   },
@@ -39,15 +38,15 @@ const unreachableNewcomer: Check = {
   async run(scene) {
     const closedUrl = `http://127.0.0.1:${await freePort()}`;
     const leader = await scene.start(undefined, { "initial-advertise-peer-urls": closedUrl });
-    const { raftTerm } = await status(leader.url);
+    const { raftTerm } = await leader.client.status();
     const newcomer = await scene.cluster.newMember();
     const starting = scene.start(newcomer);
     scene.cluster.members.push(newcomer);
     // This spans two of the leader's periodic reads.
     assert.equal(await Promise.race([starting, sleep(25_000)]), undefined, "the new member is ready");
     assert.match(newcomer.server!.log(), new RegExp(`no leader responds on its peer port.*${closedUrl}`));
-    await put(leader, "key", "1");
-    assert.equal((await status(leader.url)).raftTerm, raftTerm);
+    await leader.client.put("key", "1");
+    assert.equal((await leader.client.status()).raftTerm, raftTerm);
     await leader.kill();
     await starting;
     assert.deepEqual(await scene.agreedKeys(), { key: "1" });
@@ -56,19 +55,19 @@ const unreachableNewcomer: Check = {
 
 /** Cuts `member` from the database while a write to it is in flight, and heals the cut after `other` has written. */
 async function cutFromLog(scene: Scene, member: ClusterMember, other: ClusterMember): Promise<void> {
-  await put(member, "key", "old");
+  await member.client.put("key", "old");
   const [strict, patient] = [await Watch.open(member, { requiresLeader: true }), await Watch.open(member)];
   const links = scene.database.linksOf(member.name);
   for (const link of links) link.cut();
-  const write = outcomeOf(put(member, "in flight", "1"));
-  await retried(() => put(other, "key", "new"));
-  const read = outcomeOf(get(member, "key"));
+  const write = outcomeOf(member.client.put("in flight", "1"));
+  await retried(() => other.client.put("key", "new"));
+  const read = outcomeOf(member.client.get("key"));
   await eventually("the watch that requires a leader ends", () => strict.error !== undefined);
   assert.equal(strict.error!.message, "etcdserver: no leader");
-  await assert.rejects(put(member, "unsent", "1", { timeoutMs: 3_000 }), /no leader/);
+  await assert.rejects(member.client.put("unsent", "1", { timeoutMs: 3_000 }), /no leader/);
   assert.equal(await isHealthy(member), false);
   assert.equal(await isHealthy(other), true);
-  assert.equal(await get(member, "key", { serializable: true }), "old");
+  assert.equal(await member.client.get("key", { serializable: true }), "old");
   assert.ok((await read) instanceof GrpcError, "a linearizable read succeeded");
   assert.ok((await write) instanceof GrpcError, "a write succeeded");
   await Promise.all(links.map((link) => link.heal()));
@@ -92,10 +91,10 @@ const followerCutFromLog: Check = {
   hasLinks: true,
   async run(scene) {
     const [leader, follower] = await scene.roles();
-    const { raftTerm } = await status(leader.url);
+    const { raftTerm } = await leader.client.status();
     await cutFromLog(scene, follower, leader);
     assert.equal((await scene.agreedKeys())["key"], "new");
-    assert.equal((await status(leader.url)).raftTerm, raftTerm);
+    assert.equal((await leader.client.status()).raftTerm, raftTerm);
   },
 };
 
@@ -105,11 +104,11 @@ const lateAppend: Check = {
   hasLinks: true,
   async run(scene) {
     const [member] = await scene.roles();
-    await put(member, "key", "1");
+    await member.client.put("key", "1");
     const links = scene.database.linksOf(member.name);
     for (const link of links) link.inject("hold");
-    await put(member, "late", "1");
-    await put(member, "late", "2");
+    await member.client.put("late", "1");
+    await member.client.put("late", "2");
     await Promise.all(links.map((link) => link.heal()));
     assert.deepEqual(await scene.agreedKeys(), { key: "1", late: "2" });
   },
@@ -121,14 +120,14 @@ const deadLink: Check = {
   hasLinks: true,
   async run(scene) {
     const [leader, follower] = await scene.roles();
-    await put(leader, "before", "1");
+    await leader.client.put("before", "1");
     const links = scene.database.linksOf(leader.name);
     for (const link of links) link.inject("holdCommit");
-    const write = outcomeOf(put(leader, "uncommitted", "1"));
+    const write = outcomeOf(leader.client.put("uncommitted", "1"));
     await scene.waitForBackend("backend_xid IS NOT NULL AND query LIKE '%INSERT INTO%'");
     const startMs = performance.now();
     await leader.kill();
-    await retried(() => put(follower, "after", "1"));
+    await retried(() => follower.client.put("after", "1"));
     console.log(`writes resumed after ${Math.round(performance.now() - startMs)} ms`);
     assert.ok((await write) instanceof GrpcError);
     await Promise.all(links.map((link) => link.heal()));

@@ -2,11 +2,10 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { memberList, status } from "../../../support/cluster/calls.ts";
-import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
+import type { ClusterMember } from "../../../support/cluster/member.ts";
 import { freePort } from "../../../support/ports.ts";
 import { eventually } from "../../../support/report.ts";
-import { get, put, retried, sleep } from "./client.ts";
+import { retried, sleep } from "./client.ts";
 import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";
 
 const leaderKilled: Check = {
@@ -17,10 +16,10 @@ const leaderKilled: Check = {
     const timesMs: number[] = [];
     for (let round = 0; round < 8; round++) {
       const [leader, follower] = await scene.roles();
-      await retried(() => put(leader, `before${round}`, "1"));
+      await retried(() => leader.client.put(`before${round}`, "1"));
       const startMs = performance.now();
       await leader.kill();
-      await retried(() => put(follower, `after${round}`, "1"));
+      await retried(() => follower.client.put(`after${round}`, "1"));
       timesMs.push(Math.round(performance.now() - startMs));
       Object.assign(written, { [`before${round}`]: "1", [`after${round}`]: "1" });
       // The last two kills leave a single member.
@@ -42,20 +41,20 @@ const samePeerUrl: Check = {
       "initial-advertise-peer-urls": `http://localhost:${await freePort()}`,
     };
     const first = await scene.start(undefined, settings);
-    const { memberId } = await status(first.url);
+    const { memberId } = await first.client.status();
     await first.kill();
     await scene.start(first, settings);
-    assert.equal((await status(first.url)).memberId, memberId);
+    assert.equal((await first.client.status()).memberId, memberId);
     const second = await scene.cluster.newMember();
     scene.cluster.members.push(second);
     await scene.cluster.startMember(second, "new", settings);
     const isWaiting = () =>
       /not ready: waiting for the member with the same peer URL/.test(second.server!.log());
     await eventually("the second member names the problem", isWaiting, { timeoutMs: 30_000 });
-    await put(first, "key", "1");
+    await first.client.put("key", "1");
     await first.kill();
     await second.server!.ready(60_000, 10);
-    assert.equal((await memberList(second.url)).length, 1);
+    assert.equal((await second.client.memberList()).length, 1);
     assert.deepEqual(await scene.agreedKeys(), { key: "1" });
   },
 };
@@ -65,10 +64,10 @@ const loneMemberJoined: Check = {
   size: 1,
   async run(scene) {
     const [old] = await scene.roles();
-    await put(old, "key", "old");
+    await old.client.put("key", "old");
     old.pause();
-    await put(await scene.start(), "key", "new");
-    const reads = Array.from({ length: 10 }, () => get(old, "key"));
+    await (await scene.start()).client.put("key", "new");
+    const reads = Array.from({ length: 10 }, () => old.client.get("key"));
     await sleep(200);
     old.resume();
     assert.deepEqual(new Set(await Promise.all(reads)), new Set(["new"]));
@@ -87,7 +86,7 @@ async function whileWriting(
     while (!isDone) {
       const [key, startMs] = [`key${latenciesMs.size}`, performance.now()];
       latenciesMs.set(key, 0);
-      await put(member, key, "1");
+      await member.client.put(key, "1");
       latenciesMs.set(key, performance.now() - startMs);
       await sleep(5);
     }
@@ -125,7 +124,7 @@ const rollingRestart: Check = {
 async function corruptCache(scene: Scene, corrupt: (file: Buffer) => void): Promise<void> {
   const [member] = await scene.roles();
   const written = Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`key${n}`, `<value ${n}>`]));
-  for (const [key, value] of Object.entries(written)) await put(member, key, value);
+  for (const [key, value] of Object.entries(written)) await member.client.put(key, value);
   await member.server!.stop();
   const path = join(member.dataDir, "member", "store", "store.db");
   const file = readFileSync(path);
@@ -133,7 +132,7 @@ async function corruptCache(scene: Scene, corrupt: (file: Buffer) => void): Prom
   writeFileSync(path, file);
   await scene.start(member);
   for (const [key, value] of Object.entries(written))
-    assert.equal(await retried(() => get(member, key)), value);
+    assert.equal(await retried(() => member.client.get(key)), value);
   assert.deepEqual(await scene.agreedKeys(), written);
   assert.equal(quarantinesOf(member).length, 1);
 }

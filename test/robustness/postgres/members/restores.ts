@@ -1,19 +1,17 @@
-/** A database that is restored from a dump or to a point in time, or that only moves to another server. */
 import assert from "node:assert/strict";
-import { memberList, status } from "../../../support/cluster/calls.ts";
-import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
+import type { ClusterMember } from "../../../support/cluster/member.ts";
 import { mustExec } from "../../../support/exec.ts";
 import { postgresBinDir, postgresUrl, startPgBouncer } from "../../../support/postgres.ts";
 import { eventually } from "../../../support/report.ts";
 import { runRestoreStep } from "../../../support/restore-procedure.ts";
-import { get, outcomeOf, put, retried, Watch } from "./client.ts";
+import { outcomeOf, retried, Watch } from "./client.ts";
 import { type Check, jumpedRevision, partOf, quarantinesOf, type Scene } from "./scene.ts";
 
 const step = ({ database, cluster, dir }: Scene, name: Parameters<typeof runRestoreStep>[0]) =>
   runRestoreStep(name, {
     server: database.primary,
     schema: "etclite",
-    binary: cluster.members[0]!.binary,
+    binary: cluster.members[0]!.binary!,
     dir,
   });
 
@@ -49,22 +47,22 @@ const ways = {
 };
 
 async function writeLost(member: ClusterMember) {
-  for (let n = 0; n < 70; n++) await put(member, `lost${n}`, "1");
-  return status(member.url);
+  for (let n = 0; n < 70; n++) await member.client.put(`lost${n}`, "1");
+  return member.client.status();
 }
 
 /** Asserts that the members serve the backup, and that a client that has `seen` more cannot overlook the restore. */
 async function assertRestored(scene: Scene, seen: { revision: number; raftTerm: number }): Promise<void> {
   const members = scene.cluster.members.filter(({ isUp }) => isUp);
-  const isCurrent = async ({ url }: ClusterMember) =>
-    (await retried(() => status(url))).revision > seen.revision;
+  const isCurrent = async ({ client }: ClusterMember) =>
+    (await retried(() => client.status())).revision > seen.revision;
   for (const member of members)
     await eventually("the revision rises", () => isCurrent(member), { timeoutMs: 60_000 });
   assert.deepEqual(await scene.agreedKeys({ hasLostWrites: true }), { kept: "1" });
   for (const member of members) {
     // Elections within seconds of an earlier mark take the term past the clock.
-    if (seen.revision < jumpedRevision) assert.ok((await status(member.url)).raftTerm > seen.raftTerm);
-    assert.equal((await memberList(member.url)).length, members.length);
+    if (seen.revision < jumpedRevision) assert.ok((await member.client.status()).raftTerm > seen.raftTerm);
+    assert.equal((await member.client.memberList()).length, members.length);
     const resumed = await Watch.open(member, { startRevision: seen.revision + 1 });
     await eventually("a resumed watch fails with ErrCompacted", () => resumed.compactRevision !== undefined);
   }
@@ -76,14 +74,14 @@ const withoutCaches = Object.entries(ways).map(
     size: 1,
     async run(scene) {
       let [member] = await scene.roles();
-      await put(member, "kept", "1");
+      await member.client.put("kept", "1");
       const restore = await backUp(scene);
       for (let round = 0; round < 2; round++) {
         const seen = await writeLost(member);
         await member.kill();
         await restore();
         member = await scene.start();
-        assert.ok((await status(member.url)).revision > seen.revision, "the member was ready too early");
+        assert.ok((await member.client.status()).revision > seen.revision, "the member was ready too early");
         await assertRestored(scene, seen);
       }
     },
@@ -98,10 +96,10 @@ const underRunningMembers = (
     size: 2,
     async run(scene) {
       const [leader, follower] = await scene.roles();
-      await put(leader, "kept", "1");
+      await leader.client.put("kept", "1");
       const restore = await ways[way](scene);
       const seen = await writeLost(leader);
-      await retried(() => get(follower, "lost69"));
+      await retried(() => follower.client.get("lost69"));
       await restore();
       await assertRestored(scene, seen);
       assert.deepEqual(
@@ -121,7 +119,7 @@ const slowRestore: Check = {
       "shared-log": postgresUrl([await startPgBouncer(primary)]),
       "shared-log-password-file": primary.passwordFile,
     });
-    await put(member, "kept", "1");
+    await member.client.put("kept", "1");
     await step(scene, "pg_dump");
     const seen = await writeLost(member);
     const restore = (...flags: string[]) =>
@@ -136,7 +134,7 @@ const slowRestore: Check = {
     await restore("--section=pre-data", "--section=data");
     const rows = await scene.select("SELECT count(*) FROM etclite.log");
     member.resume();
-    assert.ok((await outcomeOf(get(member, "kept"))) instanceof Error);
+    assert.ok((await outcomeOf(member.client.get("kept"))) instanceof Error);
     assert.match(member.server!.log(), /lacks PRIMARY KEY .* let the restore finish/);
     assert.deepEqual(
       [await scene.select("SELECT count(*) FROM etclite.log"), quarantinesOf(member)],
@@ -176,7 +174,7 @@ const withoutJump = Object.entries(harmless).map(
     synchronous: true,
     async run(scene) {
       const [old] = await scene.roles();
-      const startRevision = await put(old, "kept", "1");
+      const startRevision = await old.client.put("kept", "1");
       await happen(scene, old);
       const second = await scene.start();
       for (const member of [old, second]) await member.server!.stop();

@@ -1,19 +1,14 @@
-/** Gives each check its own database and member processes. */
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { hashKv } from "../../../support/cluster/calls.ts";
+import { isDeepStrictEqual } from "node:util";
+import { Cluster } from "../../../support/cluster/cluster.ts";
+import type { ClusterMember, Settings } from "../../../support/cluster/member.ts";
 import { PeerNetwork } from "../../../support/cluster/peer-network.ts";
-import {
-  type ClusterMember,
-  ProcessCluster,
-  type Settings,
-} from "../../../support/cluster/process-cluster.ts";
 import { SharedDatabase, type SharedDatabaseOptions } from "../../../support/cluster/shared-database.ts";
 import { eventually, withTimeout } from "../../../support/report.ts";
-import { readAll } from "../../faults/read-all.ts";
 import type { Part } from "../part.ts";
-import { put, retried } from "./client.ts";
+import { retried } from "./client.ts";
 
 export interface Check extends SharedDatabaseOptions {
   readonly name: string;
@@ -30,11 +25,11 @@ export const jumpedRevision = 1_000_000_000;
 
 export class Scene {
   readonly database: SharedDatabase;
-  readonly cluster: ProcessCluster;
+  readonly cluster: Cluster;
   readonly network: PeerNetwork;
   readonly dir: string;
 
-  constructor(database: SharedDatabase, cluster: ProcessCluster, network: PeerNetwork, dir: string) {
+  constructor(database: SharedDatabase, cluster: Cluster, network: PeerNetwork, dir: string) {
     this.database = database;
     this.cluster = cluster;
     this.network = network;
@@ -50,8 +45,7 @@ export class Scene {
 
   /** Starts a member, by default a new one without data, and waits until it is healthy. */
   async start(member?: ClusterMember, settings: Settings = {}): Promise<ClusterMember> {
-    const started = member ?? (await this.cluster.newMember());
-    if (member === undefined) this.cluster.members.push(started);
+    const started = member ?? (await this.cluster.addMember());
     await this.cluster.startMember(started, "new", settings);
     await started.server!.ready(60_000, 10);
     return started;
@@ -88,17 +82,17 @@ export class Scene {
   async agreedKeys({ hasLostWrites = false } = {}): Promise<Record<string, string>> {
     const members = this.cluster.members.filter(({ isUp }) => isUp);
     let revision = 0;
-    for (const member of members) revision = await retried(() => put(member, "probe", member.name));
+    for (const member of members) revision = await retried(() => member.client.put("probe", member.name));
     assert.equal(revision > jumpedRevision, hasLostWrites, `the revision is ${revision}`);
     const states = await Promise.all(
-      members.map(async ({ url }) => {
-        const { rows } = await retried(() => readAll(url, revision));
-        return { rows, hash: await hashKv(url, revision) };
+      members.map(async ({ client }) => {
+        const { rows } = await retried(() => client.readAll(revision));
+        return { rows, hash: await client.hashKv(revision) };
       }),
     );
     for (const { rows, hash } of states) {
       assert.equal(hash, states[0]!.hash, "HashKV differs");
-      assert.ok(JSON.stringify(rows) === JSON.stringify(states[0]!.rows), "the keys differ");
+      assert.ok(isDeepStrictEqual(rows, states[0]!.rows), "the keys differ");
     }
     return Object.fromEntries(
       states[0]!.rows.flatMap(({ key, value }) => (key === "probe" ? [] : [[key, value]])),
@@ -127,9 +121,9 @@ export function partOf(checks: readonly Check[]): Part {
 async function runCheck(check: Check, binary: string, dir: string): Promise<void> {
   const database = await SharedDatabase.start(check);
   const network = new PeerNetwork();
-  let cluster: ProcessCluster | undefined;
+  let cluster: Cluster | undefined;
   try {
-    cluster = await ProcessCluster.start({
+    cluster = await Cluster.start({
       binary,
       dir,
       size: check.size,

@@ -2,13 +2,12 @@
 import assert from "node:assert/strict";
 import type { ClusterId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { firstRecord } from "../../../../src/replication/shared/record.ts";
-import { compact } from "../../../support/cluster/calls.ts";
-import type { ClusterMember } from "../../../support/cluster/process-cluster.ts";
+import type { ClusterMember } from "../../../support/cluster/member.ts";
 import { postgresUrl } from "../../../support/postgres.ts";
 import { PostgresLink } from "../../../support/postgres-link.ts";
 import { eventually } from "../../../support/report.ts";
 import { openStore } from "../stores.ts";
-import { get, grant, put, renew, retried } from "./client.ts";
+import { retried } from "./client.ts";
 import { type Check, partOf, quarantinesOf, type Scene } from "./scene.ts";
 
 const MiB = 1024 * 1024;
@@ -36,10 +35,10 @@ class Filler {
       let revision = 0;
       for (const key of ["a", "b", "c", "d"]) {
         const value = `${++this.writtenMiB}`.padEnd(MiB, key);
-        revision = await retried(() => put(this.#member, key, value));
+        revision = await retried(() => this.#member.client.put(key, value));
         this.#written[key] = value;
       }
-      await compact(this.#member.url, revision);
+      await this.#member.client.compact(revision);
     }
   }
 
@@ -105,7 +104,7 @@ const failoverDuringTrim: Check = {
     await scene.database.stopReplication();
     const trimmedTo = await scene.select(firstIndex);
     assert.ok(trimmedTo > 1 && trimmedTo <= 41, `the log starts at ${trimmedTo}`);
-    await put(leader, "unreplicated", "1");
+    await leader.client.put("unreplicated", "1");
     await scene.database.failOverToLagging();
     await scene.start();
     await filler.assertAgreed({ unreplicated: "1" });
@@ -125,8 +124,8 @@ const behindTrimmedLog: Check = {
     const filler = new Filler(scene, leader);
     await stopped.server!.stop();
     paused.pause();
-    const lease = await grant(leader, 600);
-    await put(leader, "held", "1", { lease });
+    const lease = await leader.client.grant(600);
+    await leader.client.put("held", "1", { lease });
     const leftAt = await scene.select("SELECT max(last_index) FROM etclite.log");
     await filler.fillUntil(async () => (await scene.select(firstIndex)) > leftAt);
     paused.resume();
@@ -137,7 +136,7 @@ const behindTrimmedLog: Check = {
       assert.deepEqual(quarantinesOf(member), []);
     }
     await leader.kill();
-    assert.equal(await retried(() => renew(paused, lease)), 600);
+    assert.equal(await retried(() => paused.client.renew(lease)), 600);
   },
 };
 
@@ -170,7 +169,7 @@ const slowJoin: Check = {
   size: 1,
   async run(scene) {
     const [leader] = await scene.roles();
-    for (let n = 0; n < 80; n++) await put(leader, `key${n}`, "x".repeat(MiB));
+    for (let n = 0; n < 80; n++) await leader.client.put(`key${n}`, "x".repeat(MiB));
     await eventually("a snapshot exists", async () => (await scene.select(snapshotCount)) === 1);
     const link = await PostgresLink.open(scene.database.primary);
     const joining = scene.start(undefined, { "shared-log": postgresUrl([link]) });
@@ -185,7 +184,7 @@ const slowJoin: Check = {
     assert.match((await scene.start()).server!.log(), /snapshot \d+ of the shared log is corrupt/);
     await eventually("the snapshot is replaced", async () => (await scene.select(snapshotCount)) === 2);
     assert.doesNotMatch((await scene.start()).server!.log(), /is corrupt/);
-    assert.equal(await get(scene.cluster.members.at(-2)!, "key0"), "x".repeat(MiB));
+    assert.equal(await scene.cluster.members.at(-2)!.client.get("key0"), "x".repeat(MiB));
   },
 };
 

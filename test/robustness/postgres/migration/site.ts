@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { Cluster, flagsOf } from "../../../support/cluster/cluster.ts";
 import { type ExecResult, exec, mustExec } from "../../../support/exec.ts";
 import { PostgresServer } from "../../../support/postgres.ts";
-import { cleanEnvironment, ServerProcess } from "../../../support/server-process.ts";
+import { cleanEnvironment, type ServerProcess } from "../../../support/server-process.ts";
 import type { PartContext } from "../part.ts";
 import { newSchema } from "../stores.ts";
 
@@ -18,9 +19,10 @@ export class Site {
   readonly postgres: PostgresServer;
   readonly #binary: string;
   readonly #dir: string;
-  readonly #servers: ServerProcess[] = [];
+  readonly #cluster: Cluster;
 
-  constructor(postgres: PostgresServer, binary: string, dir: string) {
+  constructor(postgres: PostgresServer, binary: string, dir: string, cluster: Cluster) {
+    this.#cluster = cluster;
     this.postgres = postgres;
     this.#binary = binary;
     this.#dir = dir;
@@ -49,11 +51,11 @@ export class Site {
 
   /** Resolves once the server is healthy. It keeps the data of an earlier server with that name. */
   async start(name: string, flags: readonly string[] = [], binary = this.#binary): Promise<ServerProcess> {
-    const own = [`--name=${name}`, "--bcrypt-cost=4"];
-    const server = await ServerProcess.start({ binary, dir: this.path(name), flags: [...own, ...flags] });
-    this.#servers.push(server);
-    await server.ready(60_000, 25);
-    return server;
+    const member = await this.#cluster.addMember(name);
+    member.binary = binary;
+    member.start(flagsOf([member], ["--bcrypt-cost=4", ...flags]));
+    await member.ready();
+    return member.server!;
   }
 
   /** Runs `etclite utl`, and checks that it leaves no temporary files. */
@@ -87,10 +89,6 @@ export class Site {
     await mustExec(etcdctl ?? this.#binary, etcdctl ? args : ["ctl", ...args], { env: cleanEnvironment() });
     return file;
   }
-
-  async close(): Promise<void> {
-    await Promise.all(this.#servers.map((server) => server.kill()));
-  }
 }
 
 /** Runs each check on its own site. They share one PostgreSQL server, which requires TLS and a password. */
@@ -100,8 +98,8 @@ export async function runChecks(
 ): Promise<void> {
   const postgres = await PostgresServer.start({ tls: true });
   for (const [at, [name, check]] of Object.entries(checks).entries()) {
-    const site = new Site(postgres, binary(), join(dir, String(at)));
-    await report.check(name, () => check(site), 300_000);
-    await site.close();
+    const siteDir = join(dir, String(at));
+    await using cluster = await Cluster.create({ dir: siteDir, size: 0 });
+    await report.check(name, () => check(new Site(postgres, binary(), siteDir, cluster)), 300_000);
   }
 }
