@@ -35,7 +35,7 @@ describe("tidy", () => {
   it("runs every suite in .ci/run or in the nightly workflow", () => {
     const textOf = (file: string) => sources.find(({ path }) => path === file)!.text;
     const scheduled = [
-      ...textOf(".ci/run").matchAll(/^step .* npm run suite -- ([\w-]+)/gm),
+      ...textOf(".ci/run").matchAll(/^(?:step|start) .* npm run suite -- ([\w-]+)/gm),
       ...textOf(".github/workflows/nightly.yml").matchAll(/^ +- suite: ([\w-]+)/gm),
     ].map(([, name]) => name);
     // `prove` only runs other suites.
