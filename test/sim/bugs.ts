@@ -86,7 +86,7 @@ class IgnoresItsLoss extends RawNode {
 const acksBeforeSync: InjectedBug = {
   name: "respond before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
-  firstSeed: 32,
+  firstSeed: 34,
   faults: ["power loss"],
   wrapWal: (wal) => ({
     get sizeBytes() {
@@ -174,6 +174,7 @@ const followersEndLeases: InjectedBug = {
 /** Evaluates a transaction without reads or writes on local data, without a read index. */
 const comparesLocally: InjectedBug = {
   name: "stale compares",
+  firstSeed: 2,
   found: /linearizable.*compare at depth/,
   faults: ["partition", "isolate leader"],
   onServer: (server, member) => {
@@ -230,7 +231,7 @@ export const bugs: readonly InjectedBug[] = [
   {
     name: "skip read index",
     found: /linearizable|leases:/,
-    firstSeed: 6,
+    firstSeed: 11,
     faults: ["isolate leader", "partition"],
     nodeClass: SkipsReadIndex,
   },

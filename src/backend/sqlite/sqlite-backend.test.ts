@@ -71,7 +71,8 @@ it("preserves error types across threads", async () => {
   );
 });
 
-for (const driver of drivers) {
+// The server never uses node:sqlite on Bun. Deno and Node run these suites on it.
+for (const driver of drivers.filter((name) => name === preferred || name !== "node:sqlite")) {
   const options = (dir: string) => ({
     dir,
     driver,

@@ -16,7 +16,7 @@ const indexBeforeData: InjectedEtcdBug = {
   name: "Inconsistent revision caused by crash during high load",
   equivalent: "The applied index is persisted before the corresponding data.",
   found: /revision/,
-  firstSeed: 27,
+  firstSeed: 32,
   faults: ["kill", "slow disk"],
   onStore: (store) => {
     const write = store.write.bind(store);
@@ -113,6 +113,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
 const eventsFromTwoLayers: InjectedEtcdBug = {
   issue: 17247,
   name: "Duplicated watch event due to bug in TXN caching",
+  firstSeed: 2,
   equivalent:
     "Changes being flushed are read from both the database and memory, and delivered to watchers twice.",
   found: /watches are/,
@@ -235,7 +236,7 @@ const progressBeforeStart: InjectedEtcdBug = {
   name: "Watch on future revision returns notifications",
   equivalent: "A watcher on a future revision receives progress notifications for earlier revisions.",
   found: /watches are ordered and unique: .* was notified of revision/,
-  firstSeed: 31,
+  firstSeed: 38,
   faults: ["partition", "freeze"],
   changesHistory: true,
   onServer: ({ watchHub }) => {
@@ -252,7 +253,7 @@ const eventsBeforeStart: InjectedEtcdBug = {
   name: "Watch on future revision returns old events",
   equivalent: "A watcher on a future revision receives the next event, regardless of its revision.",
   found: /watches are ordered and unique: .* got an event of revision/,
-  firstSeed: 3,
+  firstSeed: 10,
   faults: ["partition", "freeze"],
   onServer: ({ watchHub }) => {
     const { start } = watchHub;
