@@ -2,14 +2,16 @@
  * `npm run suite -- runtimes`: runs the test files of `npm test`, which uses Bun, on Deno and on a current
  * Node version. selection.ts lists the files that are left out.
  */
-import { readdirSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { exec } from "../../support/exec.ts";
 import { repository, toolsDir } from "../../support/paths.ts";
 import { deno, fetchBinary, type NpmBinary, node } from "../../support/runtimes.ts";
-import { runsOn } from "./selection.ts";
+import { scratchDir } from "../../support/scratch.ts";
+import { batchesOf, runsOn } from "./selection.ts";
 
 interface Counts {
   passed: number;
@@ -25,7 +27,7 @@ interface Runtime extends NpmBinary {
   readonly counts: (output: string) => Counts | undefined;
 }
 
-/** The time limit of one file. It is shorter than the timeout in `.ci/run`, so that a hung file is named. */
+/** The time limit of one process. It is shorter than the timeout in `.ci/run`, so that the files are named. */
 const fileMsMax = 600_000;
 
 /** Tests spend much of their time waiting for timers and disk I/O, so one process per core leaves cores idle. */
@@ -104,19 +106,29 @@ const runs = await Promise.all(
 );
 if (options.install) process.exit(0);
 
-// All workers take their next file from this iterator.
-const queue = files
-  .flatMap((file) => runs.map((run) => ({ run, file })))
-  .filter(({ run, file }) => options.all || positionals.length > 0 || runsOn(run.runtime.name, file))
+const dir = scratchDir("runtimes");
+let batchCount = 0;
+// All workers take their next batch from this iterator.
+const queue = runs
+  .flatMap((run) => {
+    const own = files.filter(
+      (file) => options.all || positionals.length > 0 || runsOn(run.runtime.name, file),
+    );
+    return batchesOf(own).map((batch) => ({ run, batch }));
+  })
+  .toSorted((a, b) => files.indexOf(a.batch[0]!) - files.indexOf(b.batch[0]!))
   .values();
 const durations: { readonly name: string; readonly seconds: number }[] = [];
 const work = async (): Promise<void> => {
-  for (const { run, file } of queue) {
+  for (const { run, batch } of queue) {
     const startMs = performance.now();
-    const counts = await runFile(run.runtime, run.binary, file);
+    const counts = await runBatch(run.runtime, run.binary, batch);
     run.passed += counts.passed;
     run.failed += counts.failed;
-    durations.push({ name: `${file} on ${run.runtime.name}`, seconds: (performance.now() - startMs) / 1000 });
+    durations.push({
+      name: `${nameOf(batch)} on ${run.runtime.name}`,
+      seconds: (performance.now() - startMs) / 1000,
+    });
   }
 };
 await Promise.all(Array.from({ length: concurrency }, work));
@@ -132,9 +144,15 @@ const sum = (count: keyof Counts): number => runs.reduce((total, run) => total +
 console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
 process.exitCode = sum("failed") > 0 || sum("passed") === 0 ? 1 : 0;
 
-/** Runs one test file in a new process and prints its failures. */
-async function runFile(runtime: Runtime, binary: string, file: string): Promise<Counts> {
-  const result = await exec(binary, [...runtime.test, join(repository, file)], {
+function nameOf(batch: readonly string[]): string {
+  return batch.length === 1 ? batch[0]! : `${batch[0]} to ${batch.at(-1)}`;
+}
+
+/** Runs test files in one new process and prints their failures. */
+async function runBatch(runtime: Runtime, binary: string, batch: readonly string[]): Promise<Counts> {
+  const entry = join(dir, `${++batchCount}.test.ts`);
+  writeFileSync(entry, batch.map((file) => `import "${pathToFileURL(join(repository, file))}";\n`).join(""));
+  const result = await exec(binary, [...runtime.test, entry], {
     cwd: repository,
     timeoutMs: fileMsMax,
     env: {
@@ -152,7 +170,7 @@ async function runFile(runtime: Runtime, binary: string, file: string): Promise<
   if (counts.failed > 0) {
     const outcome = result.timedOut ? `timed out after ${fileMsMax / 1000} seconds` : "failed";
     const from = output.search(runtime.failures);
-    console.log(`${file} ${outcome} on ${runtime.name}:\n${output.slice(from < 0 ? -3_000 : from)}`);
+    console.log(`${nameOf(batch)} ${outcome} on ${runtime.name}:\n${output.slice(from < 0 ? -3_000 : from)}`);
   }
   return counts;
 }

@@ -1,4 +1,7 @@
 /** Selects the test files that Deno and Node run. `npm test` runs all files on Bun. Each pattern is a path prefix. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { repository } from "../../support/paths.ts";
 
 /** Checks of sources and documents, the suites' own tools, and the long simulations, which use no real clock, disk or network. */
 const bunOnly = [
@@ -60,4 +63,29 @@ export function runsOn(runtime: string, file: string): boolean {
   if (isIn(bunOnly)) return false;
   // Deno loads modules faster than Node.
   return runtime === "deno" || !isIn(engineOnly);
+}
+
+const batchFilesMax = 12;
+/** A top-level hook would also apply to other files' tests, and those would start during a top-level `await`. */
+const needsOwnProcess = /^(before|beforeEach|afterEach)\(|^(\w.*)?\bawait\b/m;
+
+/**
+ * Groups neighbouring files to run in one process, because loading the modules takes longer than most files' tests.
+ * Integration tests take long and wait for their servers, so they run side by side.
+ */
+export function batchesOf(files: readonly string[]): string[][] {
+  const batches: string[][] = [];
+  let open: string[] = [];
+  for (const file of files) {
+    if (
+      file.startsWith("test/integration/") ||
+      needsOwnProcess.test(readFileSync(join(repository, file), "utf8"))
+    ) {
+      batches.push([file]);
+      continue;
+    }
+    if (open.length === 0) batches.push(open);
+    if (open.push(file) === batchFilesMax) open = [];
+  }
+  return batches;
 }
