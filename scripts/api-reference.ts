@@ -84,7 +84,9 @@ function sectionOf(item: Reflection): string {
   const settings = members.filter(
     (member) => /^(Omit|SettingsInput)\./.test(member.inheritedFrom?.name ?? "") && name.startsWith("Etcd"),
   );
-  const entries = members.filter((member) => !settings.includes(member)).flatMap(entriesOf);
+  const entries = members
+    .filter((member) => !settings.includes(member) && !(name.endsWith("Error") && member.name === "name"))
+    .flatMap(entriesOf);
   const isDeclaration = members.length === 0 && (signatures ?? type) !== undefined;
   return [
     `### ${name}`,
