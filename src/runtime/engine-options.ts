@@ -1,7 +1,8 @@
 /**
  * Tunes JavaScriptCore for a long-running server on a small host. The engine reads its options from the
  * environment before any JavaScript runs, and Bun cannot embed them in a binary. The server therefore sets the
- * variables and executes itself again.
+ * variables and executes itself again. A running process has no equivalent: `Bun.unsafe.setJITPolicy` delays only
+ * the two lower tiers, and `noFTL` is permanent and cannot reach private methods.
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { openLibc } from "./libc.ts";
