@@ -86,7 +86,9 @@ function sectionOf(item: Reflection): string {
   );
   const entries = members
     .filter((member) => !settings.includes(member) && !(name.endsWith("Error") && member.name === "name"))
-    .flatMap(entriesOf);
+    .flatMap(entriesOf)
+    // These members are public only because the client's own classes call them.
+    .filter((entry) => !/: (Use `client\.\w+\(\)`|For use by `Txn`)\.$/.test(entry));
   const isDeclaration = members.length === 0 && (signatures ?? type) !== undefined;
   return [
     `### ${name}`,
