@@ -19,8 +19,6 @@ import { signAdHoc } from "./scripts/sign-ad-hoc.ts";
 
 const root = dirname(fileURLToPath(import.meta.url));
 const src = join(root, "src");
-/** Lists the functions that a server runs, which are then stored together. See scripts/bytecode-order.ts. */
-const bytecodeOrder = "scripts/bytecode.order";
 
 const { values } = parseArgs({
   options: {
@@ -67,7 +65,7 @@ function buildArguments(): string[] {
     ...(values.metafile === undefined ? [] : [`--metafile=${resolve(values.metafile)}`]),
     ...(values["no-minify"] ? [] : ["--minify"]),
     // Bytecode defaults to CommonJS, where import.meta.url would be the source path on the build host.
-    ...(values["no-bytecode"] ? [] : ["--bytecode", "--format=esm", `--bytecode-order=${bytecodeOrder}`]),
+    ...(values["no-bytecode"] ? [] : ["--bytecode", "--format=esm"]),
     // Without splitting, all subcommands form one module and every start loads code that it does not need.
     ...(values["no-splitting"] ? [] : ["--splitting"]),
     // The server must not pick up .env or bunfig.toml from its working directory.

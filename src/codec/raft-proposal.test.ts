@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { marginBytes, offerMargins } from "../lib/margins.ts";
 import { encodeRaftRequest } from "./raft-internal.ts";
 import { encodeRaftProposal } from "./raft-proposal.ts";
 
@@ -35,18 +34,4 @@ describe("raft proposal", () => {
       }
     }
   });
-});
-
-it("encodes a proposal around a body whose margins were offered, but only once", () => {
-  const memory = new Uint8Array(5 + 20_000 + marginBytes).fill(0xee);
-  const body = memory.subarray(5, 5 + 20_000).fill(7);
-  const encode = (bytes: Uint8Array, suffix: number, username = "root") =>
-    encodeRaftProposal({ prefix: 9, suffix }, 4, bytes, { username, authRevision: 3 });
-  offerMargins(body);
-  const [first, retry] = [encode(body, 1), encode(body, 2)];
-  assert.equal(first.buffer, memory.buffer);
-  assert.deepEqual([first, retry], [encode(body.slice(), 1), encode(body.slice(), 2)]);
-  offerMargins(body);
-  const longName = "n".repeat(marginBytes);
-  assert.deepEqual(encode(body, 3, longName), encode(body.slice(), 3, longName));
 });

@@ -4,7 +4,6 @@
  * integers.
  */
 
-import { claimMargins } from "../lib/margins.ts";
 import {
   bytesFieldSize,
   checkFilled,
@@ -33,10 +32,7 @@ export interface ProposalCaller {
   readonly authRevision: number;
 }
 
-/**
- * Encodes an InternalRaftRequest with the encoded message `body` as field number `field`. The result shares
- * the memory of `body` if its margins were offered (lib/margins.ts).
- */
+/** Encodes an InternalRaftRequest with the encoded message `body` as field number `field`. */
 export function encodeRaftProposal(
   id: SplitId,
   field: number,
@@ -52,11 +48,8 @@ export function encodeRaftProposal(
   const bodyPrefixSize = varintSize(bodyTag) + varintSize(body.length);
   const headerFieldSize = 2 + varintSize(headerSize) + headerSize;
   const bodyFirst = field < headerField;
-  const inPlace = bodyFirst ? claimMargins(body, bodyPrefixSize, headerFieldSize) : undefined;
-  const buffer = inPlace ?? new Uint8Array(bodyPrefixSize + body.length + headerFieldSize);
-  let at = 0;
-  if (inPlace) at = writeVarint(buffer, writeVarint(buffer, 0, bodyTag), body.length) + body.length;
-  else if (bodyFirst) at = writeBody(buffer, 0, bodyTag, body);
+  const buffer = new Uint8Array(bodyPrefixSize + body.length + headerFieldSize);
+  let at = bodyFirst ? writeBody(buffer, 0, bodyTag, body) : 0;
   at = writeVarint(buffer, at, headerTag);
   at = writeVarint(buffer, at, headerSize);
   buffer[at++] = 0x08;

@@ -24,8 +24,6 @@ export interface MemoryBudget {
   readonly overlayBytes: number;
   /** Rows of recently read ranges. */
   readonly rowCacheBytes: number;
-  /** Encoded events that watchers have replayed. */
-  readonly historyCacheBytes: number;
   /** Frequently read values. */
   readonly hotCacheBytes: number;
   /** The page caches of SQLite's reader and writer. */
@@ -59,7 +57,6 @@ export function memoryBudget(settings: MemorySettings, systemBytes: number): Mem
     limitBytes,
     overlayBytes: share(16, settings.storageOverlayBytes),
     rowCacheBytes: share(16, 256 * MiB),
-    historyCacheBytes: share(32, 128 * MiB),
     hotCacheBytes: share(64, 4 * MiB),
     readerCacheBytes: share(32, settings.storageCacheBytes),
     writerCacheBytes: share(32, 4 * MiB),

@@ -7,7 +7,6 @@ import type { Logger } from "../lib/logger.ts";
 import { Metrics } from "../lib/metrics.ts";
 import { isLostData } from "../replication/raft/auto/validate-local-state.ts";
 import { RestartError } from "../replication/shared/restart-error.ts";
-import { releaseExecutablePages } from "../runtime/executable-pages.ts";
 import { exists } from "../runtime/exists.ts";
 import { collectUnderPressure, processMemory } from "../runtime/memory-pressure.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
@@ -129,8 +128,6 @@ async function supervise(
       logger.info("ready to serve client requests");
       reportToSystemd(logger, "READY=1");
       onReady(member.clientPorts);
-      // The startup code does not run again.
-      void releaseExecutablePages();
     }
     // After an error the process may continue, halted or with new data.
     if ((await ended) === undefined) reportToSystemd(logger, "STOPPING=1");

@@ -30,7 +30,6 @@ export function settingsOf(config: Config): RaftServerSettings {
     },
     watchProgressIntervalMs: config.watchProgressNotifyIntervalMs,
     logBytesMax: 64 * MiB,
-    historyCacheBytes: memory.historyCacheBytes,
     cacheBytes: memory.hotCacheBytes,
     rowCacheBytes: memory.rowCacheBytes,
     proposalBytesMax: memory.proposalBytes,

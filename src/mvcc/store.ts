@@ -15,7 +15,6 @@ import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../lib/ids.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import { keyBytesOf, toKeyValue } from "./overlay/generation.ts";
-import { CachedVersion } from "./overlay/history-cache.ts";
 import type { CacheLimits, ReadableBackend } from "./overlay/layers.ts";
 import { Layers } from "./overlay/layers.ts";
 import { changesAfter } from "./read/changes.ts";
@@ -120,13 +119,10 @@ export class MvccStore implements KeyValueStore {
   keyValueAt(key: BinaryKey, revision: Revision, next?: Version): KeyValue | undefined {
     const layers = this.#layers;
     if (revision < layers.compactRevision || revision > layers.revision) return undefined;
-    if (next instanceof CachedVersion && next.previous !== undefined) return next.previous;
     const version =
       layers.replaced.take(key, revision) ?? new ReadView(layers, revision).versionAt(key, next?.link);
     if (version === undefined || version.version === 0) return undefined;
-    const kv = toKeyValue(version, keyBytesOf(version));
-    if (next instanceof CachedVersion) layers.history.addPrevious(next, kv);
-    return kv;
+    return toKeyValue(version, keyBytesOf(version));
   }
 
   /** Runs a read on a pinned view at revision `requested` (0 or less: the latest), and adds the header's revision. */
@@ -171,7 +167,6 @@ export class MvccStore implements KeyValueStore {
   }
 
   evictUnusedRows(): boolean {
-    this.#layers.history.evictUnused();
     return this.#layers.rows.evictUnused();
   }
 
@@ -296,7 +291,6 @@ export class MvccStore implements KeyValueStore {
     if (revision <= layers.compactRevision) throw errors.compacted();
     if (revision > layers.revision) throw errors.futureRev();
     layers.compactRevision = revision;
-    layers.history.compact(revision);
   }
 
   applyRevisionJump(revision: Revision, index: RaftIndex, term: Term): void {

@@ -21,7 +21,6 @@ import type {
 } from "../codec/kv.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../lib/ids.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
-import type { CachedEvent } from "./overlay/history-cache.ts";
 import type { EncodedRangeBatches } from "./read/encoded-range.ts";
 import type { FindRequest, FoundKeys } from "./read/find-keys.ts";
 import type { Level, LevelRequest } from "./read/level.ts";
@@ -45,8 +44,6 @@ export interface StoreEvent {
    * Undefined for a put that creates its key. Looked up on first use.
    */
   readonly prevKv: KeyValue | undefined;
-  /** Set if the history cache holds this event, encoded without its previous value. */
-  readonly cached: CachedEvent | undefined;
 }
 
 /**
@@ -133,10 +130,7 @@ export interface KeyValueStore {
     meter?: Meter,
     isStreamed?: boolean,
   ): EncodedRangeBatches;
-  /**
-   * Evicts the cached rows and history that were not read since the last call. Returns true if the row cache is
-   * now empty.
-   */
+  /** Evicts the cached rows that were not read since the last call. Returns true if the row cache is now empty. */
   evictUnusedRows(): boolean;
 
   /**

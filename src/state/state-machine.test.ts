@@ -18,7 +18,6 @@ const settings = {
   snapshotCount: 100,
   cacheBytes: 0,
   rowCacheBytes: 0,
-  historyCacheBytes: 0,
   warningApplyDurationMs: 100,
 };
 const member = { clusterId: 1n as ClusterId, localId: 1n as MemberId, maxLearners: 1, minLeaseTtlSeconds: 1 };

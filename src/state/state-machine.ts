@@ -41,8 +41,6 @@ export interface StateMachineSettings extends StorageSettings {
   readonly cacheBytes: number;
   /** Size limit of the store's row cache for large ranges. */
   readonly rowCacheBytes: number;
-  /** Size limit of the store's cache of history that watchers replay. */
-  readonly historyCacheBytes: number;
   /** `--warning-apply-duration`: slower applies are logged. */
   readonly warningApplyDurationMs: number;
 }

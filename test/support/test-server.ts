@@ -73,7 +73,6 @@ export const testSettings: RaftServerSettings = {
   logBytesMax: 1_000_000,
   cacheBytes: 10_000,
   rowCacheBytes: 50_000,
-  historyCacheBytes: 1_000_000,
   strictReconfigCheck: true,
   initialElectionTickAdvance: true,
   warningApplyDurationMs: 100,

@@ -24,24 +24,7 @@ type LogSizeRow = Pick<LogHeadRow, "seq" | "main" | "sub" | "create_rev" | "vers
 
 const lowestKey = new Uint8Array(0);
 
-/** The leases of two adjacent rows of `leased`, as stored. Undefined at either end of the table. */
-interface LeaseGap {
-  readonly below: BinaryKey | undefined;
-  readonly above: BinaryKey | undefined;
-}
-
-const leaseGapsMax = 16;
-
-function isInGap(lease: BinaryKey, { below, above }: LeaseGap): boolean {
-  return (below === undefined || below < lease) && (above === undefined || lease < above);
-}
-
 export class ListReader {
-  /**
-   * Ranges of lease IDs without keys. A member generates ascending IDs, so one range per member covers the leases
-   * that were granted since the last generation.
-   */
-  #leaseGaps: LeaseGap[] = [];
   readonly #file: string;
   readonly #horizon: Horizon;
   readonly #past: PastReader;
@@ -186,11 +169,9 @@ export class ListReader {
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[] {
     const keys: BinaryKey[] = [];
     const bytes = leaseBytes(lease);
-    const id = toBinaryKey(bytes);
-    if (this.#leaseGaps.some((gap) => isInGap(id, gap))) return keys;
     const start = startOf(after);
     // As in a scan, a corrupt row outside the result can misdirect the search or end it early.
-    const below = this.#leaseIn(this.#leasedBelow.get(bytes, start));
+    this.#verifyLeased(this.#leasedBelow.get(bytes, start));
     let last = start;
     for (const row of this.#leased.iterate(bytes, start, limit)) {
       verifyLeased(row, this.#file);
@@ -199,22 +180,12 @@ export class ListReader {
       if (keys.length > 0 && key <= keys[keys.length - 1]!) throw outOfOrder(this.#file, "leased", row.key);
       keys.push(key);
     }
-    const gap = { below, above: this.#leaseIn(this.#leasedAbove.get(bytes, last)) };
-    if (keys.length === 0 && isInGap(id, gap) && this.#leaseGaps.push(gap) > leaseGapsMax)
-      this.#leaseGaps.shift();
+    this.#verifyLeased(this.#leasedAbove.get(bytes, last));
     return keys;
   }
 
-  /** Call when a generation has been written. */
-  written(): void {
-    this.#leaseGaps = [];
-  }
-
-  /** Verifies a row of `leased`, and returns its lease. */
-  #leaseIn(row: LeasedRow | undefined | null): BinaryKey | undefined {
-    if (!row) return undefined;
-    verifyLeased(row, this.#file);
-    return toBinaryKey(row.lease);
+  #verifyLeased(row: LeasedRow | undefined | null): void {
+    if (row) verifyLeased(row, this.#file);
   }
 
   meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[] {

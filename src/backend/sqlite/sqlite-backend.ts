@@ -304,7 +304,6 @@ export class SqliteBackend implements Backend {
     this.#deleted.record(generation);
     this.#transaction.end();
     await this.#client.write(generation);
-    this.#lists.written();
     this.#transaction.end();
     // The generation is written, so the caller must not see a failed read and repeat it.
     if (!this.#closed && !this.#isBulkLoad) unlessCorrupt(() => this.#assertReadable());

@@ -11,13 +11,11 @@ import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { detached, OverlayGeneration, tombstone } from "./generation.ts";
-import { HistoryCache } from "./history-cache.ts";
 import { HotCache, hotCacheBytesDefault } from "./hot-cache.ts";
 import { LiveCounts } from "./live-counts.ts";
 import { PastCounts } from "./past-counts.ts";
 import { ReplacedVersions } from "./replaced-versions.ts";
 import { RowCache } from "./row-cache.ts";
-import { ShadowedSpans } from "./shadowed-spans.ts";
 
 /** The part of a backend that the store reads. */
 export type ReadableBackend = Pick<
@@ -40,8 +38,6 @@ export interface CacheLimits {
   readonly cacheBytes?: number;
   /** Size of the row cache for large ranges. Default: 0 (disabled). */
   readonly rowCacheBytes?: number;
-  /** Size of the cache of history that watchers replay. Default: 0 (disabled). */
-  readonly historyCacheBytes?: number;
   /** Maximum number of key ranges whose key count is cached. Default: 16,384. */
   readonly countSegmentsMax?: number;
 }
@@ -51,14 +47,11 @@ export class Layers {
   readonly cache: HotCache;
   readonly replaced: ReplacedVersions;
   readonly rows: RowCache;
-  readonly history: HistoryCache;
   /** Key counts of the latest state, including the changes of the transaction in progress. */
   readonly liveCounts: LiveCounts;
   readonly pastCounts = new PastCounts();
   active: OverlayGeneration;
   sealed: OverlayGeneration | undefined = undefined;
-  /** Valid for the current `active` and `sealed` only. */
-  shadowed = new ShadowedSpans();
   /** The latest committed revision, which is the one that reads see. */
   revision: Revision;
   /** -1 before the first compaction, as in etcd. */
@@ -93,7 +86,6 @@ export class Layers {
     this.cache = new HotCache(limits.cacheBytes);
     this.replaced = new ReplacedVersions((limits.cacheBytes ?? hotCacheBytesDefault) / 2);
     this.rows = new RowCache(limits.rowCacheBytes ?? 0);
-    this.history = new HistoryCache(limits.historyCacheBytes ?? 0);
     this.liveCounts = new LiveCounts(limits.countSegmentsMax);
     this.revision = position.revision;
     this.compactRevision = position.compactRevision > 0 ? position.compactRevision : (-1 as Revision);
@@ -271,7 +263,6 @@ export class Layers {
   dropCaches(): void {
     this.cache.clear();
     this.replaced.clear();
-    this.shadowed = new ShadowedSpans();
     this.#lastKey = undefined;
     this.#lastHead = undefined;
   }
@@ -282,7 +273,6 @@ export class Layers {
     const { active } = this;
     this.sealed = active;
     this.active = new OverlayGeneration(this.revision);
-    this.shadowed = new ShadowedSpans();
     return active;
   }
 
@@ -294,7 +284,6 @@ export class Layers {
     const { hotKeys, chains, lastKey } = this.sealed;
     if (this.#lastKey !== undefined && lastKey > this.#lastKey) this.#lastKey = lastKey;
     this.sealed = undefined;
-    this.shadowed = new ShadowedSpans();
     for (const key of hotKeys) {
       if (!this.active.chains.has(key)) this.cache.set(key, detached(chains.get(key)!.latest!));
     }

@@ -21,8 +21,7 @@ const lastSub = Number.MAX_SAFE_INTEGER;
 
 /**
  * Returns the changes after revision `after`: at least one complete revision, if there is one. A slice never
- * spans two layers, so a short slice does not mean that the end was reached; check `upTo`. A cached slice
- * has the size that it was first read with.
+ * spans two layers, so a short slice does not mean that the end was reached; check `upTo`.
  */
 export function* changesAfter(layers: Layers, after: Revision, limits: ChangeLimits): Steps<ChangeSlice> {
   if (after < layers.baseRevision) {
@@ -65,12 +64,9 @@ function fromGeneration(
 }
 
 function* fromBackend(layers: Layers, after: Revision, limits: ChangeLimits): Steps<ChangeSlice> {
-  const cached = layers.history.find(after);
-  if (cached !== undefined) return cached;
   const versions: Version[] = [];
   try {
-    const slice = yield* readBackend(layers, after, limits, versions);
-    return versions.some((version) => "corruption" in version) ? slice : layers.history.add(after, slice);
+    return yield* readBackend(layers, after, limits, versions);
   } catch (error) {
     if (!(error instanceof BackendCorruptError)) throw error;
     // The corrupt row may belong to the last revision that was read.

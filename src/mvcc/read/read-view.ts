@@ -10,7 +10,6 @@ import { errors } from "../../errors/table.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers, ReadableBackend } from "../overlay/layers.ts";
-import type { ShadowedSpans } from "../overlay/shadowed-spans.ts";
 
 /** Held by one read from its first step to its last. */
 export interface ReadPin {
@@ -30,7 +29,6 @@ export class ReadView {
   readonly baseRevision: Revision;
   readonly active: OverlayGeneration;
   readonly sealed: OverlayGeneration | undefined;
-  readonly shadowed: ShadowedSpans;
   /** The current layers, which may have changed since the view was created. */
   readonly layers: Layers;
   readonly #pin: ReadPin | undefined;
@@ -40,7 +38,6 @@ export class ReadView {
     this.revision = revision;
     this.active = layers.active;
     this.sealed = layers.sealed;
-    this.shadowed = layers.shadowed;
     this.baseRevision = this.backendRevision;
     this.#pin = pin;
   }

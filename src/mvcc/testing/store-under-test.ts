@@ -33,7 +33,6 @@ export class StoreUnderTest {
       leases: { has: (lease) => this.#leases.has(lease) },
       cacheBytes: 4000,
       rowCacheBytes: 8000,
-      historyCacheBytes: 60_000,
     });
   }
 

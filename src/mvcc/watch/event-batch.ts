@@ -1,5 +1,5 @@
 /** The events of one slice of history for one range and filter. Watchers share the batch, so it is encoded once. */
-import { type EventRun, encodeWatchEvents, type WatchEvent } from "../../codec/watch.ts";
+import { encodeWatchEvents, type WatchEvent } from "../../codec/watch.ts";
 import { EncodedEvents } from "../../codec/watch-events.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { StoreEvent } from "../types.ts";
@@ -8,8 +8,6 @@ import type { StoreEvent } from "../types.ts";
 const eventsPerStep = 256;
 /** A step also ends after keys of this total length. */
 const keyBytesPerStep = 256 * 1024;
-/** Fewer cached bytes than this are copied, because a view would retain their entire block. */
-const sharedRunBytesMin = 16 * 1024;
 
 export class EventBatch {
   /** The events in order; never empty. */
@@ -28,8 +26,6 @@ export class EventBatch {
 
   *encode(withPrevKv: boolean): Steps<void> {
     const encoded = new EncodedEvents();
-    const cached = withPrevKv ? undefined : cachedRun(this.events);
-    if (cached !== undefined) encoded.appendRun(this.events, cached);
     while (encoded.count < this.events.length) {
       if (encoded.count > 0) yield;
       const events = this.#stepFrom(encoded.count);
@@ -52,18 +48,3 @@ export class EventBatch {
 
 const withPrevious = ({ kind, kv, prevKv }: StoreEvent): WatchEvent => ({ kind, kv, prevKv });
 const withoutPrevious = ({ kind, kv }: StoreEvent): WatchEvent => ({ kind, kv, prevKv: undefined });
-
-/** Returns a view of the history cache if it holds exactly these events in a row. */
-function cachedRun(events: readonly StoreEvent[]): EventRun | undefined {
-  const first = events[0]!.cached;
-  if (first === undefined) return undefined;
-  const sizes: number[] = [];
-  let end = first.start;
-  for (const { cached } of events) {
-    if (cached?.block !== first.block || cached.start !== end) return undefined;
-    sizes.push(cached.end - end);
-    end = cached.end;
-  }
-  if (end - first.start < sharedRunBytesMin) return undefined;
-  return { sizes, parts: [first.block.subarray(first.start, end)] };
-}

@@ -3,7 +3,6 @@ import type { CorruptVersion, Version } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { keyBytesOf, OverlayVersion, toKeyValue } from "../overlay/generation.ts";
-import { type CachedEvent, CachedVersion } from "../overlay/history-cache.ts";
 import type { StoreEvent } from "../types.ts";
 import type { WatchSource } from "./types.ts";
 
@@ -38,10 +37,6 @@ export class VersionEvent implements StoreEvent {
     if (corruption !== undefined) throw corruption;
     this.#kv ??= toKeyValue(this.#version, keyBytesOf(this.#version));
     return this.#kv;
-  }
-
-  get cached(): CachedEvent | undefined {
-    return this.#version instanceof CachedVersion ? this.#version : undefined;
   }
 
   /**

@@ -38,7 +38,6 @@ const settings: StateMachineSettings = {
   snapshotCount: Number.POSITIVE_INFINITY,
   cacheBytes: 4 * mebibyte,
   rowCacheBytes: 0,
-  historyCacheBytes: 0,
   warningApplyDurationMs: Number.POSITIVE_INFINITY,
 };
 

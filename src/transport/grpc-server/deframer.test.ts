@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { claimMargins, marginBytes } from "../../lib/margins.ts";
 import { Prng } from "../../lib/prng.ts";
 import { grpcMessage } from "../testing/raw-client.ts";
 import { Deframer } from "./deframer.ts";
@@ -31,15 +30,6 @@ describe("Deframer", () => {
       );
       assert.equal(deframer.heldBytes, 0);
     }
-  });
-
-  it("offers the margins of a large message unless another message shares its buffer", () => {
-    const one = grpcMessage(Buffer.alloc(20_000));
-    const deframer = new Deframer();
-    deframer.append(one, 0, one.length);
-    assert.ok(claimMargins(deframer.take(), 5, marginBytes));
-    deframer.append(Buffer.concat([one, one]), 0, 2 * one.length);
-    for (let i = 0; i < 2; i++) assert.equal(claimMargins(deframer.take(), 1, 1), undefined);
   });
 
   it("does not allocate the length that a prefix declares", () => {

@@ -1,5 +1,3 @@
-import { marginBytes, marginMessageBytesMin, offerMargins } from "../../lib/margins.ts";
-
 /**
  * Size of the message prefix: a compression flag and the length (gRPC over HTTP/2,
  * "Length-Prefixed-Message").
@@ -49,10 +47,7 @@ export class Deframer {
 
   #moveTo(capacity: number): void {
     const held = this.heldBytes;
-    const larger =
-      capacity < marginMessageBytesMin
-        ? Buffer.allocUnsafeSlow(capacity)
-        : Buffer.allocUnsafeSlow(capacity + marginBytes).subarray(0, capacity);
+    const larger = Buffer.allocUnsafeSlow(capacity);
     larger.set(this.#bytes.subarray(this.#start, this.#end));
     this.#bytes = larger;
     this.#start = 0;
@@ -94,7 +89,6 @@ export class Deframer {
     const to = from + this.messageLength;
     this.#start = to;
     const message = new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, to - from);
-    if (from === messagePrefixBytes && this.heldBytes === 0) offerMargins(message);
     // A small remainder must not keep a large buffer alive.
     if (this.heldBytes === 0) this.drop();
     else if (this.heldBytes < this.#bytes.length / 4) this.#moveTo(this.heldBytes);

@@ -509,7 +509,6 @@ const defaultSettings: RaftServerSettings = {
   logBytesMax: 1_000_000,
   cacheBytes: 10_000,
   rowCacheBytes: 50_000,
-  historyCacheBytes: 50_000,
   strictReconfigCheck: true,
   initialElectionTickAdvance: true,
   warningApplyDurationMs: 100,
