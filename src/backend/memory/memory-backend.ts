@@ -4,7 +4,7 @@
  */
 import { assert } from "../../lib/assert.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
-import { type Cursor, OrderedMap } from "../../lib/ordered-map.ts";
+import { SortedMap } from "../../lib/sorted-map.ts";
 import type {
   Backend,
   BackendPosition,
@@ -43,10 +43,10 @@ export class MemoryBackend implements Backend {
   readonly name = "memory";
   readonly #pause: () => Promise<void>;
   /** All versions of each key, oldest first. Never empty. */
-  readonly #keys = new OrderedMap<Version[]>();
+  readonly #keys = new SortedMap<Version[]>();
   readonly #history = new History();
-  readonly #leases = new Map<LeaseId, OrderedMap<true>>();
-  readonly #meta = new Map<string, OrderedMap<Uint8Array>>();
+  readonly #leases = new Map<LeaseId, SortedMap<true>>();
+  readonly #meta = new Map<string, SortedMap<Uint8Array>>();
   #position: BackendPosition = {
     revision: 1 as Revision,
     appliedIndex: 0 as RaftIndex,
@@ -95,17 +95,14 @@ export class MemoryBackend implements Backend {
     const { bytes = Number.POSITIVE_INFINITY, visits = visitsDefault } = options;
     const rows: Version[] = [];
     if (limit <= 0) return { rows, rest: span };
-    const cursor = this.#keys.cursor();
     let size = 0;
     let visited = 0;
-    for (
-      let more = seekToStart(cursor, span, descending);
-      more;
-      more = descending ? cursor.previous() : cursor.next()
-    ) {
-      const { key } = cursor;
+    const entries = descending
+      ? this.#keys.entriesReversed(span.to, undefined, true)
+      : this.#keys.entries(span.from);
+    for (const [key, versions] of entries) {
       if (descending ? key < span.from : span.to !== undefined && key >= span.to) break;
-      const version = latestAt(cursor.value, atRevision);
+      const version = latestAt(versions, atRevision);
       if (version && version.version > 0) {
         const row = keysOnly ? { ...version, value: noBytes } : version;
         rows.push(row);
@@ -119,13 +116,12 @@ export class MemoryBackend implements Backend {
 
   count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined } {
     this.#throwIfClosed();
-    const cursor = this.#keys.cursor();
     let count = 0;
     let visited = 0;
-    for (let more = cursor.seek(span.from); more; more = cursor.next()) {
-      if (span.to !== undefined && cursor.key >= span.to) break;
-      if (visited++ === limit) return { count, next: cursor.key };
-      const version = latestAt(cursor.value, atRevision);
+    for (const [key, versions] of this.#keys.entries(span.from)) {
+      if (span.to !== undefined && key >= span.to) break;
+      if (visited++ === limit) return { count, next: key };
+      const version = latestAt(versions, atRevision);
       if (version && version.version > 0) count++;
     }
     return { count, next: undefined };
@@ -228,7 +224,7 @@ export class MemoryBackend implements Backend {
     for (const { bucket, key, value } of meta) {
       let rows = this.#meta.get(bucket);
       if (!rows) {
-        rows = new OrderedMap();
+        rows = new SortedMap();
         this.#meta.set(bucket, rows);
       }
       if (value === undefined) rows.delete(key);
@@ -255,7 +251,7 @@ export class MemoryBackend implements Backend {
     left?.delete(key);
     if (left?.size === 0) this.#leases.delete(from);
     if (to === noLease) return;
-    const keys = this.#leases.get(to) ?? new OrderedMap<true>();
+    const keys = this.#leases.get(to) ?? new SortedMap<true>();
     keys.set(key, true);
     this.#leases.set(to, keys);
   }
@@ -343,22 +339,17 @@ function latestAt(versions: readonly Version[], revision: number): Version | und
   return versions[countUntil(versions, revision) - 1];
 }
 
-function seekToStart(cursor: Cursor<Version[]>, span: KeySpan, descending: boolean): boolean {
-  if (!descending) return cursor.seek(span.from);
-  return span.to === undefined ? cursor.seekLast() : cursor.seekBelow(span.to);
-}
-
 function take<V, T>(
-  map: OrderedMap<V> | undefined,
+  map: SortedMap<V> | undefined,
   after: BinaryKey | undefined,
   limit: number,
   pick: (key: BinaryKey, value: V) => T,
 ): T[] {
   const taken: T[] = [];
-  if (!map) return taken;
-  const cursor = map.cursor();
-  let more = after === undefined ? cursor.seek("") : cursor.seekAbove(after);
-  for (; more && taken.length < limit; more = cursor.next()) taken.push(pick(cursor.key, cursor.value));
+  for (const [key, value] of map?.entries(after === undefined ? "" : `${after}\0`) ?? []) {
+    if (taken.length >= limit) break;
+    taken.push(pick(key, value));
+  }
   return taken;
 }
 

@@ -8,7 +8,7 @@
  * Most generations never serve a range, so keys are only queued until the first call of `prepare`.
  */
 import { type BinaryKey, type KeySpan, spanAfter } from "../../backend/backend.ts";
-import { insertAt, lowerBound, upperBound } from "../../lib/ordered-map.ts";
+import { lowerBound, upperBound } from "../../lib/binary-search.ts";
 
 /** An indexed key. */
 export interface IndexEntry {
@@ -46,14 +46,14 @@ class Node<T extends IndexEntry> {
     this.liveUntil = stillLive;
     let at = upperBound(keys, entry.key);
     if (height === 0) {
-      insertAt(keys, at, entry.key);
-      insertAt(children, at, entry);
+      keys.splice(at, 0, entry.key);
+      children.splice(at, 0, entry);
     } else {
       if (at === 0) keys[at++] = entry.key;
       const right = (children[at - 1] as Node<T>).insert(entry);
       if (right === undefined) return undefined;
-      insertAt(keys, at, right.keys[0]!);
-      insertAt(children, at, right);
+      keys.splice(at, 0, right.keys[0]!);
+      children.splice(at, 0, right);
     }
     if (keys.length <= widthMax) return undefined;
     return new Node(height, keys.splice(widthMax / 2), children.splice(widthMax / 2));

@@ -9,7 +9,7 @@
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import type { Revision } from "../../lib/ids.ts";
-import { OrderedMap } from "../../lib/ordered-map.ts";
+import { SortedMap } from "../../lib/sorted-map.ts";
 import { type OverlayVersion, toKeyValue, versionOverheadBytes } from "./generation.ts";
 import type { RowBlock } from "./row-block.ts";
 
@@ -57,8 +57,7 @@ export interface CachedRows {
 export class RowCache {
   readonly #limitBytes: number;
   /** Indexed by the first key of each span. Spans do not overlap. */
-  readonly #entries = new OrderedMap<Entry>();
-  readonly #cursor = this.#entries.cursor();
+  readonly #entries = new SortedMap<Entry>();
   /** The second-chance eviction queue, oldest first. */
   readonly #queue = new Set<Entry>();
   #bytes = 0;
@@ -110,9 +109,7 @@ export class RowCache {
   /** Looks up the rows from `key` onward at `revision`. */
   find(key: BinaryKey, revision: Revision): CachedRows {
     const entry = this.#entryOf(key);
-    if (entry === undefined) {
-      return { block: undefined, to: this.#cursor.seekAbove(key) ? this.#cursor.key : undefined };
-    }
+    if (entry === undefined) return { block: undefined, to: this.#entries.nextHigherKey(key) };
     if (entry.changed > revision) return { block: undefined, to: entry.to };
     if (entry.changes.size > 0) this.#applyChanges(entry);
     entry.used = true;
@@ -151,9 +148,8 @@ export class RowCache {
   }
 
   #entryOf(key: BinaryKey): Entry | undefined {
-    if (!this.#cursor.seekAtOrBelow(key)) return undefined;
-    const entry = this.#cursor.value;
-    return entry.to === undefined || key < entry.to ? entry : undefined;
+    const entry = this.#entries.getPairOrNextLower(key)?.[1];
+    return entry?.to === undefined || key < entry.to ? entry : undefined;
   }
 
   #applyChanges(entry: Entry): void {
@@ -166,7 +162,8 @@ export class RowCache {
   /** Whether another read has already cached part of the span. */
   #overlaps({ from, to }: KeySpan): boolean {
     if (this.#entryOf(from) !== undefined) return true;
-    return this.#cursor.seekAbove(from) && (to === undefined || this.#cursor.key < to);
+    const next = this.#entries.nextHigherKey(from);
+    return next !== undefined && (to === undefined || next < to);
   }
 
   #hasChanged({ from, to }: KeySpan, revision: Revision): boolean {
