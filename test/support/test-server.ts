@@ -1,5 +1,6 @@
 /** A complete server without sockets or files, running on a fake clock. */
 
+import assert from "node:assert/strict";
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { Backend } from "../../src/backend/backend.ts";
 import { MemoryBackend } from "../../src/backend/memory/memory-backend.ts";
@@ -7,28 +8,26 @@ import type { PutRequest, PutResponse } from "../../src/codec/kv.ts";
 import type { LeaseGrantRequest } from "../../src/codec/lease.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../src/codec/lease.ts";
 import type { Entry, HardState } from "../../src/codec/raftpb/entry.ts";
+import { createSharedServer, type SharedServer } from "../../src/embed/shared-server.ts";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { Clock } from "../../src/lib/clock.ts";
-import type { LeaseId, MemberId, RaftIndex, Term } from "../../src/lib/ids.ts";
+import type { LeaseId, RaftIndex, Term } from "../../src/lib/ids.ts";
 import { Metrics } from "../../src/lib/metrics.ts";
-import { finish } from "../../src/lib/steps.ts";
 import { FakeClock, settle } from "../../src/lib/testing/fake-clock.ts";
 import { silentLogger } from "../../src/lib/testing/silent-logger.ts";
 import { createServerMetrics } from "../../src/metrics/server-metrics.ts";
-import { initialMembers } from "../../src/replication/initial-members.ts";
-import { MemoryLog } from "../../src/replication/memory/memory-log.ts";
 import type { ClusterFinder } from "../../src/replication/raft/join-cluster.ts";
+import { findCluster, prepareMember } from "../../src/replication/shared/bootstrap.ts";
 import { requestKinds } from "../../src/requests/all-kinds.ts";
 import type { ProposedRequest } from "../../src/requests/request-kind.ts";
-import { EtcdServer } from "../../src/server/etcd-server.ts";
+import type { EtcdServer } from "../../src/server/etcd-server.ts";
 import { noPeers } from "../../src/server/peers.ts";
 import type { RaftServerOptions, RaftServerSettings } from "../../src/server/raft-server.ts";
 import { createRaftServer } from "../../src/server/raft-server.ts";
-import { openState } from "../../src/state/load-state.ts";
 import { MemoryBackendPair } from "../../src/state/snapshot/backend-pair.ts";
-import { DiskSpaceMonitor } from "../../src/state/store/disk-space-monitor.ts";
 import { MemoryWal } from "../../src/wal/memory-wal.ts";
 import type { Wal, WalContents } from "../../src/wal/wal.ts";
+import { MemoryDatabase } from "./memory-log-store.ts";
 
 export interface TestServer {
   readonly server: EtcdServer;
@@ -146,30 +145,42 @@ export function testServerOptions(clock: Clock, fatal: Error[], backend?: Backen
   };
 }
 
-/** Creates the server of the member `localId` on `log`. The options that concern only Raft are ignored. */
-export function createMemoryServer(
+/**
+ * Creates a member of the shared log in `database`, and the log if there is none. The options that concern only Raft are
+ * ignored. The member keeps about 5 kB of the log in memory, and reads older entries from the database.
+ */
+export async function createServerOnSharedLog(
   options: RaftServerOptions,
-  log: MemoryLog,
-  localId: MemberId,
-): EtcdServer {
-  const ids = { localId, clusterId: log.clusterId };
-  const state = finish(openState(options.stores.current, { ...options, ...ids }));
-  const diskSpace = options.diskSpace ?? new DiskSpaceMonitor(options.clock, options.logger, []);
-  const peers = options.connect(ids);
-  return new EtcdServer({ ...options, state, diskSpace, peers, replayIndex: 0 as RaftIndex }, log.join);
+  database: Pick<MemoryDatabase, "connect">,
+): Promise<SharedServer> {
+  const store = database.connect();
+  const clusterId = await findCluster(store, undefined, { ...options, mayCreate: true });
+  const prepared = await prepareMember({
+    ...options,
+    store,
+    clusterId,
+    peerUrls: (await options.initialCluster()).get(options.settings.name)!,
+    createFile: () => assert.fail("the log has no snapshot yet"),
+  });
+  return createSharedServer({
+    ...options,
+    store,
+    clusterId,
+    prepared,
+    bulkStore: database.connect(),
+    lostPosition: undefined,
+    onRecovered() {},
+    historyBytesMax: 5000,
+    randomBelow: options.raft.randomBelow,
+  });
 }
 
-/** With TEST_LOG=memory, tests that do not supply their own WAL or Raft node run on `MemoryLog` instead of Raft. */
-async function createServer(
-  defaults: RaftServerOptions,
-  changes: Partial<RaftServerOptions>,
-): Promise<EtcdServer> {
+/** With TEST_LOG=shared, tests that do not supply their own WAL or Raft node run on a shared log instead of Raft. */
+function createServer(defaults: RaftServerOptions, changes: Partial<RaftServerOptions>): Promise<EtcdServer> {
   const options = { ...defaults, ...changes };
-  if (process.env.TEST_LOG !== "memory" || changes.createNode || changes.openWal)
-    return createRaftServer(options);
-  const members = initialMembers(await options.initialCluster(), options.initialClusterToken);
-  const log = new MemoryLog(members, options.clock, options.settings.tickMs);
-  return createMemoryServer(options, log, members[0]!.id);
+  return process.env.TEST_LOG !== "shared" || changes.createNode || changes.openWal
+    ? createRaftServer(options)
+    : createServerOnSharedLog(options, new MemoryDatabase());
 }
 
 /** Runs all pending work without advancing the clock. */

@@ -78,8 +78,8 @@ describe("authorization matrix", () => {
       const { name } = createProtocol({} as SecuredServer);
       describe(`over ${name}${slow ? ", with tokens that have to be verified" : ""}`, () => {
         for (const { method, what = "", request, outcomes } of matrix) {
-          // The memory log has a fixed membership.
-          if (process.env.TEST_LOG === "memory" && /^Member(?!List)/.test(method.name)) continue;
+          // A shared log rejects most membership changes, and downgrades.
+          if (process.env.TEST_LOG === "shared" && /^Member(?!List)|^Downgrade/.test(method.name)) continue;
           it(`${method.parent.name}.${method.name} ${what}`, async () => {
             const protocol = createProtocol(server);
             // Unimplemented methods are rejected for every caller.

@@ -1,14 +1,11 @@
 /** Three servers in one process on a fake clock, on each implementation of `ReplicatedLog`. */
 import assert from "node:assert/strict";
 import type { Message } from "../../../src/codec/raftpb/message.ts";
-import { createSharedServer } from "../../../src/embed/shared-server.ts";
-import type { MemberId } from "../../../src/lib/ids.ts";
+import { type MemberId, noMember } from "../../../src/lib/ids.ts";
 import { FakeClock } from "../../../src/lib/testing/fake-clock.ts";
 import { FaultDisk } from "../../../src/lib/testing/fault-disk.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { initialMembers } from "../../../src/replication/initial-members.ts";
-import { MemoryLog } from "../../../src/replication/memory/memory-log.ts";
-import { findCluster, prepareMember } from "../../../src/replication/shared/bootstrap.ts";
 import { LogStoreError } from "../../../src/replication/shared/log-store.ts";
 import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
@@ -17,7 +14,7 @@ import { createRaftServer, type RaftServerOptions } from "../../../src/server/ra
 import { openWal } from "../../../src/wal/open.ts";
 import { MemoryDatabase } from "../../support/memory-log-store.ts";
 import {
-  createMemoryServer,
+  createServerOnSharedLog,
   driveServer,
   runUntilIdle,
   type TestServer,
@@ -115,28 +112,21 @@ function createNetwork(clock: FakeClock, { isolated }: Conditions = {}) {
   return { logs, send };
 }
 
-/** The logs of which each member keeps and trims its own copy. */
-export const localLogs: Readonly<Record<string, (conditions?: Conditions) => Promise<TestCluster>>> = {
-  Raft(conditions) {
-    const clock = new FakeClock();
-    const { logs, send } = createNetwork(clock, conditions);
-    const create: CreateServer = async (options, id) => {
-      const files = { dir: "/wal", disk: new FaultDisk(), clock, segmentBytes: 16_384 };
-      const open: RaftServerOptions["openWal"] = (metadata, from) => openWal({ ...files, metadata }, from);
-      const server = await createRaftServer({ ...options, openWal: open });
-      logs.set(id, server.log);
-      return server;
-    };
-    return startCluster(clock, create, { send }, conditions);
-  },
-  memory() {
-    const clock = new FakeClock();
-    const log = new MemoryLog(members, clock, testSettings.tickMs);
-    return startCluster(clock, async (options, id) => createMemoryServer(options, log, id), {});
-  },
-};
+/** Three members on Raft, each with a WAL on a simulated disk. */
+export function raftLog(conditions?: Conditions): Promise<TestCluster> {
+  const clock = new FakeClock();
+  const { logs, send } = createNetwork(clock, conditions);
+  const create: CreateServer = async (options, id) => {
+    const files = { dir: "/wal", disk: new FaultDisk(), clock, segmentBytes: 16_384 };
+    const open: RaftServerOptions["openWal"] = (metadata, from) => openWal({ ...files, metadata }, from);
+    const server = await createRaftServer({ ...options, openWal: open });
+    logs.set(id, server.log);
+    return server;
+  };
+  return startCluster(clock, create, { send }, conditions);
+}
 
-/** Each member keeps about 5 kB of the log in memory, and reads older entries from the store. */
+/** Three members on the shared log in `database`. */
 export function sharedLog(
   database: Pick<MemoryDatabase, "connect"> = new MemoryDatabase(),
   logger = silentLogger,
@@ -144,34 +134,25 @@ export function sharedLog(
 ): Promise<TestCluster> {
   const clock = new FakeClock();
   const { logs, send } = createNetwork(clock, conditions);
-  const create: CreateServer = async (defaults, firstRandom) => {
+  const create: CreateServer = async (options, firstRandom) => {
     let random: bigint = firstRandom;
-    const options = { ...defaults, logger, store: database.connect(), random64: () => random++ };
-    const clusterId = await findCluster(options.store, undefined, { ...options, mayCreate: true });
-    const prepared = await prepareMember({
-      ...options,
-      clusterId,
-      peerUrls: urlsByName.get(options.settings.name)!,
-      createFile: () => assert.fail("the log has no snapshot yet"),
-    });
-    const read = options.store.read.bind(options.store);
-    const lost = new LogStoreError("unreachable", { isPermanent: false });
-    options.store.read = (...args) =>
-      conditions?.isolated?.has(prepared.plan.id) ? Promise.reject(lost) : read(...args);
-    const server = await createSharedServer({
-      ...options,
-      clusterId,
-      prepared,
-      bulkStore: database.connect(),
-      lostPosition: undefined,
-      onRecovered() {},
-      historyBytesMax: 5000,
-      randomBelow: options.raft.randomBelow,
-    });
-    logs.set(prepared.plan.id, server.log);
+    let id = noMember;
+    const connect = () => {
+      const store = database.connect();
+      const read = store.read.bind(store);
+      const lost = new LogStoreError("unreachable", { isPermanent: false });
+      store.read = (...args) => (conditions?.isolated?.has(id) ? Promise.reject(lost) : read(...args));
+      return store;
+    };
+    const server = await createServerOnSharedLog(
+      { ...options, logger, random64: () => random++ },
+      { connect },
+    );
+    id = server.cluster.localId;
+    logs.set(id, server.log);
     return server;
   };
   return startCluster(clock, create, { send }, conditions);
 }
 
-export const clusters = { ...localLogs, "a shared log": sharedLog };
+export const clusters = { Raft: raftLog, "a shared log": sharedLog };

@@ -9,7 +9,7 @@ import { finish } from "../../../src/lib/steps.ts";
 import type { LogReader } from "../../../src/replication/log.ts";
 import { requestKinds } from "../../../src/requests/all-kinds.ts";
 import type { TestServer } from "../../support/test-server.ts";
-import { clusters, localLogs, retainedBytesMax, sharedLog, type TestCluster } from "./clusters.ts";
+import { clusters, raftLog, retainedBytesMax, sharedLog, type TestCluster } from "./clusters.ts";
 
 const idOf = ({ server }: TestServer): MemberId => server.cluster.localId;
 
@@ -264,40 +264,38 @@ for (const [name, start] of Object.entries(clusters)) {
   });
 }
 
-for (const [name, start] of Object.entries(localLogs)) {
-  describe(`old entries on ${name}`, () => {
-    it("are retained from the start, and afterwards from the index passed to retain", async () => {
-      const cluster = await start();
-      const { members, until } = cluster;
-      const [leader] = members;
-      const { log } = leader.server;
-      const valuesAfter = async (after: RaftIndex) =>
-        valuesIn(await until(readEntries(await log.readCommitted(after), lastApplied(leader))));
-      const bytes = retainedBytesMax / 30;
-      await putValues(cluster, numbers(20), bytes);
-      assert.deepEqual(await valuesAfter(0 as RaftIndex), numbers(20));
-      const fullBytes = log.sizeBytes;
-      const { index } = lastApplied(leader);
-      log.retain(index);
-      await putValues(cluster, numbers(10), bytes);
-      assert.deepEqual(await valuesAfter(index), numbers(10));
-      assert.ok(log.sizeBytes <= fullBytes, `the log grew from ${fullBytes} to ${log.sizeBytes} bytes`);
-    });
-
-    it("are retained only up to the size limit, and are never skipped silently", async () => {
-      const cluster = await start();
-      const { members, until } = cluster;
-      const [leader] = members;
-      const { log } = leader.server;
-      const reader = await log.readCommitted(lastApplied(leader).index);
-      await putValues(cluster, numbers(30), retainedBytesMax / 10);
-      assert.ok(log.sizeBytes < 1.5 * retainedBytesMax, `${log.sizeBytes} bytes`);
-      const entries = await until(readEntries(reader, lastApplied(leader))).catch((error: Error) => error);
-      if (entries instanceof Error) assert.match(entries.message, /no longer available/);
-      else assert.deepEqual(valuesIn(entries), numbers(30));
-    });
+describe("old entries on Raft", () => {
+  it("are retained from the start, and afterwards from the index passed to retain", async () => {
+    const cluster = await raftLog();
+    const { members, until } = cluster;
+    const [leader] = members;
+    const { log } = leader.server;
+    const valuesAfter = async (after: RaftIndex) =>
+      valuesIn(await until(readEntries(await log.readCommitted(after), lastApplied(leader))));
+    const bytes = retainedBytesMax / 30;
+    await putValues(cluster, numbers(20), bytes);
+    assert.deepEqual(await valuesAfter(0 as RaftIndex), numbers(20));
+    const fullBytes = log.sizeBytes;
+    const { index } = lastApplied(leader);
+    log.retain(index);
+    await putValues(cluster, numbers(10), bytes);
+    assert.deepEqual(await valuesAfter(index), numbers(10));
+    assert.ok(log.sizeBytes <= fullBytes, `the log grew from ${fullBytes} to ${log.sizeBytes} bytes`);
   });
-}
+
+  it("are retained only up to the size limit, and are never skipped silently", async () => {
+    const cluster = await raftLog();
+    const { members, until } = cluster;
+    const [leader] = members;
+    const { log } = leader.server;
+    const reader = await log.readCommitted(lastApplied(leader).index);
+    await putValues(cluster, numbers(30), retainedBytesMax / 10);
+    assert.ok(log.sizeBytes < 1.5 * retainedBytesMax, `${log.sizeBytes} bytes`);
+    const entries = await until(readEntries(reader, lastApplied(leader))).catch((error: Error) => error);
+    if (entries instanceof Error) assert.match(entries.message, /no longer available/);
+    else assert.deepEqual(valuesIn(entries), numbers(30));
+  });
+});
 
 // No member can hold back the trimming of a log that belongs to all of them, so `retain` has no effect.
 describe("old entries on a shared log", () => {

@@ -17,7 +17,7 @@ import { SimpleTokens } from "../../../src/server/auth/simple-tokens.ts";
 import { fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
 import { recordingWal, startTestServer, testSettings } from "../../support/test-server.ts";
-import { type Conditions, localLogs, sharedLog } from "./clusters.ts";
+import { type Conditions, raftLog, sharedLog } from "./clusters.ts";
 
 const ttlMs = 8_000;
 
@@ -92,7 +92,7 @@ describe("a member that restarts", () => {
 
 const onSharedLog = (conditions: Conditions) => sharedLog(undefined, undefined, conditions);
 
-for (const [name, start] of Object.entries({ Raft: localLogs["Raft"]!, "a shared log": onSharedLog })) {
+for (const [name, start] of Object.entries({ Raft: raftLog, "a shared log": onSharedLog })) {
   it(`on ${name}, a member that catches up revives no expired token and accepts new ones`, async () => {
     const isolated = new Set<MemberId>();
     const { members, until } = await start({ authentication, isolated });

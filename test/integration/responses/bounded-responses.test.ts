@@ -57,7 +57,8 @@ const reads: Record<string, { readonly path: string; readonly message: Uint8Arra
   ranges: { path: rangePath, message: rangeMessage(all("a")) },
   "sorted ranges": { path: rangePath, message: rangeMessage({ ...all("a"), ...byMod }) },
   transactions: { path: "/etcdserverpb.KV/Txn", message: txnMessage(all("a")) },
-  gets: { path: rangePath, message: rangeMessage({ key: text("a000000") }) },
+  // A small value is always sent to a get that has been waiting for a read index.
+  gets: { path: rangePath, message: rangeMessage({ key: text("a000000"), serializable: true }) },
 };
 
 describe("unread responses", () => {
