@@ -97,7 +97,9 @@ async function saveFixture(name: string, cluster: Cluster, login?: Login): Promi
   writeFileSync(join(fixtures, `${name}.json`), JSON.stringify(all));
   const options = { cwd: join(scratch, name), gzip: { level: 9 }, portable: true, mtime: new Date(0) };
   const data = cluster.members.map((member) => `${member.name}/data`);
-  await create({ file: join(fixtures, `${name}.tar.gz`), ...options }, data);
+  // The disk reserve is 64 MiB of zeros, which a member creates again.
+  const filter = (path: string) => !path.endsWith("/reserve");
+  await create({ file: join(fixtures, `${name}.tar.gz`), filter, ...options }, data);
 }
 
 async function alone(): Promise<void> {

@@ -4,10 +4,9 @@ import { join } from "node:path";
 import { exec, mustExec } from "./exec.ts";
 import { repository, toolsDir } from "./paths.ts";
 
-/** The commit of each version, used if its tag (such as "v0.1.0") does not exist. "pre-release" has database format 1. */
+/** The commit of each version, used if its tag (such as "v0.1.0") does not exist. */
 const commits = {
-  "pre-release": "53d7a32eda019aa12a7f828ac5ec25ac1a421992",
-  "0.1.0": "20de2a62b6aa042a3e5944bbea77698c3c0180b9",
+  "0.1.0": "26d08e24819d067ea76cad1f2fba6898dd6a7d60",
 } as const;
 
 export type Released = keyof typeof commits;

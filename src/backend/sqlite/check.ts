@@ -22,6 +22,7 @@ import {
   type CurRow,
   fileName,
   type HeadTableName,
+  headTableNames,
   isMilestone,
   type LeasedRow,
   type LogHeadRow,
@@ -31,7 +32,6 @@ import {
 } from "./schema.ts";
 import { isCopy, isOtherFile, sealBucket, sealProblems } from "./seal.ts";
 import { readState, type State } from "./state.ts";
-import { headTablesOf } from "./upgrade.ts";
 import { keyName } from "./verify-row.ts";
 
 export interface StoreReport {
@@ -164,7 +164,6 @@ class StoreCheck {
   readonly #values: ValueFileCheck;
   readonly #problems: string[];
   readonly #onProgress: OnCheckProgress;
-  readonly #headTables: readonly HeadTableName[];
   readonly #logHead: SqliteStatement<LogHeadRow>;
   readonly #milestone: SqliteStatement<{ seq: number }>;
   state: State | undefined;
@@ -198,7 +197,7 @@ class StoreCheck {
     this.#file = file;
     this.#problems = problems;
     this.#onProgress = onProgress;
-    this.#headTables = headTablesOf(verify(db, file));
+    verify(db, file);
     this.#logHead =
       db.prepare(`SELECT seq, main, sub, create_rev, version, lease, prev, chain, head_check, key
       FROM log WHERE seq = +?`);
@@ -217,7 +216,7 @@ class StoreCheck {
     this.state = state;
     this.#checkState(state);
     this.#checkLog(state);
-    for (const table of this.#headTables) this.#checkHeads(table, state);
+    for (const table of headTableNames) this.#checkHeads(table, state);
     this.#checkDisjoint();
     this.#checkMilestones();
     this.#checkLeased();
@@ -243,15 +242,15 @@ class StoreCheck {
     if (this.#problems.length >= problemsMax) throw new ProblemLimitReached();
   }
 
-  /** Runs SQLite's integrity check, which also compares the index of format 1 with its table. */
+  /** Runs SQLite's integrity check. */
   #checkStructure(): void {
     const rows = this.#db
       .prepare<{ integrity_check: string }>(`PRAGMA integrity_check(${problemsMax})`)
       .all();
     for (const { integrity_check: problem } of rows) {
       if (problem === "ok") continue;
-      // Key order and index errors can be caused by one corrupt key. Any other error means a corrupt page.
-      this.#hasCorruptPages ||= !/PRIMARY KEY order|index cur_tombstone/.test(problem);
+      // Key order errors can be caused by one corrupt key. Any other error means a corrupt page.
+      this.#hasCorruptPages ||= !problem.includes("PRIMARY KEY order");
       this.#report(`sqlite: ${problem}`);
     }
   }
@@ -343,8 +342,7 @@ class StoreCheck {
       const name = `${table} ${keyName(row.key)}`;
       if (headCheck(row, curRow, row.key) !== row.head_check)
         this.#corruptHead(`${name}: fails its checksum`);
-      else if (this.#headTables.length > 1 && tableOf(row.version) !== table)
-        this.#report(`${name}: in the wrong table`);
+      else if (tableOf(row.version) !== table) this.#report(`${name}: in the wrong table`);
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== null) this.#leased++;
       if (row.seq >= state.next_seq) this.#report(`${name}: points beyond the log`);
@@ -355,7 +353,6 @@ class StoreCheck {
   }
 
   #checkDisjoint(): void {
-    if (!this.#headTables.includes("tombstone")) return;
     const both = this.#db.prepare<{ key: Uint8Array }>(
       "SELECT key FROM tombstone CROSS JOIN cur USING (key)",
     );

@@ -12,7 +12,6 @@ import { BackendCorruptError, BackendIoError } from "../errors.ts";
 import { isDiskFull, noSharedMemory } from "./failures.ts";
 import { applicationId, schema, schemaVersion, schemaVersionWithValueFile } from "./schema.ts";
 import { emptyState, insertState } from "./state.ts";
-import { schemaOf } from "./upgrade.ts";
 
 export interface ConnectionOptions {
   /** Applies only to a new file. A power of two from 512 to 65536. */
@@ -182,29 +181,27 @@ function create(db: SqliteDatabase, file: string): void {
   db.exec("COMMIT");
 }
 
-/** Returns the format of the database. Throws unless it is an etclite database with that format's schema. */
-export function verify(db: SqliteDatabase, file: string): number {
+/** Throws unless this is an etclite database of a supported format, with the expected schema. */
+export function verify(db: SqliteDatabase, file: string): void {
   const id = pragmaValue(db, "application_id");
   const version = Number(pragmaValue(db, "user_version"));
   if (id !== applicationId) {
     throw new BackendCorruptError(file, "application_id", `the file belongs to another application (${id})`);
   }
-  const statements = schemaOf(version);
-  if (statements === undefined) {
+  if (version !== schemaVersion && version !== schemaVersionWithValueFile) {
     throw new BackendIoError(
       file,
-      `unsupported database format ${version}; expected format ${schemaVersionWithValueFile} or older`,
+      `unsupported database format ${version}; expected format ${schemaVersion} or ${schemaVersionWithValueFile}`,
       false,
     );
   }
   // Compare names too: SQLite ignores their case, so it would not notice such corruption.
   const select = "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE sql IS NOT NULL";
   const found = db.prepare<SchemaRow>(select).all();
-  const expected = new Set(statements.map((sql) => describe(schemaRow(sql))));
+  const expected = new Set(schema.map((sql) => describe(schemaRow(sql))));
   if (found.length !== expected.size || !found.every((row) => expected.has(describe(row)))) {
     throw new BackendCorruptError(file, "sqlite_schema", "the schema differs from the expected one");
   }
-  return version;
 }
 
 /** A row of `sqlite_schema`. */

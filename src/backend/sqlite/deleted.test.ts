@@ -6,15 +6,12 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
-import type { SqliteDriver } from "../../runtime/sqlite.ts";
 import { sqliteDriver } from "../../runtime/sqlite-driver.ts";
 import type { KeySpan, ScanPartOptions } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { countAll, everything, rev } from "../testing/contract-subject.ts";
 import { HistoryBuilder } from "../testing/history-builder.ts";
 import { openLocally } from "../testing/local-client.ts";
-import { checkStore } from "./check.ts";
-import { pragmaValue } from "./connection.ts";
 import { fileName } from "./schema.ts";
 import type { SqliteBackend } from "./sqlite-backend.ts";
 
@@ -153,28 +150,10 @@ describe("a range of mostly deleted keys", () => {
   });
 
   // After a restart no deletion is in memory, so this also covers the search of the tombstone table.
-  it("is the same after an upgrade from format 1", { timeout: 120_000 }, async () => {
-    const copy = await modifiedCopy(`INSERT INTO cur SELECT * FROM tombstone; DROP TABLE tombstone;
-      CREATE INDEX cur_tombstone ON cur (key) WHERE version = 0; PRAGMA user_version = 1`);
-    assert.deepEqual((await checkStore(copy)).problems, []);
-    const failing = (driver: SqliteDriver): SqliteDriver => ({
-      name: driver.name,
-      open: (file, options) => {
-        const db = driver.open(file, options);
-        const exec = (sql: string) =>
-          sql.startsWith("DROP INDEX") ? assert.fail("interrupted") : db.exec(sql);
-        return { exec, prepare: (sql) => db.prepare(sql), close: () => db.close() };
-      },
-    });
-    await assert.rejects(openLocally(copy, {}, failing), /interrupted/);
-    assert.deepEqual((await checkStore(copy)).problems, []);
-    const upgraded = await openLocally(copy);
-    checkAllRevisions(upgraded);
-    await upgraded.close();
-    assert.deepEqual((await checkStore(copy)).problems, []);
-    const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: true });
-    assert.equal(pragmaValue(db, "user_version"), 3);
-    db.close();
+  it("is the same after a restart", { timeout: 120_000 }, async () => {
+    const restarted = await openLocally(await modifiedCopy("SELECT 1"));
+    checkAllRevisions(restarted);
+    await restarted.close();
   });
 });
 

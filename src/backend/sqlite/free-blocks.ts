@@ -11,7 +11,6 @@ import { pragmaValue } from "./connection.ts";
 import { noBytes } from "./heads.ts";
 import type { MetaWriter } from "./meta-writer.ts";
 import { type MetaRow, schemaVersionWithValueFile } from "./schema.ts";
-import { formatHasValueFile } from "./upgrade.ts";
 import type { Extent } from "./value-file.ts";
 import { verifyMeta } from "./verify-row.ts";
 
@@ -59,7 +58,7 @@ function extentOf(row: MetaRow, file: string): Extent {
 export function readBlockTotals(db: SqliteDatabase, file: string): BlockTotals | undefined {
   const row = db.prepare<MetaRow>(selectSql).get(blocksBucket, noBytes, 1);
   if (row) verifyMeta(row, blocksBucket, file);
-  const hasValueFile = formatHasValueFile(Number(pragmaValue(db, "user_version")));
+  const hasValueFile = Number(pragmaValue(db, "user_version")) === schemaVersionWithValueFile;
   if (hasValueFile && row?.key.length === 0) return { end: decode(row.value), free: decode(row.value, 1) };
   if (!hasValueFile && !row) return undefined;
   throw new BackendCorruptError(

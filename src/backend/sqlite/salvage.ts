@@ -16,9 +16,16 @@ import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { blocksBucket } from "./free-blocks.ts";
 import { noBytes, versionFrom } from "./heads.ts";
-import { type CurRow, fileName, type HeadTableName, type LogRow, type MetaRow, tableOf } from "./schema.ts";
+import {
+  type CurRow,
+  fileName,
+  type HeadTableName,
+  headTableNames,
+  type LogRow,
+  type MetaRow,
+  tableOf,
+} from "./schema.ts";
 import { emptyState, readState, type State, toPosition } from "./state.ts";
-import { headTablesOf } from "./upgrade.ts";
 import { parseReference, ValueReader } from "./value-file.ts";
 import { isHeadIntact, keyName } from "./verify-row.ts";
 
@@ -53,12 +60,11 @@ export class Salvage {
   readonly #file: string;
   readonly #state: State;
   readonly #values: ValueReader;
-  readonly #headTables: readonly HeadTableName[];
   /** Replacements for corrupt values, by seq. */
   readonly #found = new Map<number, Uint8Array>();
 
   private constructor(db: SqliteDatabase, file: string) {
-    this.#headTables = headTablesOf(verify(db, file));
+    verify(db, file);
     // `cell_size_check` fails only on the first access to a cached page, but both passes over `log` must see
     // the same rows.
     pragmaValue(db, "cell_size_check = OFF");
@@ -171,7 +177,7 @@ export class Salvage {
     const onCorrupt = () => {
       isIndexIntact = false;
     };
-    for (const table of this.#headTables) {
+    for (const table of headTableNames) {
       for (const row of this.#headRows(table, [...unconfirmed.keys()].sort(), onCorrupt)) {
         const key = toBinaryKey(row.key);
         const latest = unconfirmed.get(key) ?? 0;
@@ -255,7 +261,7 @@ export class Salvage {
       const bytes: Uint8Array = fromBinaryKey(from);
       const row = this.#attempt(() => select.get(bytes) ?? null);
       if (row === null) return;
-      const belongs = row && (this.#headTables.length === 1 || tableOf(row.version) === table);
+      const belongs = row && tableOf(row.version) === table;
       if (belongs && headCheck(row, curRow, row.key) === row.head_check && toBinaryKey(row.key) >= from) {
         yield row;
         from = `${toBinaryKey(row.key)}\0`;

@@ -19,7 +19,7 @@
 
 /** PRAGMA application_id of an etclite database: "etcl". */
 export const applicationId = 0x6574636c;
-/** PRAGMA user_version of a new file. An older format is upgraded (upgrade.ts), and an unknown one is rejected. */
+/** PRAGMA user_version of a new file. An unknown format is rejected. */
 export const schemaVersion = 3;
 /** The version from the first large value on. The tables are the same, but `log` may hold references. */
 export const schemaVersionWithValueFile = 4;
@@ -32,17 +32,13 @@ export function isMilestone(chain: number): boolean {
   return chain > 0 && chain % milestoneEvery === 0;
 }
 
-export type HeadTableName = "cur" | "tombstone";
+export const headTableNames = ["cur", "tombstone"] as const;
+export type HeadTableName = (typeof headTableNames)[number];
 
 /** The table that holds the head of a key whose latest version has this version number. */
 export function tableOf(version: number): HeadTableName {
   return version === 0 ? "tombstone" : "cur";
 }
-
-export const tombstoneTable = `CREATE TABLE tombstone (
-    key BLOB PRIMARY KEY, version INTEGER NOT NULL, main INTEGER NOT NULL, sub INTEGER NOT NULL,
-    create_rev INTEGER NOT NULL, lease BLOB, seq INTEGER NOT NULL, chain INTEGER NOT NULL,
-    head_check INTEGER NOT NULL) WITHOUT ROWID`;
 
 export const schema: readonly string[] = [
   `CREATE TABLE log (
@@ -53,7 +49,10 @@ export const schema: readonly string[] = [
     key BLOB PRIMARY KEY, version INTEGER NOT NULL, main INTEGER NOT NULL, sub INTEGER NOT NULL,
     create_rev INTEGER NOT NULL, lease BLOB, seq INTEGER NOT NULL, chain INTEGER NOT NULL,
     head_check INTEGER NOT NULL) WITHOUT ROWID`,
-  tombstoneTable,
+  `CREATE TABLE tombstone (
+    key BLOB PRIMARY KEY, version INTEGER NOT NULL, main INTEGER NOT NULL, sub INTEGER NOT NULL,
+    create_rev INTEGER NOT NULL, lease BLOB, seq INTEGER NOT NULL, chain INTEGER NOT NULL,
+    head_check INTEGER NOT NULL) WITHOUT ROWID`,
   `CREATE TABLE leased (
     lease BLOB NOT NULL, key BLOB NOT NULL, row_check INTEGER NOT NULL, PRIMARY KEY (lease, key)) WITHOUT ROWID`,
   "CREATE TABLE milestone (key BLOB NOT NULL, seq INTEGER NOT NULL, PRIMARY KEY (key, seq)) WITHOUT ROWID",

@@ -24,10 +24,8 @@ import { MetaWriter } from "./meta-writer.ts";
 import { PageFile } from "./page-file.ts";
 import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
 import { repackWindows } from "./repack.ts";
-import { schemaVersion } from "./schema.ts";
 import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
-import { upgrade } from "./upgrade.ts";
 import { blockBytes, ReadEpoch } from "./value-file.ts";
 import { ValueWriter } from "./value-writer.ts";
 
@@ -108,7 +106,6 @@ export class SqliteWriter {
       this.#pageSize = Number(pragmaValue(db, "page_size"));
       this.#checkpoint = db.prepare("PRAGMA wal_checkpoint(TRUNCATE)");
       this.#seal = new SealWriter(db, file, this.#state);
-      this.#upgradeFormat();
       this.#keys = new KeyCollector(db, file);
       const meta = new MetaWriter(db, this.#seal);
       const reads = new ReadEpoch(options.readEpoch);
@@ -134,14 +131,6 @@ export class SqliteWriter {
       db?.close();
       throw toBackendError(error, file);
     }
-  }
-
-  #upgradeFormat(): void {
-    const version = Number(pragmaValue(this.#db, "user_version"));
-    if (version >= schemaVersion) return;
-    // As in `#transaction`, the seal's closed flag is cleared first.
-    if (this.#seal.isClosed) this.#sealAndCheckpoint("checkpoint");
-    upgrade(this.#db, version);
   }
 
   get state(): State {

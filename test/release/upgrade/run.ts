@@ -45,9 +45,10 @@ await report.check(
 
 for (const version of releasedVersions) {
   const released = await releasedBinary(version);
-  const binaries = new Map([["the current build", binary]]);
-  // docs/operations/upgrading.md guarantees a downgrade only to 0.1.0 and later.
-  if (version !== "pre-release") binaries.set(version, released);
+  const binaries = new Map([
+    ["the current build", binary],
+    [version, released],
+  ]);
   const nemesis = (context: NemesisContext) => new RollingUpgrade(context, binaries);
   await report.check(
     `three members upgrade from ${version} to ${[...binaries.keys()].join(" and back to ")} without data loss`,
